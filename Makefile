@@ -49,6 +49,13 @@ cluster: build
 	@./scripts/dependencies openssl $(if $(CHECK),etcd-client)
 	@./scripts/cluster $(if $(CHECK),--check)
 
+# The S3 server for the test of backups comes from conda-forge. Without micromamba, that test is skipped.
+MINIO := $(if $(shell command -v micromamba),$(CURDIR)/.build/minio/bin/minio)
+test: $(MINIO)
+$(CURDIR)/.build/minio/bin/minio:
+	@./scripts/dependencies curl
+	micromamba create --quiet -y -p $(CURDIR)/.build/minio -c conda-forge minio-server
+
 # Groups run one after another, so that tests that compute for minutes do not slow down those that wait for sockets,
 # processes and disks.
 NETWORK := TransportTests|TransportSecurityTests|PeersTests|ClientTests|BenchTests
@@ -56,7 +63,7 @@ SUITES  := ConformanceTests|ResourceStoreTests|EmbeddedStoreTests
 SERVERS := ServerTests|ClusterTests
 # Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
 PROGRAMS = for product in martletPackageTests martlet martletctl martlet-bench martlet-simulate; do swift build --product $$product || exit; done
-TEST     = MARTLET_BIN=$(TESTED) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
+TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
 
 # The core's random tests compute: see Package.swift.
 test soak: export MARTLET_OPTIMISE := 1
@@ -125,7 +132,7 @@ soak: reference build bench-program
 	$(PROGRAMS)
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
-	$(TEST) soak --filter 'KillSoak|ClusterSoak'
+	$(TEST) soak --filter 'KillSoak|ClusterSoak|MigrationSoak'
 	$(RELEASE)/martlet-simulate --seeds $$(date +%s)000.. --jobs 2
 
 # Coverage-guided fuzzing of the codecs and of a connection's framing. FUZZ_SECONDS=60 limits it; else until Ctrl-C.

@@ -80,6 +80,7 @@ let package = Package(
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         .target(name: "CPlatform", linkerSettings: [.linkedLibrary("crypt")]),
+        .target(name: "CCurl"),
 
         // The core: no I/O of its own, no clock, no threads.
         core("Primitives", ["CPlatform"]),
@@ -93,6 +94,7 @@ let package = Package(
         core("Leasing", ["Primitives", heap]),
         core("Auth", ["Primitives", "Wire"]),
         core("StateMachine", ["Primitives", "Wire", "RaftCore", "MVCC", "Leasing", "Auth"]),
+        core("EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"]),
         // The decisions of a member: run by the server's threads and by the simulator alike.
         core(
             "MemberCore",
@@ -119,6 +121,12 @@ let package = Package(
                 concurrencyHelpers,
                 collections,
             ]),
+        library(
+            "DataTransfer",
+            [
+                "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots", "Leasing", "StateMachine",
+                "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform",
+            ]),
         // The messages of the API as swift-protobuf types. The server does not link them.
         library("EtcdAPI", [protobuf], exclude: ["Protos"]),
         library(
@@ -137,7 +145,8 @@ let package = Package(
             "Server",
             [
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Leasing", "Auth",
-                "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity",
+                "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
+                "DataTransfer", "CCurl",
                 "Peers", "CLibYAML", "COpenSSL", "CPlatform", nio, posix, logging, collections,
             ]),
         executable("martlet", ["Server", "IOInterfaces"]),
@@ -155,7 +164,8 @@ let package = Package(
             "martletctl",
             [
                 "ToolSupport", "ResourceStore", "Client", "EtcdAPI", "Transport", "TransportSecurity", "MemberCore",
-                "StateMachine", "Snapshots", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio, posix,
+                "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
+                posix,
                 concurrencyHelpers, protobuf,
             ]),
         executable(
@@ -190,6 +200,8 @@ let package = Package(
                 "Snapshots", "MVCC", "IOInterfaces", "Wire", "EtcdAPI", "Primitives", "Server", "StateMachine",
                 "Client", "Transport", nio, posix, logging,
             ]),
+        tests("EtcdFormatsTests", ["EtcdFormats", "IOInterfaces", "Primitives", "StateMachine", "Wire"]),
+        tests("DataTransferTests", ["DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
         tests("LeasingTests", ["Leasing", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),
         tests(
@@ -224,7 +236,7 @@ let package = Package(
             "ClientTests",
             [
                 "martletctl", "ToolSupport", "Client", "ResourceStore", "Transport", "EtcdAPI", "Primitives",
-                arguments, protobuf,
+                "DataTransfer", arguments, protobuf,
             ]),
         tests(
             "BenchTests",

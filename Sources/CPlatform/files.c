@@ -142,6 +142,10 @@ int martlet_create_directory(const char *path) {
 }
 
 int martlet_rename(const char *from, const char *to) { return rename(from, to) == 0 ? 0 : -errno; }
+int martlet_exchange(const char *first, const char *second) {
+    return renameat2(AT_FDCWD, first, AT_FDCWD, second, RENAME_EXCHANGE) == 0 ? 0 : -errno;
+}
+
 int martlet_remove(const char *path) { return unlink(path) == 0 ? 0 : -errno; }
 
 int martlet_list(const char *path, void (*name)(void *context, const char *name), void *context) {

@@ -70,8 +70,11 @@ extension EtcdClient {
     }
 
     /// The member's snapshot in parts. Its last 32 bytes are the SHA-256 of all others.
-    package func snapshot() async throws(ClientError) -> SnapshotStream {
-        let stream = SnapshotStream(stream: try await stream(.snapshot))
+    ///
+    /// - Parameter isCompressed: asks for Martlet's format instead of etcd's. etcd ignores this.
+    package func snapshot(isCompressed: Bool = false) async throws(ClientError) -> SnapshotStream {
+        let headers: [(String, String)] = isCompressed ? [compressedSnapshotHeader] : []
+        let stream = SnapshotStream(stream: try await stream(.snapshot, headers: headers))
         try await stream.send(Etcdserverpb_SnapshotRequest())
         stream.finish()
         return stream

@@ -129,12 +129,14 @@ package final class EtcdClient: Sendable {
     ///
     /// - Parameter requiresLeader: the stream fails when its member loses the leader, instead of staying open and
     ///   silent.
-    func stream(_ method: Wire.RPCMethod, requiresLeader: Bool = false) async throws(ClientError) -> RPCStream {
+    func stream(_ method: Wire.RPCMethod, requiresLeader: Bool = false, headers: [(String, String)] = [])
+        async throws(ClientError) -> RPCStream
+    {
         let deadline = NIODeadline.now() + configuration.dialTimeout
         let (connection, _) = try await connection(until: deadline)
         var metadata = try await metadata(connection, until: deadline)
         if requiresLeader { metadata.append(("hasleader", "true")) }
-        return connection.stream(RPCPath(method), metadata: metadata)
+        return connection.stream(RPCPath(method), metadata: metadata + headers)
     }
 
     static func encode(_ request: some Message) throws(ClientError) -> [UInt8] {

@@ -54,7 +54,7 @@ package struct IOError: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 /// The operating system's message for an error number.
-func errorText(_ errno: Int32) -> String {
+package func errorText(_ errno: Int32) -> String {
     withUnsafeTemporaryAllocation(of: CChar.self, capacity: 256) { buffer in
         martlet_error_text(errno, buffer.baseAddress!, buffer.count)
         return String(cString: buffer.baseAddress!)

@@ -20,12 +20,5 @@ package final class TemporaryDirectory: Sendable {
     package func path(_ name: String) -> String { path + "/" + name }
 
     /// Removes the directory now.
-    package func remove() { Self.remove(path) }
-
-    private static func remove(_ path: String) {
-        // Removes a file, a link or an empty directory.
-        if Glibc.remove(path) == 0 { return }
-        for name in (try? SystemFileSystem().list(path)) ?? [] { remove(path + "/" + name) }
-        rmdir(path)
-    }
+    package func remove() { SystemFileSystem().removeTree(path) }
 }

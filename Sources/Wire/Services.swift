@@ -186,3 +186,6 @@ extension RPCMethod {
         .init(.healthWatch, "grpc.health.v1.Health", "Watch", .serverStreaming, gateway: []),
     ]
 }
+
+/// The request header with which a client of `Maintenance.Snapshot` asks for Martlet's compressed format.
+package let compressedSnapshotHeader = (name: "martlet-snapshot-format", value: "martlet")

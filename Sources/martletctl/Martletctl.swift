@@ -23,7 +23,7 @@ struct Martletctl: AsyncParsableCommand {
             AuthCommand.self, UserCommand.self, RoleCommand.self, TopCommand.self, VersionCommand.self,
             OptionsCommand.self,
             ResourceCommand.self, ApplyCommand.self, DiffCommand.self, ResourceDeleteCommand.self,
-            DescribeCommand.self, DuCommand.self,
+            DescribeCommand.self, DuCommand.self, MigrateCommand.self, FileHashCommand.self,
         ])
 
     /// Runs the command of the process's arguments and returns its exit code. Prints an error as one line.

@@ -1,6 +1,7 @@
 import Client
 import EtcdAPI
 import Glibc
+import IOInterfaces
 import NIOCore
 import NIOPosix
 import Primitives
@@ -91,7 +92,7 @@ extension GlobalOptions {
             throw .badArguments("KeyFile and CertFile must both be present[key: \(key), cert: \(cert)]")
         }
         for path in [cacert, cert, key] where !path.isEmpty && access(path, R_OK) != 0 {
-            throw .badArguments("open \(path): \(errorText().lowercased())")
+            throw .badArguments("open \(path): \(errorText(errno).lowercased())")
         }
         var tls = TLSConfiguration.client(
             trustedCAFile: cacert.isEmpty ? nil : cacert, certificateFile: cert.isEmpty ? nil : cert,

@@ -1,3 +1,4 @@
+import DataTransfer
 import EtcdAPI
 import Foundation
 import Primitives

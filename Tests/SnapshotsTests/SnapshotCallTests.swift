@@ -133,7 +133,7 @@ private final class SnapshotDispatcher: RPCDispatcher {
             let revision = member.server.stateMachine.store.currentRevision
             var bytes: [UInt8] = []
             var remaining: [UInt64] = []
-            for try await part in try await member.client.snapshot() {
+            for try await part in try await member.client.snapshot(isCompressed: true) {
                 #expect(part.blob.count <= 256 << 10 && part.version == "3.7.0")
                 bytes += part.blob
                 remaining.append(part.remainingBytes)

@@ -23,7 +23,8 @@ package enum Binaries {
         ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    private static func reference(_ name: String) throws -> String {
+    /// A program of the reference release: `etcd`, `etcdctl` or `etcdutl`.
+    package static func reference(_ name: String) throws -> String {
         guard let folder = environment("MARTLET_REFERENCE") else {
             throw TestFailure("MARTLET_REFERENCE is not set: run the tests with `make test`, which sets it")
         }

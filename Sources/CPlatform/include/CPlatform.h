@@ -51,6 +51,8 @@ int64_t martlet_path_size(const char *path);
 /// Mode 0700; a directory that exists is no error.
 int martlet_create_directory(const char *path);
 int martlet_rename(const char *from, const char *to);
+/// Swaps two names in one step: -EINVAL or -ENOSYS where the system cannot.
+int martlet_exchange(const char *first, const char *second);
 int martlet_remove(const char *path);
 /// Calls `name` for each name in the directory, in no order.
 int martlet_list(const char *path, void (*name)(void *context, const char *name), void *context);

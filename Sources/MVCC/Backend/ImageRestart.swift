@@ -18,6 +18,12 @@ package struct ImageRestart: Equatable, Sendable {
         self.compactRevision = compactRevision
     }
 
+    /// The other entries that a store needs, for an image that does not come from one.
+    package static let firstEntries = [
+        MetaChange(key: MetaKey.format, value: Bytes([MetaKey.formatVersion])),
+        MetaChange(key: MetaKey.stateHash, value: MetaKey.encode(0)),
+    ]
+
     /// Replaces these entries in the meta table of an image, before it is committed.
     package func apply(to meta: inout [MetaChange]) {
         let changes = [

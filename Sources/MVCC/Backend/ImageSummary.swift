@@ -44,7 +44,7 @@ package struct ImageRecord: Sendable {
     /// The received frame that contains the record. Records share it, which saves an allocation and a copy for each.
     private let frame: Bytes
     private let start: Int
-    let count: Int
+    package let count: Int
 
     /// Makes a record of `count` bytes of `frame`, from `start` on.
     package init(revision: Revision, isTombstone: Bool, frame: Bytes, start: Int, count: Int) {

@@ -97,6 +97,9 @@ extension Store {
     /// The hash survives restarts and does not depend on compaction. Owner: the apply thread.
     package var stateHash: UInt32 { applier.pointee.stateHash }
 
+    /// Makes `stateHash` cover only later changes. Apply thread.
+    package func restartStateHash() { applier.pointee.stateHash = 0 }
+
     /// The backend image that the running transaction reads. Opened at the first read.
     func transactionImage() throws(StoreError) -> any BackendReader {
         if !applier.pointee.isReaderOpen {

@@ -52,15 +52,7 @@ private struct EtcdHasher {
     init() { value = Array("key".utf8).withUnsafeBytes { CRC32C.checksum($0) } }
 
     mutating func add(_ revision: Revision, isTombstone: Bool, _ record: UnsafeRawBufferPointer) {
-        var head = (UInt64(0), UInt64(0), UInt32(0))
-        value = withUnsafeMutableBytes(of: &head) { buffer in
-            buffer.storeBytes(of: revision.main.bigEndian, as: Int64.self)
-            buffer[8] = UInt8(ascii: "_")
-            buffer.storeBytes(of: Int64(revision.sub).bigEndian, toByteOffset: 9, as: Int64.self)
-            buffer[17] = UInt8(ascii: "t")
-            let count = isTombstone ? 18 : 17
-            return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: buffer[..<count]), continuing: value)
-        }
+        value = EtcdRevisionKey.with(revision, isTombstone: isTombstone) { CRC32C.checksum($0, continuing: value) }
         value = CRC32C.checksum(record, continuing: value)
     }
 }

@@ -11,8 +11,7 @@ package import WriteAheadLog
 /// identity comes from the members, the image and the revisions it gets, so that members that were restored from
 /// different images, or members of the old cluster, can never be taken for members of this one.
 ///
-/// Of the image remain keys, revisions and leases; members, removed members and alarms are those of the plan: none of
-/// the latter two.
+/// Keys, revisions, leases, users, roles and alarms come from the image. The members are those of the plan.
 ///
 /// Files: everything is written below `DATA-DIR.part`, which is renamed once it is complete and durable; a log
 /// directory of its own is made before that. An interrupted restore leaves `DATA-DIR.part` behind, and no data
@@ -52,6 +51,8 @@ package enum DataDirectoryRestore {
     /// The identity and the revisions of an image.
     package struct Image: Sendable, Equatable {
         package var clusterID: UInt64
+        /// The member that the image was taken from; none if that is unknown.
+        package var memberID: MemberID
         package var appliedIndex: LogIndex
         package var appliedTerm: Term
         package var currentRevision: Int64
@@ -59,9 +60,11 @@ package enum DataDirectoryRestore {
         package var compactRevision: Int64
 
         package init(
-            clusterID: UInt64, appliedIndex: LogIndex, appliedTerm: Term, currentRevision: Int64, compactRevision: Int64
+            clusterID: UInt64, memberID: MemberID, appliedIndex: LogIndex, appliedTerm: Term, currentRevision: Int64,
+            compactRevision: Int64
         ) {
             self.clusterID = clusterID
+            self.memberID = memberID
             self.appliedIndex = appliedIndex
             self.appliedTerm = appliedTerm
             self.currentRevision = currentRevision
@@ -87,7 +90,7 @@ package enum DataDirectoryRestore {
     /// - Throws: also when the data directory exists and holds something.
     package static func run(
         _ plan: Plan, image: Image, fileSystem: any FileSystem, sha1: ClusterIdentity.SHA1,
-        fill: (any Backend, Adjustment) throws(StartError) -> Void
+        fill: (any Backend, Adjustment) throws -> Void
     ) throws(StartError) -> Result {
         try checkAbsent(plan, fileSystem)
         let restart = try restart(plan, image)
@@ -102,7 +105,7 @@ package enum DataDirectoryRestore {
             try fileSystem.createDirectory(store)
         }
         let path = "\(store)/\(SnapshotInstall.storeFileName)"
-        try fillStore(at: path, plan, result, restart, fill)
+        try fillStore(at: path, plan, image, result, restart, fill)
         try orStop { () throws(IOError) in
             // LMDB's lock file; a server makes it anew.
             if try fileSystem.exists(path + "-lock") { try fileSystem.remove(path + "-lock") }
@@ -177,14 +180,18 @@ package enum DataDirectoryRestore {
     }
 
     private static func fillStore(
-        at path: String, _ plan: Plan, _ result: Result, _ restart: ImageRestart,
-        _ fill: (any Backend, Adjustment) throws(StartError) -> Void
+        at path: String, _ plan: Plan, _ image: Image, _ result: Result, _ restart: ImageRestart,
+        _ fill: (any Backend, Adjustment) throws -> Void
     ) throws(StartError) {
         let backend = try orStop { () throws(StoreError) in try LMDBBackend.open(path: path) }
         defer { backend.close() }
-        try fill(backend) { meta in
-            replaceCluster(&meta, plan.members, result.clusterID)
-            restart.apply(to: &meta)
+        try orStop {
+            try fill(backend) { meta in
+                let alarms = meta.compactMap { inheritedAlarm($0.key, plan, image) }
+                replaceCluster(&meta, plan.members, result.clusterID)
+                meta += alarms.map { MetaChange(key: $0, value: Bytes()) }
+                restart.apply(to: &meta)
+            }
         }
         // What a member would find at its start, found now: every record is read and checked.
         let store = try orStop { () throws(StoreError) in try Store.open(backend: backend) }
@@ -192,6 +199,23 @@ package enum DataDirectoryRestore {
             throw StartError("\(path): the restored store is not at the revision it should be")
         }
         do { _ = try StateMachine.members(in: store) } catch { throw StartError("\(path): \(error)") }
+    }
+
+    /// The key that an alarm of the image gets in the new cluster; nil for other keys and for alarms that end.
+    private static func inheritedAlarm(_ key: Bytes, _ plan: Plan, _ image: Image) -> Bytes? {
+        guard key.array.starts(with: MetaKeys.alarmPrefix.array), let (kind, member) = MetaKeys.parseAlarm(key) else {
+            return nil
+        }
+        switch AlarmKind(rawValue: kind) {
+        case .noSpace:
+            // One of the new members takes the alarm, and clears it when there is room.
+            return plan.members.map(\.id).min().map { MetaKeys.alarm(kind, member: $0) }
+        case .corrupt:
+            // The alarm applies to all new members, unless the image is known to come from a healthy member.
+            let isHealthy = member != .none && image.memberID != .none && member != image.memberID
+            return isHealthy ? nil : MetaKeys.alarm(kind, member: .none)
+        case .diskFull, nil: return nil
+        }
     }
 
     private static func replaceCluster(

@@ -8,7 +8,7 @@ enum FlagTable {
         ("Member", member + [featureGates]), ("JSON over HTTP", http), ("Raft", raft), ("Limits", limits),
         ("Compaction", compaction), ("TLS for clients", clientTLS), ("TLS for peers", peerTLS), ("Users", users),
         ("Logs and metrics", observability),
-        ("Unsafe", unsafe),
+        ("Backups", BackupSettings.flags), ("Unsafe", unsafe),
     ]
 
     static let all: [Flag] = groups.flatMap(\.flags) + restricted + withoutEffect + oldNames
@@ -31,6 +31,7 @@ enum FlagTable {
         .text("data-dir", "DIR", "data directory", default: "NAME.martlet", \.dataDirectory),
         .text(
             "wal-dir", "DIR", "directory of the write-ahead log", default: "inside the data directory", \.walDirectory),
+        .boolean("dry-run", "check etcd's data directory, say what a start would convert, and exit", \.isDryRun),
         .urls("listen-client-urls", "where clients connect", \.listenClientURLs),
         .urls("advertise-client-urls", "client URLs told to the cluster", \.advertiseClientURLs),
         .urls("listen-peer-urls", "where peers connect", \.listenPeerURLs),

@@ -13,6 +13,9 @@ package struct ServerConfiguration: Sendable {
     package var name = "default"
     package var dataDirectory = ""
     package var walDirectory = ""
+    /// Describe the conversion of etcd's data directory, and end.
+    package var isDryRun = false
+    package var backup = BackupSettings()
     package var listenClientURLs = [ServerURL.localhost(port: 2379)]
     package var advertiseClientURLs = [ServerURL.localhost(port: 2379)]
     package var listenPeerURLs = [ServerURL.localhost(port: 2380)]

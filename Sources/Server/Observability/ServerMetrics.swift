@@ -28,6 +28,7 @@ package final class ServerMetrics: Sendable {
     /// Ranges outside transactions; the state machine counts the others.
     package let rangeTotal = Counter()
     package let scrubbedRecords = Counter()
+    let backups = BackupMetrics()
     package let healthSuccess = Counter()
     package let healthFailures = Counter()
 

@@ -57,5 +57,6 @@ struct StoreMetrics: MetricsSection {
         page.counter(
             "martlet_store_scrubbed_records_total", "Stored records whose checksum was verified in the background.",
             metrics.scrubbedRecords.current)
+        metrics.backups.add(to: &page)
     }
 }

@@ -1,3 +1,4 @@
+import DataTransfer
 import IOInterfaces
 import MVCC
 import NIOCore
@@ -6,7 +7,6 @@ import Snapshots
 import StateMachine
 import Synchronization
 import Transport
-import TransportSecurity
 import Wire
 
 /// The snapshot calls of one event loop. Owner: that loop.
@@ -46,11 +46,11 @@ final class SnapshotService {
     }
 }
 
-/// One `Maintenance.Snapshot` call. It sends everything that was applied when the request came, in the format of
-/// `Snapshots`, and then the SHA-256 of those bytes, which etcd's clients expect. Source: docs/etcd-behaviour.md,
-/// section 1.5.
+/// One `Maintenance.Snapshot` call. It sends everything that was applied when the request came, and then the
+/// SHA-256 of those bytes. The format is etcd's, unless the client asks for that of `Snapshots`. Source:
+/// docs/etcd-behaviour.md, section 1.5.
 ///
-/// The maintenance thread reads and compresses, one chunk ahead of the client. Each chunk is a job of its own, so that
+/// The maintenance thread reads and encodes, one chunk ahead of the client. Each chunk is a job of its own, so that
 /// other jobs do not wait long. The image is closed when the call ends, however it ends.
 ///
 /// Owner: the event loop.
@@ -149,7 +149,11 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         let sizes = store.backendSizes
         let seconds = sizes.inUseBytes / limits.bytesPerSecondMin
         deadline = .now() + limits.totalTime + .seconds(Int64(seconds))
-        producer = SnapshotProducer(store: store, identity: identity, estimatedBytes: sizes.inUseBytes)
+        let format: SnapshotStream.Format =
+            call.metadata(named: compressedSnapshotHeader.name) == compressedSnapshotHeader.value
+            ? .martlet(clusterID: identity.clusterID, memberID: identity.memberID)
+            : .etcd(storageVersion: ProductVersion.storage)
+        producer = SnapshotProducer(store: store, format: format, estimatedBytes: sizes.inUseBytes)
         produce()
         let bound = NIOLoopBound(self, eventLoop: call.eventLoop)
         watch = call.eventLoop.scheduleRepeatedTask(
@@ -213,6 +217,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         guard phase == .streaming else { return }
         switch result {
         case .failure(let status): end(status)
+        case .success(let chunk) where chunk.bytes.isEmpty: produce()
         case .success(let chunk):
             self.chunk = chunk
             call.keptBytes = chunk.bytes.count
@@ -267,17 +272,15 @@ private struct SnapshotChunk: Sendable {
 private final class SnapshotProducer: @unchecked Sendable {
     // Only one job at a time uses this: each is started after the result of the job before has arrived.
     private let store: Store
-    private let identity: StateMachine.Identity
+    private let format: SnapshotStream.Format
     private let estimatedBytes: Int
-    private var writer: SnapshotWriter?
-    private let digest = Digest(.sha256)
+    private var stream: SnapshotStream?
     /// The last estimate of the remaining bytes, without the digest.
-    private var leftBytes: UInt64
+    private var leftBytes = UInt64.max
 
-    init(store: Store, identity: StateMachine.Identity, estimatedBytes: Int) {
-        leftBytes = UInt64(estimatedBytes)
+    init(store: Store, format: SnapshotStream.Format, estimatedBytes: Int) {
         self.store = store
-        self.identity = identity
+        self.format = format
         self.estimatedBytes = estimatedBytes
     }
 
@@ -285,17 +288,12 @@ private final class SnapshotProducer: @unchecked Sendable {
     /// be trusted.
     func next() throws(StoreError) -> Result<SnapshotChunk, RPCStatus> {
         do throws(SnapshotError) {
-            let writer = try openedWriter()
-            guard let bytes = try writer.nextChunk() else {
-                self.writer = nil
-                let chunk = SnapshotChunk(bytes: Bytes(digest.finish()), remainingBytes: 0, isLast: true)
-                return .success(chunk)
-            }
-            bytes.withUnsafeBytes { digest.update($0) }
-            return .success(
-                SnapshotChunk(bytes: bytes, remainingBytes: remainingBytes(writer, after: bytes.count), isLast: false))
+            let stream = try openedStream()
+            let bytes = try stream.nextChunk() ?? Bytes()
+            let remaining = stream.isFinished || bytes.isEmpty ? 0 : remainingBytes(stream, after: bytes.count)
+            return .success(SnapshotChunk(bytes: bytes, remainingBytes: remaining, isLast: stream.isFinished))
         } catch {
-            writer = nil
+            stream = nil
             guard case .store(let storeError) = error else { return .failure(RPCStatus(.internal, "\(error)")) }
             switch storeError {
             // LMDB has no room for one more reader. The store itself is fine.
@@ -305,22 +303,19 @@ private final class SnapshotProducer: @unchecked Sendable {
         }
     }
 
-    private func openedWriter() throws(SnapshotError) -> SnapshotWriter {
-        if let writer { return writer }
+    private func openedStream() throws(SnapshotError) -> SnapshotStream {
+        if let stream { return stream }
         let reader: any BackendReader
         do throws(StoreError) { reader = try store.makeImageReader() } catch { throw .store(error) }
-        let opened = try SnapshotWriter(
-            reader: reader, clusterID: identity.clusterID, memberID: identity.memberID)
-        writer = opened
+        let opened = try SnapshotStream(format, reader: reader)
+        stream = opened
         return opened
     }
 
-    /// Estimates the remaining bytes from the share of the records that has been written, and before that from the size
-    /// of the store. Never less than the digest, and never more than the last estimate, because clients show it.
-    private func remainingBytes(_ writer: SnapshotWriter, after bytes: Int) -> UInt64 {
-        let done = writer.progress
-        let estimate = done == 0 ? Double(estimatedBytes) : Double(writer.streamBytes) * (1 - done) / done
-        leftBytes = min(UInt64(estimate), leftBytes - min(leftBytes, UInt64(bytes)))
+    /// The stream's estimate of the remaining bytes, and before it has one the size of the store. Never less than the
+    /// digest, and never more than the last estimate, because clients show it.
+    private func remainingBytes(_ stream: SnapshotStream, after bytes: Int) -> UInt64 {
+        leftBytes = min(stream.remainingBytes ?? UInt64(estimatedBytes), leftBytes - min(leftBytes, UInt64(bytes)))
         return UInt64(SnapshotFormat.digestBytes) + leftBytes
     }
 }

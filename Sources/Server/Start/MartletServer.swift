@@ -44,13 +44,14 @@ package final class MartletServer: Sendable {
     private let group: MultiThreadedEventLoopGroup
     private let front: Front
     private let threads: OwnerThreads
+    private let backups: BackupThread?
     /// The data directory's lock, unless the caller of `start` holds it.
     private let lock: (any FileLock)?
 
     private init(
         configuration: ServerConfiguration, stateMachine: StateMachine, inboxes: Inboxes, raft: RaftStatus,
         peers: PeerNetwork, front: Front, peerAddresses: [SocketAddress], group: MultiThreadedEventLoopGroup,
-        threads: OwnerThreads, lock: (any FileLock)?, logger: Logger
+        threads: OwnerThreads, backups: BackupThread?, lock: (any FileLock)?, logger: Logger
     ) {
         self.configuration = configuration
         self.stateMachine = stateMachine
@@ -62,6 +63,7 @@ package final class MartletServer: Sendable {
         self.peerAddresses = peerAddresses
         self.group = group
         self.threads = threads
+        self.backups = backups
         self.lock = lock
         addresses = front.addresses
     }
@@ -107,9 +109,8 @@ package final class MartletServer: Sendable {
         _ group: MultiThreadedEventLoopGroup, _ onServing: @escaping @Sendable () -> Void,
         _ onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
     ) async throws -> MartletServer {
-        let directory = try StoreDirectory.open(configuration)
         var random = PRNG(seed: WallClock.nanoseconds() ^ UInt64(getpid()) << 32)
-        // Wrong flags are found here, before the data directory gets an identity.
+        // Wrong flags are found here, before the data directory is converted or gets an identity.
         try AddressCheck.run(configuration)
         let autoCompaction = try AutoCompaction(
             mode: configuration.autoCompactionMode, retention: configuration.autoCompactionRetention)
@@ -117,6 +118,9 @@ package final class MartletServer: Sendable {
         let rejections = RejectionLog(logger: logger)
         let clientSecurity = try Front.security(configuration, logger: logger, rejections: rejections)
         let peerTLS = try PeerSide.security(configuration, logger: logger)
+        let backups = try BackupThread(configuration.backup, logger: logger)
+        try await EtcdTakeover.run(configuration, logger: logger)
+        let directory = try StoreDirectory.open(configuration)
         let options = try await Bootstrap.options(
             configuration, isEmpty: directory.isEmpty, tls: peerTLS, group: group)
         for note in directory.notes { logger.warning("\(note)") }
@@ -153,12 +157,15 @@ package final class MartletServer: Sendable {
                 logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
             } else {
                 side.adopt(loop: front.loops[0])
-                front.join(configuration, stateMachine, onServing)
+                front.join(configuration, stateMachine) {
+                    backups?.start(stateMachine, inboxes, metrics.backups)
+                    onServing()
+                }
             }
             return MartletServer(
                 configuration: configuration, stateMachine: stateMachine, inboxes: inboxes, raft: status.raft,
-                peers: peers, front: front, peerAddresses: peerAddresses, group: group, threads: threads, lock: lock,
-                logger: logger)
+                peers: peers, front: front, peerAddresses: peerAddresses, group: group, threads: threads,
+                backups: backups, lock: lock, logger: logger)
         } catch {
             await end(inboxes, peers, threads)
             throw error
@@ -223,6 +230,7 @@ package final class MartletServer: Sendable {
         logger.info("stopping")
         inboxes.isStopping.store(true, ordering: .releasing)
         await handOver()
+        backups?.stop()
         await front.server.shutdown(gracePeriod: isRestart ? Self.restartGracePeriod : Self.gracePeriod)
         await Self.end(inboxes, peers, threads)
         await front.finish()

@@ -12,6 +12,7 @@ package enum ServerMain {
     /// Runs until SIGTERM or SIGINT; never returns. On the main thread, before any other exists.
     package static func run(arguments: [String], environment: [String: String]) -> Never {
         let configuration = settings(arguments, environment)
+        if configuration.isDryRun { describeConversion(configuration) }
         DescriptorLimit.raise()
         let queue: LogQueue
         do { queue = LogQueue(descriptors: try LogQueue.descriptors(for: configuration.logOutputs)) } catch {
@@ -61,6 +62,11 @@ package enum ServerMain {
             if isatty(STDERR_FILENO) == 0 { ProcessControl.writeToStandardError(error.description + "\n") }
             ProcessControl.stop(reason: error.description, exitCode: 2)
         }
+    }
+
+    private static func describeConversion(_ configuration: ServerConfiguration) -> Never {
+        do { print(try EtcdTakeover.dryRun(configuration)) } catch { ProcessControl.stop(reason: "\(error)") }
+        exit(0)
     }
 
     private final class RunningFlag: Sendable { let value = Atomic<Bool>(false) }

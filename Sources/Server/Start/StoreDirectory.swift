@@ -26,7 +26,6 @@ struct StoreDirectory {
     ///
     /// - Throws: `StartError`, also when another process holds the lock.
     static func lock(_ configuration: ServerConfiguration) throws(StartError) -> any FileLock {
-        try refuseForeignData(in: configuration.effectiveDataDirectory)
         do throws(IOInterfaces.IOError) { return try attemptLock(configuration) } catch { throw StartError("\(error)") }
     }
 
@@ -35,7 +34,6 @@ struct StoreDirectory {
     static func waitForLock(
         _ configuration: ServerConfiguration, logger: Logger
     ) async throws(StartError) -> any FileLock {
-        try refuseForeignData(in: configuration.effectiveDataDirectory)
         var polls: UInt64 = 0
         while true {
             do throws(IOInterfaces.IOError) { return try attemptLock(configuration) } catch {
@@ -98,19 +96,6 @@ struct StoreDirectory {
         try create(parent, fileSystem)
         try fileSystem.createDirectory(path)
         try fileSystem.syncDirectory(parent.isEmpty ? "/" : parent)
-    }
-
-    /// Refuses a directory with etcd's data. Martlet cannot read it, and would found an empty cluster beside it.
-    private static func refuseForeignData(in directory: String) throws(StartError) {
-        let member = directory + "/member"
-        for part in ["snap", "wal"] {
-            var about = stat()
-            guard stat("\(member)/\(part)", &about) == 0 else { continue }
-            throw StartError(
-                "\(directory) holds the data of etcd itself (\(member)/\(part)), which Martlet cannot read: name another "
-                    + "--data-dir; to take over the keys, let etcd run on and copy them with etcdctl make-mirror "
-                    + "(leases and revisions do not come along)")
-        }
     }
 
     /// Warns if other users can open the directory. Its permissions are not changed, because an operator or a volume's

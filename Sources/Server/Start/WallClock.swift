@@ -1,6 +1,6 @@
 import Glibc
 
-/// The calendar time. Only for IDs and log lines, never for decisions.
+/// The calendar time. Only for IDs, log lines and the schedule of backups.
 enum WallClock {
     /// Nanoseconds since 1970.
     static func nanoseconds() -> UInt64 {

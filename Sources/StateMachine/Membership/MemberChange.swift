@@ -21,7 +21,7 @@ package struct MemberChange: Sendable, Equatable {
     /// The change as Raft applies it.
     package var configurationChange: ConfigurationChange { ConfigurationChange([single]) }
 
-    private var single: ConfigurationChange.Single {
+    package var single: ConfigurationChange.Single {
         switch change {
         case .add(let member, _): .init(member.isLearner ? .addLearner : .addVoter, member.id)
         case .promote(let id): .init(.addVoter, id)

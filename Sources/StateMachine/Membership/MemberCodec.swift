@@ -36,7 +36,7 @@ package enum MemberCodec {
     }
 
     /// Decodes `membershippb.Attributes`, and replaces the member's name and client URLs by them.
-    static func decodeAttributes(_ bytes: UnsafeRawBufferPointer, into member: inout ClusterMember)
+    package static func decodeAttributes(_ bytes: UnsafeRawBufferPointer, into member: inout ClusterMember)
         throws(WireError)
     {
         member.name = ""

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Client
+import DataTransfer
 import EtcdAPI
 import Foundation
 import Glibc
@@ -7,9 +8,10 @@ import ToolSupport
 
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "snapshot", abstract: "Save, inspect and restore snapshots",
+        commandName: "snapshot", abstract: "Save, inspect, restore and convert snapshots",
         subcommands: [
             SnapshotSaveCommand.self, SnapshotStatusCommand.self, SnapshotRestoreCommand.self,
+            SnapshotConvertCommand.self,
         ])
 }
 
@@ -20,6 +22,9 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
 
     @Argument(help: ArgumentHelp("The file to write; it is replaced only by a complete snapshot.", valueName: "file"))
     var words: [String] = []
+
+    @Option(help: "The format that a member of Martlet sends: its compressed one, or the one that etcd's tools read.")
+    var format: SnapshotFormatName = standsInForEtcd ? .etcd : .martlet
 
     @OptionGroup var global: GlobalOptions
 
@@ -40,13 +45,14 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
                     + "[\(global.endpointList.joined(separator: " "))]")
         }
         try await global.session { client in
-            let stream = try await client.snapshot()
-            let file = try SnapshotFile(partOf: path)
+            let stream = try await client.snapshot(isCompressed: format == .martlet)
+            let file = try failingCommand { try SnapshotFile(partOf: path) }
             do {
-                for try await part in stream { try part.blob.withUnsafeBytes { try file.append($0) } }
-                try file.finish()
+                for try await part in stream {
+                    try failingCommand { try part.blob.withUnsafeBytes { try file.append($0) } }
+                }
+                try failingCommand(file.finish)
             } catch {
-                file.discard()
                 stream.cancel()
                 throw error
             }
@@ -69,6 +75,6 @@ struct SnapshotStatusCommand: ParsableCommand {
             throw CommandError.badArguments("snapshot status requires exactly one argument")
         }
         let printer = try global.printer()
-        Output.write(try printer.snapshotStatus(try SnapshotFileStatus(path: words[0])))
+        Output.write(try printer.snapshotStatus(try failingCommand { try SnapshotFileStatus(path: words[0]) }))
     }
 }

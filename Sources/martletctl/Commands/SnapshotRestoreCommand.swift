@@ -1,4 +1,5 @@
 import ArgumentParser
+import DataTransfer
 import MemberCore
 import Primitives
 import StateMachine
@@ -7,8 +8,8 @@ import Transport
 import TransportSecurity
 
 struct SnapshotRestoreCommand: ParsableCommand {
-    /// The default increase of the revision: more than a cluster writes between two backups.
-    private static let revisionBump: UInt64 = 1_000_000_000
+    /// The default increase of the revision: more than a cluster writes between two backups. etcdutl has none.
+    private static let revisionBump: UInt64 = standsInForEtcd ? 0 : 1_000_000_000
 
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Make a data directory from a snapshot",
@@ -19,12 +20,13 @@ struct SnapshotRestoreCommand: ParsableCommand {
             marked as compacted, so that clients that watch or cache start again; --bump-revision 0 leaves both out.
 
             Without a snapshot, use the data file of a stopped member: \
-            DATA-DIR/store/data.mdb with --skip-hash-check. It may lack the writes of the last seconds.
+            DATA-DIR/store/data.mdb or etcd's member/snap/db, with --skip-hash-check. \
+            It may lack the writes of the last seconds.
             """)
 
     @Argument(
         help: ArgumentHelp(
-            "The snapshot file, as snapshot save has written it, or a stopped member's store/data.mdb.",
+            "A snapshot in Martlet's format or in etcd's, or the data file of a stopped member.",
             valueName: "file"))
     var words: [String] = []
 
@@ -63,6 +65,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("snapshot restore requires exactly one argument")
         }
+        let dataDir = dataDir.isEmpty && standsInForEtcd ? name + ".etcd" : dataDir
         guard !dataDir.isEmpty else { throw CommandError.failure("required flag(s) \"data-dir\" not set") }
         let bump = bumpRevision ?? Self.revisionBump
         let marks = markCompacted ?? (bump > 0)
@@ -84,8 +87,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
             dataDirectory: Self.withoutSlashes(dataDir), members: cluster.members.map(member), memberID: own.id,
             revisionBump: bump, marksCompacted: marks, salt: random.next())
         plan.walDirectory = Self.withoutSlashes(walDir)
-        let restoring = try SnapshotRestoring(path: words[0], skipsHashCheck: skipHashCheck)
-        let result = try restoring.restore(plan)
+        let result = try failingCommand { try SavedSnapshot(path: words[0], checksHash: !skipHashCheck).restore(plan) }
         var text =
             "Snapshot restored to \(plan.dataDirectory): member \(own.id.rawValue.hex()) of cluster "
             + "\(result.clusterID.hex()), revision \(result.currentRevision)"

@@ -216,35 +216,6 @@ extension Printer {
                 json.object { $0.header(response.header, isPresent: response.hasHeader) }
             })
     }
-
-    /// Prints the result of `snapshot status`.
-    func snapshotStatus(_ status: SnapshotFileStatus) throws(CommandError) -> [UInt8] {
-        let cells = [
-            status.hash.hex(), "\(status.revision)", "\(status.keyCount)",
-            GoText.humanBytes(UInt64(status.sizeBytes)),
-        ]
-        return try print(
-            nil, simple: { $0.line(cells.joined(separator: ", ")) },
-            json: { json in
-                json.object { json in
-                    json.field("hash", status.hash)
-                    json.field("revision", status.revision)
-                    json.field("totalKey", status.keyCount)
-                    json.field("totalSize", status.sizeBytes)
-                }
-            },
-            fields: { text in
-                text.field("Hash", status.hash)
-                text.field("Revision", status.revision)
-                text.field("Keys", status.keyCount)
-                text.field("Size", status.sizeBytes)
-            },
-            table: {
-                var table = TableWriter(headings: ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"])
-                table.append(cells)
-                return table
-            })
-    }
 }
 
 extension JSONText {

@@ -107,15 +107,16 @@ extension ServerTests {
             #expect(result.errors.contains("{\"level\":\"fatal\""))
         }
 
-        @Test("a data directory of etcd is refused, and not served as an empty store", arguments: ["wal", "snap"])
+        @Test("a part of etcd's data directory is refused, and not served as empty", arguments: ["wal", "snap"])
         func foreignData(_ part: String) async throws {
             let folder = try TemporaryFolder("foreign")
             let member = folder.path("data/member/" + part)
             try FileManager.default.createDirectory(atPath: member, withIntermediateDirectories: true)
             let (status, log) = try await start(onDataOf: folder)
             #expect(status == 1)
-            #expect(log.contains("holds the data of etcd itself") && log.contains("make-mirror"), "\(log)")
-            #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path("data")) == ["member"])
+            #expect(log.contains("cannot convert etcd's data directory"), "\(log)")
+            #expect(
+                try FileManager.default.contentsOfDirectory(atPath: folder.path("data")).sorted() == ["lock", "member"])
             folder.remove()
         }
     }

@@ -312,7 +312,7 @@ extension ServerTests {
             #expect(FileManager.default.fileExists(atPath: part + "/store"))
         }
 
-        @Test("a snapshot of etcd can be saved and inspected; restoring it fails with advice")
+        @Test("a snapshot of etcd can be saved and inspected; a damaged one is refused with the reason")
         func etcdSnapshot() async throws {
             let folder = try TemporaryFolder("restore")
             defer { folder.remove() }
@@ -328,9 +328,40 @@ extension ServerTests {
                 environment: ["ETCDCTL_API": "3"])
             let status = try await Tool.succeed(["snapshot", "status", path, "-w", "json"])
             #expect(status == expected.output)
-            let result = try await Tool.run(["snapshot", "restore", path, "--data-dir", folder.path("data")])
-            #expect(result.exitStatus == 1)
-            #expect(result.errors.contains("is a snapshot of etcd's own store (bbolt)"))
+            let whole = try Data(contentsOf: URL(fileURLWithPath: path))
+            let cases: [(Data, [String], String)] = [
+                (Data(count: 512) + whole.dropFirst(512), [], "expected sha256"),
+                (whole.dropLast(32), [], "snapshot missing hash"),
+                (whole.prefix(3 * 4096), ["--skip-hash-check"], "is cut off at offset 12288"),
+                (whole.prefix(8192) + Data(count: whole.count), ["--skip-hash-check"], "is damaged: page"),
+            ]
+            for (bytes, flags, reason) in cases {
+                try bytes.write(to: URL(fileURLWithPath: path))
+                let result = try await Tool.run(
+                    ["snapshot", "restore", path, "--data-dir", folder.path("data")] + flags)
+                #expect(result.exitStatus == 1 && result.errors.contains(reason), "\(result.errors)")
+                #expect(try FileManager.default.contentsOfDirectory(atPath: folder.root) == ["etcd"])
+            }
+        }
+
+        @Test("under the name etcdctl, the tool saves a file in which etcdutl finds the same hash and revision")
+        func asEtcdctl() async throws {
+            let folder = try TemporaryFolder("restore")
+            defer { folder.remove() }
+            let (path, link) = (folder.path("snapshot"), folder.path("etcdctl"))
+            try FileManager.default.createSymbolicLink(atPath: link, withDestinationPath: Binaries.martlet() + "ctl")
+            let revision = try await withServer { server in
+                // These values make a tree with two levels of branches.
+                let revision = try await server.asRoot { client in
+                    for number in 0..<130 { try await client.put("/\(number)", Data(count: 17_000)) }
+                    return try await client.delete("/0")
+                }
+                #expect(try await server.etcdctl(["snapshot", "save", path], program: link).exitStatus == 0)
+                return revision
+            }
+            let theirs = try await Tool.reference("etcdutl", ["snapshot", "status", path]).split(separator: ", ")
+            let ours = try await Tool.succeed(["snapshot", "status", path]).split(separator: ", ")
+            #expect(ours.prefix(2) == theirs.prefix(2) && ours.dropFirst().starts(with: ["\(revision)", "129"]))
         }
     }
 }

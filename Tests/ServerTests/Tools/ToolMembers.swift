@@ -19,6 +19,14 @@ enum Tool {
         return result.output
     }
 
+    /// Runs the reference's `etcdctl` or `etcdutl` and returns its output. Throws if it fails.
+    @discardableResult
+    static func reference(_ name: String, _ arguments: [String]) async throws -> String {
+        let result = try await Shell.run([try Binaries.reference(name)] + arguments)
+        guard result.exitStatus == 0 else { throw TestFailure("\(name) \(arguments): \(result.errors)") }
+        return result.output
+    }
+
     /// Runs a workload of `martlet-bench`. Throws if it fails.
     static func bench(_ endpoint: [String], _ workload: [String]) async throws {
         let result = try await Shell.run([try Binaries.martlet() + "-bench"] + workload + endpoint)

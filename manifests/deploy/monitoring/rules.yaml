@@ -106,6 +106,13 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the calls of {{ $labels.grpc_method }} fail"
+  - alert: MartletBackupIsLate
+    expr: time() - martlet_backup_last_success_timestamp_seconds{job="martlet"} > 2 * (martlet_backup_interval_seconds > 0)
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }} has made no backup for two intervals; its log has the reason"
   - alert: MartletFileDescriptors
     expr: process_open_fds{job="martlet"} / process_max_fds > 0.8
     for: 10m

@@ -1,0 +1,14 @@
+// DataTransfer: moves a member's data into and out of Martlet, for the server and for martletctl.
+//
+// - `SnapshotStream`, `SnapshotFile`: write a snapshot in either format, with its SHA-256.
+// - `SavedSnapshot`: verifies and restores a snapshot of either format.
+// - `EtcdImport`, `EtcdExport`: convert a data directory in place. `DirectorySwitch` makes that safe against crashes.
+//
+// Owner thread: none. Every call blocks on the disk, and each object is used by one thread at a time.
+
+/// The reason why data cannot be moved: one line for the operator.
+package struct TransferError: Error, CustomStringConvertible {
+    package let description: String
+
+    package init(_ description: String) { self.description = description }
+}

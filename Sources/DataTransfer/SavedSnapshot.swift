@@ -1,0 +1,146 @@
+import EtcdFormats
+import IOInterfaces
+package import MVCC
+package import MemberCore
+import Primitives
+import Snapshots
+import TransportSecurity
+
+/// A file that a member can be restored from: a snapshot in Martlet's format or in etcd's, or the store of a stopped
+/// member of either. A store has no SHA-256, and may lack the writes of the last seconds.
+package struct SavedSnapshot {
+    private enum Content {
+        case martlet
+        case etcd(EtcdStore)
+        /// With the lock of its data directory, if it is in one.
+        case store(LMDBBackend, (any FileLock)?)
+    }
+
+    private static let pieceBytes = 1 << 20
+    /// The bytes at offset 16 of an LMDB file.
+    private static let storeMagic: [UInt8] = [0xde, 0xc0, 0xef, 0xbe]
+
+    package let image: DataDirectoryRestore.Image
+    private let file: any File
+    private let content: Content
+    private let checksHash: Bool
+
+    package var hasEtcdFormat: Bool { if case .etcd = content { true } else { false } }
+
+    /// - Parameter checksHash: False to accept a missing or wrong SHA-256. The format's own checks always run.
+    package init(path: String, checksHash: Bool) throws {
+        let file = try Self.open(path, operation: "open")
+        self.file = file
+        self.checksHash = checksHash
+        let head = try file.read(count: SnapshotFormat.headerBytes, at: 0)
+        let isOwn = head.withUnsafeBytes(SnapshotFormat.isSnapshot)
+        let isStore = head.array.dropFirst(16).starts(with: Self.storeMagic)
+        guard try isOwn || isStore || EtcdStore.isStore(file) else { throw TransferError("\(path) is not a snapshot") }
+        if checksHash, !TrailerCheck.hasTrailer(sizeBytes: try file.size()) {
+            throw TransferError("snapshot missing hash but --skip-hash-check=false")
+        }
+        if isOwn {
+            content = .martlet
+            image = try Self.naming(path) {
+                let reader = SnapshotReader()
+                reader.append(head)
+                guard case .header(let header) = try reader.next() else {
+                    throw SnapshotError.truncated(offset: UInt64(head.count))
+                }
+                return Self.image(header)
+            }
+        } else if isStore {
+            let lock = try Self.lockDirectory(ofStore: path)
+            let backend = try LMDBBackend.open(path: path)
+            content = .store(backend, lock)
+            image = Self.image(try Self.writer(backend).header)
+            guard image.appliedIndex > .zero else { throw TransferError("\(path) holds no data") }
+        } else {
+            if checksHash { try forEachPiece(of: Self.pieces(file)) { _ in }.finish() }
+            let store = try EtcdStore(file)
+            content = .etcd(store)
+            image = DataDirectoryRestore.Image(
+                clusterID: 0, memberID: .none, appliedIndex: store.applied.index, appliedTerm: store.applied.term,
+                currentRevision: store.currentRevision, compactRevision: store.compactRevision)
+        }
+    }
+
+    /// Creates the data directory of a new member. Leaves no files behind if it fails.
+    package func restore(_ plan: DataDirectoryRestore.Plan) throws -> DataDirectoryRestore.Result {
+        let files = SystemFileSystem()
+        let created = [DataDirectoryRestore.partDirectory(plan), plan.walDirectory].filter {
+            !$0.isEmpty && (try? files.exists($0)) == false
+        }
+        do {
+            return try DataDirectoryRestore.run(plan, image: image, fileSystem: files, sha1: Digest.sha1, fill: copy)
+        } catch {
+            for path in created { files.removeTree(path) }
+            throw error
+        }
+    }
+
+    /// Calls `body` with a temporary store that has the contents of the file.
+    ///
+    /// - Parameter parent: The directory for the store; nil for the system's directory for temporary files.
+    package func withStore<R>(in parent: String?, _ body: (Store) throws -> R) throws -> R {
+        let directory = try TemporaryDirectory("snapshot", in: parent)
+        defer { directory.remove() }
+        var options = LMDBOptions()
+        options.isSyncOff = true
+        let backend = try LMDBBackend.open(path: directory.path(SnapshotInstall.storeFileName), options: options)
+        try copy(into: backend) { _ in }
+        return try body(try Store.open(backend: backend))
+    }
+
+    private func copy(into backend: any Backend, adjusting adjust: DataDirectoryRestore.Adjustment) throws {
+        try Self.naming(file.path) {
+            switch content {
+            case .etcd(let store): try store.copy(into: backend, adjusting: adjust)
+            case .store(let source, _):
+                let (writer, restore) = (try Self.writer(source), try SnapshotRestore(into: backend))
+                while let chunk = try writer.nextChunk(compressing: false) { try restore.append(chunk) }
+                _ = try restore.finish(adjusting: adjust)
+            case .martlet:
+                let restore = try SnapshotRestore(into: backend)
+                let trailer = try forEachPiece(of: Self.pieces(file)) { try restore.append($0) }
+                // The format's own checksums come first, because their errors name the place of the damage.
+                _ = try restore.finish(adjusting: adjust)
+                if checksHash { try trailer.finish() }
+            }
+        }
+    }
+
+    // MARK: Reading
+
+    /// Opens a file. The error has the words of etcd's tools.
+    static func open(_ path: String, operation: String) throws -> any File {
+        do { return try SystemFileSystem().open(path, .readOnly) } catch {
+            throw TransferError("\(operation) \(path): \(errorText(error.errno).lowercased())")
+        }
+    }
+
+    static func pieces(_ file: any File) -> (Int) throws -> Bytes { { try file.read(count: pieceBytes, at: $0) } }
+
+    /// Adds the path to errors of the stream.
+    static func naming<R>(_ path: String, _ body: () throws -> R) throws -> R {
+        do { return try body() } catch let error as SnapshotError { throw TransferError("\(path): \(error)") }
+    }
+
+    private static func lockDirectory(ofStore path: String) throws -> (any FileLock)? {
+        let files = SystemFileSystem()
+        let lock = parentDirectory(of: parentDirectory(of: path)) + "/lock"
+        guard path.hasSuffix("/store/\(SnapshotInstall.storeFileName)"), try files.exists(lock) else { return nil }
+        return try files.lock(lock)
+    }
+
+    private static func writer(_ backend: LMDBBackend) throws -> SnapshotWriter {
+        try SnapshotWriter(reader: try backend.makeReader(), clusterID: 0, memberID: .none)
+    }
+
+    private static func image(_ header: SnapshotHeader) -> DataDirectoryRestore.Image {
+        DataDirectoryRestore.Image(
+            clusterID: header.clusterID, memberID: header.memberID, appliedIndex: header.appliedIndex,
+            appliedTerm: header.appliedTerm, currentRevision: header.currentRevision,
+            compactRevision: header.compactRevision)
+    }
+}

@@ -1,0 +1,60 @@
+package import Primitives
+package import Snapshots
+import TransportSecurity
+
+/// Checks the SHA-256 at the end of a snapshot that comes in pieces.
+struct TrailerCheck {
+    private let digest = Digest(.sha256)
+    /// The last bytes so far. They are not hashed yet, because they may be the SHA-256.
+    private var tail: [UInt8] = []
+    private var sizeBytes = 0
+
+    /// Like etcd's tools, recognises a SHA-256 by the size of the file.
+    static func hasTrailer(sizeBytes: Int) -> Bool {
+        sizeBytes % SnapshotFormat.paddingBytes == SnapshotFormat.digestBytes
+    }
+
+    mutating func append(_ bytes: UnsafeRawBufferPointer) {
+        sizeBytes += bytes.count
+        tail.append(contentsOf: bytes)
+        let settled = max(0, tail.count - SnapshotFormat.digestBytes)
+        tail.withUnsafeBytes { digest.update(UnsafeRawBufferPointer(rebasing: $0[..<settled])) }
+        tail.removeFirst(settled)
+    }
+
+    func finish() throws(TransferError) {
+        guard Self.hasTrailer(sizeBytes: sizeBytes) else {
+            throw TransferError("sha256 checksum not found [bytes: \(sizeBytes)]")
+        }
+        let computed = digest.finish()
+        guard tail == computed else { throw TransferError("expected sha256 \(tail.hex()), got \(computed.hex())") }
+    }
+}
+
+extension SnapshotStatus {
+    /// Reads and verifies a whole snapshot in Martlet's format, and its SHA-256 if it has one.
+    ///
+    /// - Parameter read: Returns the next bytes from an offset on, and none at the end.
+    package static func verifying(_ read: (_ offset: Int) throws -> Bytes) throws -> SnapshotStatus {
+        let reader = SnapshotReader()
+        let trailer = try forEachPiece(of: read) { piece in
+            reader.append(piece)
+            while try reader.next() != nil {}
+        }
+        let status = try reader.finish()
+        if status.digest != nil { try trailer.finish() }
+        return status
+    }
+}
+
+/// Passes all pieces of a snapshot to `body`, and returns the unfinished check of its SHA-256.
+func forEachPiece(of read: (_ offset: Int) throws -> Bytes, _ body: (Bytes) throws -> Void) rethrows -> TrailerCheck {
+    var trailer = TrailerCheck()
+    var offset = 0
+    while case let piece = try read(offset), !piece.isEmpty {
+        piece.withUnsafeBytes { trailer.append($0) }
+        try body(piece)
+        offset += piece.count
+    }
+    return trailer
+}

@@ -1,0 +1,48 @@
+import IOInterfaces
+
+/// Saves a snapshot. The data go to `PATH.part`, which only its owner can read. The file is renamed to `PATH` when it
+/// is complete and synced, and its SHA-256 matches. An unfinished file is removed with this object.
+package final class SnapshotFile {
+    package static let partSuffix = ".part"
+    /// One large sync would hold up the log of a member on the same disk.
+    private static let unsyncedBytesMax = 8 << 20
+
+    private let files = SystemFileSystem()
+    private let path: String
+    private let file: any File
+    private var trailer = TrailerCheck()
+    private var syncedBytes = 0
+    private var sizeBytes = 0
+
+    /// Creates the part file, and replaces an old one.
+    package init(partOf path: String) throws(TransferError) {
+        self.path = path
+        let part = path + Self.partSuffix
+        try? files.remove(part)
+        do { file = try files.open(part, .createExclusive) } catch {
+            throw TransferError("could not open \(part) (open \(part): \(errorText(error.errno).lowercased()))")
+        }
+    }
+
+    deinit { try? files.remove(file.path) }
+
+    /// Writes the next part of the stream.
+    package func append(_ bytes: UnsafeRawBufferPointer) throws {
+        try file.write(bytes, at: sizeBytes)
+        sizeBytes += bytes.count
+        trailer.append(bytes)
+        guard sizeBytes - syncedBytes >= Self.unsyncedBytesMax else { return }
+        try file.syncData()
+        syncedBytes = sizeBytes
+    }
+
+    /// Checks the SHA-256, syncs the file, and renames it.
+    package func finish() throws {
+        try trailer.finish()
+        try file.syncData()
+        try file.close()
+        try files.rename(file.path, to: path)
+        // Some file systems cannot sync a directory.
+        try? files.syncDirectory(parentDirectory(of: path))
+    }
+}

@@ -1,0 +1,51 @@
+import EtcdFormats
+import IOInterfaces
+import MVCC
+import Primitives
+import Snapshots
+
+/// The result of `snapshot status` for a snapshot in Martlet's format or in etcd's.
+package struct SnapshotFileStatus: Sendable, Equatable {
+    /// CRC-32C over the contents. The two formats give different values for one image.
+    package var hash: UInt32
+    package var revision: Int64
+    /// The number of existing keys in a file with a `version`. Otherwise the number of all rows, as in etcd 3.5.
+    package var keyCount: Int
+    /// The size without the SHA-256 at the end.
+    package var sizeBytes: Int
+    /// The storage version, which etcd's format has since etcd 3.6.
+    package var version: String?
+
+    package init(hash: UInt32, revision: Int64, keyCount: Int, sizeBytes: Int) {
+        self.hash = hash
+        self.revision = revision
+        self.keyCount = keyCount
+        self.sizeBytes = sizeBytes
+    }
+
+    /// Reads and verifies a whole file, and its SHA-256 if it has one.
+    package init(path: String) throws {
+        let file = try SavedSnapshot.open(path, operation: "stat")
+        if try file.read(count: SnapshotFormat.headerBytes, at: 0).withUnsafeBytes(SnapshotFormat.isSnapshot) {
+            let status = try SavedSnapshot.naming(path) { try SnapshotStatus.verifying(SavedSnapshot.pieces(file)) }
+            self.init(
+                hash: status.hash, revision: status.revision, keyCount: Int(status.totalKeys),
+                sizeBytes: Int(status.streamBytes))
+            return
+        }
+        guard try EtcdStore.isStore(file) else { throw TransferError("\(path) is not a snapshot") }
+        let store = try EtcdStore(file)
+        let (hash, rowCount) = try store.checksum()
+        if TrailerCheck.hasTrailer(sizeBytes: try file.size()) {
+            try forEachPiece(of: SavedSnapshot.pieces(file)) { _ in }.finish()
+        }
+        self.init(hash: hash, revision: store.currentRevision, keyCount: rowCount, sizeBytes: store.sizeBytes)
+        version = store.storageVersion
+        if version == nil { return }
+        var keys: Set<Bytes> = []
+        try store.forEachRecord { record, key in
+            if record.isTombstone { keys.remove(Bytes(copying: key)) } else { keys.insert(Bytes(copying: key)) }
+        }
+        keyCount = keys.count
+    }
+}

@@ -1,0 +1,109 @@
+import DataTransfer
+import EtcdFormats
+import IOInterfaces
+import Logging
+import MVCC
+import MemberCore
+import Primitives
+import StateMachine
+import Transport
+
+/// The start on a data directory of etcd.
+enum EtcdTakeover {
+    private static let lockPoll = Duration.milliseconds(100)
+    private static let progressNanoseconds: UInt64 = 2_000_000_000
+    private static let v2Note = "keys of etcd's v2 API are not converted: they stay in etcd's files"
+    private static let clusterNote =
+        "members of Martlet and of etcd cannot talk to each other: this member serves when a majority runs Martlet"
+
+    /// Converts the data directory if it has etcd's files. The caller holds its lock.
+    static func run(_ configuration: ServerConfiguration, logger: Logger) async throws {
+        let directory = configuration.effectiveDataDirectory
+        if try DirectorySwitch.recover(directory: directory, logDirectory: configuration.walDirectory) != nil {
+            logger.info("completed an interrupted conversion of the data directory")
+        }
+        try refuseDefaultOfEtcd(configuration)
+        guard try EtcdImport.isNeeded(directory: directory) else { return }
+        do {
+            if try convert(configuration, logger) { return }
+            logger.warning("waiting for etcd to release the data directory", metadata: ["data-dir": "\(directory)"])
+            repeat { try await Task.pause(for: lockPoll) } while try !convert(configuration, logger)
+        } catch { throw StartError("cannot convert etcd's data directory: \(error)") }
+    }
+
+    /// Reads and checks all of etcd's files, and describes their conversion. Writes nothing.
+    static func dryRun(_ configuration: ServerConfiguration) throws -> String {
+        let directory = configuration.effectiveDataDirectory
+        try refuseDefaultOfEtcd(configuration)
+        guard try EtcdImport.isNeeded(directory: directory) else {
+            return "\(directory) holds no data of etcd. A start would convert nothing."
+        }
+        guard let opened = try open(configuration) else { throw StartError("etcd runs on \(directory): stop it first") }
+        defer { withExtendedLifetime(opened) {} }
+        let (source, store) = (opened.source, opened.source.store)
+        var (records, bytes) = (0, 0)
+        try store.forEachRecord { record, _ in (records, bytes) = (records + 1, bytes + record.count) }
+        let counts = store.counts
+        var text = """
+            A start would convert \(directory), and keep etcd's files in a folder inside it.
+            member:  \(source.identity.memberID) of cluster \(source.identity.clusterID.hex()), \
+            version \(store.clusterVersion ?? "not decided")
+            store:   revision \(store.currentRevision), records \(records), leases \(counts.leases), \
+            users \(counts.users), roles \(counts.roles), alarms \(store.alarms.count), \
+            members \(store.members.members.count)
+            log:     \(source.entries.count) more entries after index \(store.applied.index)
+            disk:    \(bytes / 1_000_000) MB of records to copy, \
+            \(try SystemFileSystem().freeBytes(directory) / 1_000_000) MB free
+            """
+        if source.hasV2Keys { text += "\nwarning: " + v2Note }
+        if store.members.members.count > 1 { text += "\nwarning: " + clusterNote }
+        return text
+    }
+
+    /// Returns false while etcd runs.
+    private static func convert(_ configuration: ServerConfiguration, _ logger: Logger) throws -> Bool {
+        let clock = SystemClock()
+        let start = clock.now()
+        guard let opened = try open(configuration) else { return false }
+        func report(copiedBytes: Int) {
+            logger.info(
+                "converting etcd's data directory",
+                metadata: ["copied-bytes": "\(copiedBytes)", "db-size-bytes": "\(opened.source.store.sizeBytes)"])
+        }
+        report(copiedBytes: 0)
+        var reported = start
+        let result = try opened.run { copiedBytes in
+            guard clock.now() - reported >= progressNanoseconds else { return }
+            reported = clock.now()
+            report(copiedBytes: copiedBytes)
+        }
+        logger.info(
+            "converted etcd's data directory; remove the old files when you no longer need them",
+            metadata: [
+                "old-files": "\(result.keptDirectory)", "revision": "\(result.revision)",
+                "undecided-entries": "\(result.undecidedEntries)",
+                "took": "\(GoDuration(nanoseconds: Int64(clock.now() - start)).description)",
+            ])
+        if opened.source.hasV2Keys { logger.warning("\(v2Note)") }
+        if result.memberCount > 1 { logger.warning("\(clusterNote)") }
+        return true
+    }
+
+    private static func open(_ configuration: ServerConfiguration) throws -> EtcdImport? {
+        let hasher = PasswordHasher(cost: configuration.bcryptCost)
+        return try EtcdImport(
+            directory: configuration.effectiveDataDirectory, logDirectory: configuration.walDirectory,
+            options: EtcdDirectory.Options(learnersMax: configuration.learnersMax) {
+                hasher.hash(Bytes(Array($0.array.prefix(PasswordHasher.passwordBytesMax))))
+            })
+    }
+
+    /// etcd has another default for `--data-dir`. With etcd's flags, the member would start empty beside the data.
+    private static func refuseDefaultOfEtcd(_ configuration: ServerConfiguration) throws {
+        let (files, other) = (SystemFileSystem(), configuration.name + ".etcd")
+        guard configuration.dataDirectory.isEmpty, try files.isDirectory(other),
+            try !files.exists(StoreDirectory.storePath(configuration))
+        else { return }
+        throw StartError("etcd's default data directory \(other) exists: name it or another one with --data-dir")
+    }
+}

@@ -1,0 +1,39 @@
+import ArgumentParser
+import DataTransfer
+import ToolSupport
+
+struct MigrateCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "migrate", abstract: "Convert a data directory for etcd",
+        discussion: "The other direction needs no command: martlet converts etcd's data directory when it starts.",
+        subcommands: [MigrateToEtcdCommand.self])
+}
+
+struct MigrateToEtcdCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "to-etcd", abstract: "Convert the data directory of a stopped member for etcd 3.4 to 3.7",
+        discussion: """
+            The member keeps its identity, revisions, leases, users and log. Martlet's files stay in a folder inside \
+            the directory. After an interruption, run the command again.
+            """)
+
+    @Option(help: "Path to the member's data directory.")
+    var dataDir: String
+
+    @Option(help: "Path to the member's WAL directory, if it has a separate one.")
+    var walDir = ""
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() throws {
+        let result = try failingCommand { try EtcdExport.run(directory: dataDir, logDirectory: walDir) }
+        var text = "\(dataDir) is ready for etcd"
+        if let result {
+            text += " at revision \(result.revision). Martlet's files are in \(result.keptDirectory)"
+            if result.memberCount > 1 {
+                text += ".\nThe cluster has \(result.memberCount) members: convert all of them"
+            }
+        }
+        Output.write(Array((text + ".\n").utf8))
+    }
+}

@@ -1,0 +1,84 @@
+import ArgumentParser
+import DataTransfer
+import IOInterfaces
+import MVCC
+import MemberCore
+import Primitives
+import ToolSupport
+
+enum SnapshotFormatName: String, CaseIterable, ExpressibleByArgument {
+    case martlet, etcd
+}
+
+/// True if the tool was started as `etcdctl` or `etcdutl`. Scripts for those expect etcd's formats and defaults.
+var standsInForEtcd: Bool { ["etcdctl", "etcdutl"].contains(ProcessArguments.programPath.split(separator: "/").last) }
+
+/// Turns any error of `body` into the failure of the command.
+func failingCommand<R>(_ body: () throws -> R) throws(CommandError) -> R {
+    do { return try body() } catch { throw .failure("\(error)") }
+}
+
+struct SnapshotConvertCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "convert", abstract: "Convert a snapshot between Martlet's format and etcd's",
+        discussion: """
+            etcd 3.4 to 3.7 can restore the result in etcd's format. The conversion needs room for a temporary copy of \
+            the store beside the new file.
+            """)
+
+    @Argument(help: "The snapshot to read.")
+    var file: String
+
+    @Argument(help: "The snapshot to write.")
+    var newFile: String
+
+    @Option(help: "The format to write; the other one unless given.")
+    var format: SnapshotFormatName?
+
+    @Flag(help: "Ignore snapshot integrity hash value.")
+    var skipHashCheck = false
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() throws {
+        try failingCommand {
+            let saved = try SavedSnapshot(path: file, checksHash: !skipHashCheck)
+            let format = format ?? (saved.hasEtcdFormat ? .martlet : .etcd)
+            let target = try SnapshotFile(partOf: newFile)
+            try saved.withStore(in: parentDirectory(of: newFile)) { store in
+                let own = SnapshotStream.Format.martlet(
+                    clusterID: saved.image.clusterID, memberID: saved.image.memberID)
+                let stream = try SnapshotStream(
+                    format == .etcd ? .etcd(storageVersion: nil) : own, reader: try store.makeImageReader())
+                while let chunk = try stream.nextChunk() { try chunk.withUnsafeBytes(target.append) }
+            }
+            try target.finish()
+            Output.write(Array("Snapshot saved at \(newFile) in the format \(format.rawValue)\n".utf8))
+        }
+    }
+}
+
+struct FileHashCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "hashkv",
+        abstract: "Print the hash of the keys in a snapshot, as endpoint hashkv does for a member",
+        discussion: "The command needs room for a temporary copy of the store in TMPDIR.")
+
+    @Argument(help: "A snapshot in either format, or the store's file of a stopped member.")
+    var file: String
+
+    @Option(help: "The last revision to hash; 0 for the latest.")
+    var rev: Int64 = 0
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() throws {
+        let printer = try global.printer()
+        let hash = try failingCommand {
+            try SavedSnapshot(path: file, checksHash: false).withStore(in: nil) {
+                try $0.makeReader().hashKV(revision: rev)
+            }
+        }
+        Output.write(try printer.fileHash(hash))
+    }
+}

@@ -1,0 +1,129 @@
+import Client
+import EtcdAPI
+import Foundation
+import ServerProcesses
+import SwiftProtobuf
+import TestSupport
+import Testing
+
+extension ServerTests {
+    @Suite("etcd's data directory") struct EtcdDirectories {
+        private func filled() async throws -> MovingMember {
+            let member = try MovingMember()
+            try await member.start(.etcd)
+            _ = try await member.server.asRoot { try await $0.fill("/a/", count: 100, value: Data(count: 700)) }
+            return member
+        }
+
+        @Test("the two servers never run on one directory, and etcd does not start on a converted one")
+        func exclusion() async throws {
+            let member = try await filled()
+            let (etcd, state) = (member.server, try await member.server.state())
+            let other = try TestServer(.martlet, dataFolder: member.folder.root)
+            try other.launch()
+            try await eventually("Martlet waits") { other.logText.contains("waiting for etcd to release") }
+            #expect(!member.has("from-etcd.part"))
+            await etcd.terminate()
+            try await other.waitUntilServing()
+            #expect(try await other.state() == state)
+            let refused = try await Tool.run(["migrate", "to-etcd"] + member.directoryFlags)
+            #expect(refused.exitStatus == 1 && refused.errors.contains("uses this data directory"))
+            await other.discard()
+            try etcd.launch()
+            #expect(await etcd.waitForEnd(within: .seconds(60)) ?? 0 != 0)
+            try await member.start(.martlet)
+            #expect(try await member.server.state() == state)
+        }
+
+        @Test("a dry run, a refusal and a conversion leave etcd's files as they were")
+        func unchanged() async throws {
+            let member = try await filled()
+            try await member.crash()
+            let sums = try await MovingMember.checksums(in: member.dataDirectory)
+            #expect(sums.contains("member/snap/db"))
+            let dry = try await Shell.run([try Binaries.martlet(), "--dry-run"] + member.directoryFlags)
+            #expect(dry.exitStatus == 0 && dry.output.hasPrefix("A start would convert"), "\(dry)")
+            #expect(try FileManager.default.contentsOfDirectory(atPath: member.dataDirectory) == ["member"])
+
+            let segment = member.dataDirectory + "/member/wal/0000000000000000-0000000000000000.wal"
+            let handle = try #require(FileHandle(forUpdatingAtPath: segment))
+            func invertSector() throws {
+                try handle.seek(toOffset: 4096)
+                let bytes = try #require(try handle.read(upToCount: 512))
+                try handle.seek(toOffset: 4096)
+                try handle.write(contentsOf: bytes.map { ~$0 })
+            }
+            try invertSector()
+            member.kind = .martlet
+            try member.server.launch()
+            #expect(await member.server.waitForEnd(within: .seconds(60)) == 1)
+            #expect(member.server.logText.contains(".wal is damaged: the record at offset") && !member.has("store"))
+            try invertSector()
+
+            try await member.start(.martlet)
+            #expect(try await MovingMember.checksums(in: member.dataDirectory + "/etcd-files") == sums)
+        }
+
+        @Test("an alarm stays through both conversions and a restore")
+        func alarm() async throws {
+            let member = try await filled()
+            let file = member.folder.path("snapshot")
+            func expectAlarm(on kind: TestServer.Kind) async throws {
+                member.kind = kind
+                try member.server.launch()
+                try await eventually("\(kind) has the alarm") {
+                    let alarms = try? await member.server.asRoot { try await $0.alarm(.init()).alarms }
+                    return alarms?.map(\.alarm) == [.corrupt]
+                }
+            }
+            _ = try await member.server.asRoot {
+                try await $0.alarm(.with { ($0.action, $0.alarm) = (.activate, .corrupt) })
+            }
+            try await Tool.succeed(["--endpoints", member.server.endpoint, "snapshot", "save", file])
+            await member.server.terminate()
+            try await expectAlarm(on: .martlet)
+            await member.server.killHard()
+            try await member.migrateToEtcd()
+            try await expectAlarm(on: .etcd)
+            await member.server.killHard()
+            member.removeData()
+            try await Tool.succeed(["snapshot", "restore", file] + member.directoryFlags + member.identityFlags)
+            try await expectAlarm(on: .martlet)
+        }
+
+        @Test("three killed members with different logs move to Martlet and back, and keep every acknowledged write")
+        func cluster() async throws {
+            let ports = try (0..<3).map { _ in try Ports.free() }
+            let members = try (0..<3).map { try MovingMember(peerPorts: ports, place: $0) }
+            var (written, identity) = (0, [UInt64]())
+            func write(_ count: Int) async throws {
+                // The cluster may have to elect a leader first.
+                let client = try members[0].server.client(timeoutSeconds: 2)
+                for number in written..<written + count {
+                    try await eventually("a write succeeds") { (try? await client.put("/\(number)", "v")) != nil }
+                }
+                written += count
+                await client.close()
+            }
+            for (round, kind) in [TestServer.Kind.etcd, .martlet, .etcd].enumerated() {
+                for member in members {
+                    if round == 2 { try await member.migrateToEtcd() }
+                    member.kind = kind
+                    try member.server.launch()
+                }
+                for member in members { try await member.server.waitUntilServing() }
+                if round == 0 { identity = try await members[0].server.identity() }
+                #expect(try await members[0].server.identity() == identity)
+                try await write(10)
+                let state = try await members[0].server.state()
+                #expect(try await members[0].server.asRoot { try await $0.list("/").count } == Int64(written))
+                for member in members { #expect(try await member.server.state() == state) }
+                if round == 2 { break }
+                await members[2].server.terminate()
+                try await write(10)
+                for member in members { member.server.signal(SIGKILL) }
+                for member in members { await member.server.killHard() }
+            }
+        }
+    }
+}
