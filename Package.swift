@@ -146,7 +146,7 @@ let package = Package(
             [
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
-                "DataTransfer", "CCurl",
+                "DataTransfer", "CCurl", "CZlib",
                 "Peers", "CLibYAML", "COpenSSL", "CPlatform", nio, posix, logging, collections,
             ]),
         executable("martlet", ["Server", "IOInterfaces"]),
@@ -252,7 +252,7 @@ let package = Package(
             "ServerTests",
             [
                 "TestSupport", "ServerProcesses", "Server", "MemberCore", "StateMachine", "Client", "Transport",
-                "EtcdAPI", "Primitives", "Wire", nio, posix, concurrencyHelpers, protobuf,
+                "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,
             ]),
         tests(
             "ClusterTests",

@@ -25,6 +25,31 @@ etcd-3.5.1:
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
   - case: kubernetes/etcd-15220-progress-while-unsynced
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
+# Tests of etcd v3.7.1 itself (tests/common, tests/e2e) that fail with Martlet as the `etcd` binary, because their subject
+# does not exist here.
+martlet-in-etcd-tests:
+  - case: TestAuthority
+    reason: The test reads the debug output of Go's HTTP/2 library (GODEBUG=http2debug=2) in the server's log.
+  - case: TestNoMetricsMissing
+    reason: The test demands the metrics of Go's runtime, of bbolt, of the v2 store and of the gRPC proxy. docs/metrics.md lists all that are absent.
+  - case: TestBreakConsistentIndexNewerThanSnapshot
+    reason: The test replaces the bbolt file member/snap/db by an older copy. Martlet's store is an LMDB file.
+  - case: TestCompactHashCheckDetectCorruption
+    reason: The test changes records in the member's bbolt file.
+  - case: TestCompactHashCheckDetectCorruptionWithFeatureGate
+    reason: The test changes records in the member's bbolt file.
+  - case: TestEtcdCorruptHash
+    reason: The test changes records in the member's bbolt file.
+  - case: TestPeriodicCheckDetectsCorruption
+    reason: The test changes records in the member's bbolt file.
+  - case: TestHTTPLivezReadyzHandler
+    reason: Its case "corrupt" changes records in the member's bbolt file.
+  - case: TestForceNewCluster_MemberCount
+    reason: Its last step reads the members from the bbolt file.
+  - case: TestCtlV3DefragOffline
+    reason: etcdutl defragments the bbolt file of a stopped member.
+  - case: TestEtctlutlMigrate
+    reason: etcdutl changes the schema of the bbolt file of a stopped member.
 etcd-3.4.23:
   - case: kubernetes/etcd-17529-no-starvation
     reason: etcd of this version now and then leaves the old pair out of an event of a watch that catches up (etcd#10681, k8s#76675).

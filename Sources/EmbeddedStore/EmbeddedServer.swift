@@ -52,7 +52,7 @@ final class EmbeddedServer: Sendable {
             guard let endpoint = Endpoint("unix://\(socket)") else {
                 throw ObjectStoreError(.other, "no endpoint at \(socket)")
             }
-            let logs = LogQueue(descriptors: [])
+            let logs = LogQueue()
             let logger = options.logger ?? Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
             let server = try await MartletServer.start(configuration, logger: logger, logQueue: logs)
             let bound = zip(options.clientURLs, server.addresses.dropFirst())

@@ -48,7 +48,7 @@ final class ClientCertificateCheck: ChannelInboundHandler {
         }
         guard let peer = done.peer else { return pass(context, done, held: []) }
         let reason = peer.refusal(allowedHostnames: tls.allowedHostnames, allowedCommonNames: tls.allowedCommonNames)
-        if let reason { return refuse(context, reason) }
+        if let reason { return refuse(context, "client certificate authentication failed: \(reason)") }
         guard !tls.skipsClientSANVerification, let address = context.remoteAddress?.unmapped.ipAddress
         else {
             return pass(context, done, held: [])

@@ -121,10 +121,11 @@ final class PeerCore: Sendable {
     /// Logs a connection rejected by TLS or by `ClientCertificateCheck`, with etcd's message and fields, unless the
     /// reason is the same as the last time.
     func logRejection(_ address: SocketAddress?, _ reason: String) {
-        let address = address.map { "\($0.ipAddress ?? "")" } ?? "unknown"
-        guard reasons.shouldLog("from unknown \(address)", reason) else { return }
+        let host = address.map { $0.ipAddress ?? "" } ?? "unknown"
+        guard reasons.shouldLog("from unknown \(host)", reason) else { return }
         logger.warning(
-            "rejected connection on peer endpoint", metadata: ["remote-addr": "\(address)", "error": "\(reason)"])
+            "rejected connection on peer endpoint",
+            metadata: ["remote-addr": "\(address?.hostAndPort ?? "unknown")", "error": "\(reason)"])
     }
 
     func noteAccepted(_ who: String, address: SocketAddress?) {

@@ -243,21 +243,26 @@ final class PeerLink: @unchecked Sendable {
         if case .stopped = phase { return }
         let limits = core.limits
         // The URL that was dialled. `urls` may have changed since.
-        let url = shared.withLockedValue { shared in
-            let now = NIODeadline.now()
-            if shared.status.isConnected || shared.status.lastError == nil { shared.status.changedAt = now }
+        let (url, wasConnected) = shared.withLockedValue { shared in
+            let (now, wasConnected) = (NIODeadline.now(), shared.status.isConnected)
+            if wasConnected || shared.status.lastError == nil { shared.status.changedAt = now }
             shared.status.isConnected = false
             shared.status.lastError = reason
             shared.status.failures += 1
             shared.reach = .down
             shared.streamBytes = 0
             shared.status.messagesDropped += UInt64(shared.queue.shed(controlMax: limits.controlMessagesKeptMax))
-            return shared.status.url
+            return (shared.status.url, wasConnected)
+        }
+        if wasConnected {
+            core.logger.warning(
+                "peer became inactive (message send to peer failed)",
+                metadata: ["peer-id": "\(name)", "error": "\(reason)"])
         }
         if core.reasons.shouldLog("to \(name)", reason) {
             core.logger.warning(
-                "cannot talk to a peer",
-                metadata: ["peer": "\(name)", "url": "\(url)", "reason": "\(reason)"])
+                "prober detected unhealthy status",
+                metadata: ["remote-peer-id": "\(name)", "url": "\(url)", "error": "\(reason)"])
         }
         core.delegate?.unreachable(member)
         urlIndex += 1
@@ -374,7 +379,7 @@ final class PeerLink: @unchecked Sendable {
             failedRounds = 0
             core.reasons.recovered("to \(name)")
             let url = open.connection.url?.description ?? "a connection that the peer has lent"
-            core.logger.info("connected to a peer", metadata: ["peer": "\(name)", "url": "\(url)"])
+            core.logger.info("peer became active", metadata: ["peer-id": "\(name)", "url": "\(url)"])
         }
         lend(through: open.connection)
         core.delegate?.probed(by: member, bytes: Bytes(copying: result.message))

@@ -113,7 +113,7 @@ final class SnapshotReceiving: @unchecked Sendable {
             guard let delegate = core.delegate, !core.isStopping else { throw PeerProtocol.stopping }
             let sink = try delegate.beginSnapshot(message, from: stream.member)
             session = Session(id: id, message: message, sender: stream.member, sink: sink, stream: stream)
-            log(.info, "receiving a snapshot", stream.member, message, [:])
+            log(.info, "receiving database snapshot", stream.member, message, [:])
             stream.accepted(consumed: 0)
         } catch {
             log(.warning, "refused a snapshot", stream.member, message, ["reason": "\(error)"])
@@ -150,7 +150,9 @@ final class SnapshotReceiving: @unchecked Sendable {
         do { try sink.finish() } catch { return failed(RPCStatus(.dataLoss, "\(error)")) }
         self.session?.sink = nil
         core.link(stream.member)?.note { $0.snapshotsReceived += 1 }
-        log(.info, "received a snapshot", stream.member, session.message, ["bytes": "\(session.consumed)"])
+        log(
+            .info, "received and saved database snapshot", stream.member, session.message,
+            ["bytes": "\(session.consumed)"])
         stream.finished(consumed: session.consumed)
     }
 
@@ -178,7 +180,9 @@ final class SnapshotReceiving: @unchecked Sendable {
     /// Aborts the session because the received bytes are wrong or the sink has failed.
     private func failed(_ status: RPCStatus) {
         guard let session else { return }
-        log(.warning, "receiving a snapshot failed", session.sender, session.message, ["reason": "\(status.message)"])
+        log(
+            .warning, "failed to save incoming database snapshot", session.sender, session.message,
+            ["reason": "\(status.message)"])
         drop(status)
     }
 

@@ -369,7 +369,7 @@ final class SnapshotSending: @unchecked Sendable {
         if case .done = phase { return }
         if !core.isStopping {
             core.logger.warning(
-                "sending a snapshot failed",
+                "failed to send database snapshot",
                 metadata: [
                     "peer": "\(link.name)", "index": "\(request.snapshot?.index.rawValue ?? 0)",
                     "consumed-bytes": "\(acknowledged)", "reason": "\(reason)",
@@ -387,7 +387,7 @@ final class SnapshotSending: @unchecked Sendable {
         closeConnection()
         if succeeded {
             core.logger.info(
-                isNotNeeded ? "a snapshot is not needed" : "sent a snapshot",
+                isNotNeeded ? "a snapshot is not needed" : "sent database snapshot",
                 metadata: [
                     "peer": "\(link.name)", "bytes": "\(produced)", "compressed-chunks": "\(compressedChunks)",
                     "stored-chunks": "\(storedChunks)",

@@ -10,6 +10,8 @@ package enum MetaKeys {
     package static let founding: Bytes = "founding"
     /// See `TermHistory`. Absent in a store to which only an earlier version has applied entries.
     package static let terms: Bytes = "terms"
+    /// The target version of a downgrade, as text. Absent unless one is enabled.
+    package static let downgrade: Bytes = "downgrade"
     /// One record for each member, see `MemberCodec`.
     package static let memberPrefix: Bytes = "member/"
     /// One record for each lease, see `LeaseRecord`.

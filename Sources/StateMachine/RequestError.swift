@@ -14,6 +14,8 @@ package enum RequestError: Error, Sendable, Hashable {
     case requestTooLarge
     /// The request is not a valid protobuf message of its type.
     case malformed
+    /// The request names an action that does not exist.
+    case unknownMethod
 
     // Errors of the store.
     case compacted
@@ -38,7 +40,7 @@ package enum RequestError: Error, Sendable, Hashable {
     case notSupportedForLearner
     case malformedDowngradeTarget
     case invalidDowngradeTarget
-    case noDowngrade
+    case downgradeInProgress
     /// A change of the membership was refused, with the reason.
     case membership(MembershipError)
     /// The request's user, or a change of users and roles, with the reason.

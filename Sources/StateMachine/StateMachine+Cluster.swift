@@ -2,7 +2,7 @@ import MVCC
 import Primitives
 import Wire
 
-/// Alarms, and the attributes that members publish.
+/// Alarms, downgrades, and the attributes that members publish.
 extension StateMachine {
     /// `etcdserverpb.AlarmRequest.AlarmAction`.
     package enum AlarmAction {
@@ -37,6 +37,15 @@ extension StateMachine {
             header: header(revision: store.currentRevision),
             alarms: concerned.map { AlarmMember(memberID: $0.member.rawValue, alarm: $0.kind.apiType) }
         ).encoded()
+    }
+
+    /// Enables or cancels a downgrade. Of two concurrent requests to enable one, the second is refused.
+    func downgrade(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> Bytes {
+        let request = try decoding { () throws(WireError) in try DowngradeInfo(decoding: bytes) }
+        if request.enabled, store.meta(MetaKeys.downgrade) != nil { throw .refused(.downgradeInProgress) }
+        store.setMeta(MetaKeys.downgrade, request.enabled ? Bytes(Array(request.targetVersion.utf8)) : nil)
+        publish()
+        return Bytes()
     }
 
     /// Stores the name and the client URLs that a member publishes.

@@ -51,6 +51,8 @@ package struct PublishedState: Sendable {
     package var members: [ClusterMember] = []
     /// The IDs of removed members, ascending. They are never used again.
     package var removed: [MemberID] = []
+    /// See `MetaKeys.downgrade`.
+    package var downgradeTarget: String?
 
     /// Returns whether a CORRUPT alarm applies to `member`. That member then refuses its clients, and the others
     /// continue. An alarm for an unknown member, such as 0, applies to all members.
@@ -60,6 +62,14 @@ package struct PublishedState: Sendable {
 
     private func isUnknown(_ member: MemberID) -> Bool {
         !members.contains { $0.id == member } && !removed.contains(member)
+    }
+}
+
+extension PublishedState {
+    fileprivate init(_ alarms: AlarmTable, _ table: MemberTable, _ store: Store) {
+        self.init(
+            alarms: alarms.active, members: table.members, removed: table.removed,
+            downgradeTarget: store.meta(MetaKeys.downgrade).map { String(decoding: $0.array, as: UTF8.self) })
     }
 }
 
@@ -127,7 +137,7 @@ package final class StateMachine: Sendable {
         } catch {
             throw .unreadable(key: MetaKeys.leasePrefix, detail: "\(error)")
         }
-        let state = PublishedState(alarms: alarms.active, members: table.members, removed: table.removed)
+        let state = PublishedState(alarms, table, store)
         isCorrupt = state.isCorrupt(identity.memberID)
         published = Mutex(state)
         do {
@@ -262,7 +272,8 @@ package final class StateMachine: Sendable {
         case .leaseCheckpoint(let bytes): return .response(try leaseCheckpoint(bytes))
         case .alarm(let bytes): return .response(try alarm(bytes))
         case .clusterMemberAttrSet(let bytes): return .response(try memberAttributes(bytes))
-        case .clusterVersionSet, .downgradeInfoSet: return .response(Bytes())
+        case .downgradeInfoSet(let bytes): return .response(try downgrade(bytes))
+        case .clusterVersionSet: return .response(Bytes())
         case .other(let fieldNumber, let bytes):
             return .response(try changeAuth(fieldNumber, bytes, by: caller, now: now))
         case .none, .range: throw .refused(.malformed)
@@ -271,7 +282,7 @@ package final class StateMachine: Sendable {
 
     /// Publishes alarms and members to other threads.
     func publish() {
-        let state = PublishedState(alarms: alarms.active, members: table.members, removed: table.removed)
+        let state = PublishedState(alarms, table, store)
         isCorrupt = state.isCorrupt(identity.memberID)
         published.withLock { $0 = state }
     }

@@ -35,7 +35,7 @@ struct PeerPolicy: Sendable {
             )
         }
         return leaf.refusal(allowedHostnames: allowedHostnames, allowedCommonNames: allowedCommonNames)
-            .map { (X509_V_ERR_APPLICATION_VERIFICATION, $0) }
+            .map { (X509_V_ERR_CERT_REJECTED, $0) }
     }
 }
 

@@ -257,7 +257,7 @@ struct TLSSession: ~Copyable {
         phase = .failed
         let (text, alert) = TLSError.takeReason()
         if let refusal = verifier.refusal { return .failed(TLSError(.peerCertificate, refusal)) }
-        if alert != 0 { return .failed(TLSError(.alert, "the peer sent the alert \"\(text)\"")) }
+        if alert != 0 { return .failed(TLSError(.alert, "remote error: tls: \(text)")) }
         if !wasHandshaking { return .failed(TLSError(.record, "bad record: \(text)")) }
         if role == .server, context.configuration.verifiesPeer, SSL_get0_peer_certificate(ssl) == nil,
             text == "peer did not return a certificate"

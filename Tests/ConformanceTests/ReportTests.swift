@@ -74,7 +74,8 @@ extension ConformanceTests {
             let file = ConformanceTests.casesFolder + "/../deviations.yaml"
             let root = try Value(yaml: try String(contentsOfFile: file, encoding: .utf8), file: file)
             let ids = Set(try Suite.load(folder: ConformanceTests.casesFolder).map(\.id))
-            for server in root.fields ?? [] {
+            // One list names tests of etcd, which are not in this repository.
+            for server in root.fields ?? [] where server.name != "martlet-in-etcd-tests" {
                 for entry in server.value.list ?? [] {
                     let id = entry["case"]?.text ?? ""
                     let isKnown = id.hasSuffix("*") ? ids.contains { $0.hasPrefix(id.dropLast()) } : ids.contains(id)

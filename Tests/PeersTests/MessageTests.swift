@@ -90,7 +90,7 @@ import Transport
         #expect(try await eventually { b.received(from: a).count == 100 })
         let indexes: [UInt64] = b.received(from: a).map(\.index.rawValue)
         #expect(indexes == Array(0..<100))
-        #expect(a.log.lines("connected to a peer").count == 2)
+        #expect(a.log.lines("peer became active").count == 2)
         await a.network.stop()
         await b.network.stop()
     }
@@ -136,9 +136,12 @@ import Transport
         for number in 1...1000 { a.network.send([a.heartbeat(to: b, number), a.append(to: b, number)]) }
         let status = try #require(a.status(b))
         #expect(status.queuedBytes < 10_000 && status.messagesDropped >= 1968)
-        #expect(try await eventually { a.log.lines("cannot talk to a peer", "peer=2", "refused").count == 1 })
+        #expect(
+            try await eventually {
+                a.log.lines("prober detected unhealthy status", "remote-peer-id=2", "refused").count == 1
+            })
         #expect(try await eventually { a.status(b)?.failures ?? 0 >= 3 })
-        #expect(a.log.lines("cannot talk to a peer").count == 1)
+        #expect(a.log.lines("prober detected unhealthy status").count == 1)
         let back = try await TestMember(2, port: port.number)
         #expect(try await eventually { back.received(from: a).count == 32 })
         let numbers: [UInt64] = back.received(from: a).map(\.commit.rawValue)
@@ -160,7 +163,7 @@ import Transport
         // The next URL is tried at once, so the test cannot rely on seeing the time without a connection.
         #expect(try await eventually { a.isConnected(to: b) && a.status(b)?.url == b.url })
         // There is one line, unless the machine was suspended for a second. Another test covers repeated lines.
-        #expect(!a.log.lines("cannot talk to a peer", "url=\(stalled)", "no answer to a probe").isEmpty)
+        #expect(!a.log.lines("prober detected unhealthy status", "url=\(stalled)", "no answer to a probe").isEmpty)
         a.network.send([a.heartbeat(to: b, 1)])
         #expect(try await eventually { !b.received(from: a).isEmpty })
         await a.network.stop()
@@ -228,11 +231,14 @@ import Transport
     private func expectRefused(
         _ a: TestMember, by b: TestMember, _ theirs: String, _ ours: String
     ) async throws {
-        #expect(try await eventually { !a.log.lines("warning cannot talk to a peer", "peer=2", theirs).isEmpty })
+        #expect(
+            try await eventually {
+                !a.log.lines("warning prober detected unhealthy status", "remote-peer-id=2", theirs).isEmpty
+            })
         #expect(try await eventually { !b.log.lines("warning refused a peer", "address=127.0.0.1", ours).isEmpty })
         #expect(try await eventually { a.status(b)?.failures ?? 0 >= 4 })
         a.network.send([a.heartbeat(to: b, 1)])
-        #expect(a.log.lines("cannot talk to a peer").count == 1)
+        #expect(a.log.lines("prober detected unhealthy status").count == 1)
         #expect(b.log.lines("refused a peer").count == 1)
         #expect(b.received(from: a).isEmpty && !a.isConnected(to: b))
         await a.network.stop()
@@ -252,7 +258,8 @@ import Transport
         // The URL of member 2 leads to member 3.
         a.network.setMembers([(b.id, [c.url])])
         let text = "the call is for member 2, but this is 3"
-        #expect(try await eventually { !a.log.lines("cannot talk to a peer", "peer=2", text).isEmpty })
+        #expect(
+            try await eventually { !a.log.lines("prober detected unhealthy status", "remote-peer-id=2", text).isEmpty })
         #expect(try await eventually { !c.log.lines("refused a peer", "peer=1", text).isEmpty })
         for member in [a, b, c] { await member.network.stop() }
     }

@@ -145,7 +145,7 @@ import Transport
         #expect(pair.sinks.state.withLockedValue { $0.begun } == 0)
         #expect(pair.b.recorder[\.needless].map(\.snapshot?.index) == [LogIndex(1), LogIndex(60)])
         #expect(pair.a.status(pair.b)?.snapshotsSendFailed == 0)
-        #expect(pair.a.log.lines("sending a snapshot failed").isEmpty)
+        #expect(pair.a.log.lines("failed to send database snapshot").isEmpty)
         await pair.stop()
     }
 
@@ -189,8 +189,8 @@ import Transport
         // The sender gets the error after the receiver has removed all data.
         #expect(pair.finished() == nil && pair.sinks.state.withLockedValue { $0.aborted } == 1)
         #expect(!FileManager.default.fileExists(atPath: pair.sinks.path))
-        #expect(pair.b.log.lines("receiving a snapshot failed", "peer=1", "damaged").count == 1)
-        #expect(pair.a.log.lines("sending a snapshot failed", "peer=2", "damaged").count == 1)
+        #expect(pair.b.log.lines("failed to save incoming database snapshot", "peer=1", "damaged").count == 1)
+        #expect(pair.a.log.lines("failed to send database snapshot", "peer=2", "damaged").count == 1)
         #expect(pair.a.status(pair.b)?.snapshotsSendFailed == 1 && pair.b.status(pair.a)?.snapshotsReceiveFailed == 1)
         await pair.stop()
     }
@@ -227,7 +227,7 @@ import Transport
         try await eventLoopsCameRound()
         mayGoOn.withLockedValue { $0 = true }
         #expect(try await eventually { c.results == [false] && pair.a.results == [false, true] })
-        #expect(c.log.lines("sending a snapshot failed", "busy: a snapshot from 1 is being received").count == 1)
+        #expect(c.log.lines("failed to send database snapshot", "busy: a snapshot from 1 is being received").count == 1)
         c.network.send([c.snapshotRequest(to: pair.b)])
         #expect(try await eventually { c.results == [false, true] })
         #expect(pair.sinks.state.withLockedValue { $0.begun } == 2)
@@ -293,7 +293,7 @@ import Transport
         let pair = try await Pair()
         let image = try Image.noise(bytes: 3_000_000, seed: 8)
         let request = pair.a.snapshotRequest(to: pair.b)
-        let failures = { (reason: String) in pair.a.log.lines("sending a snapshot failed", reason).count }
+        let failures = { (reason: String) in pair.a.log.lines("failed to send database snapshot", reason).count }
         // There is no snapshot to send.
         pair.a.network.send([request])
         #expect(try await eventually { pair.a.results.count == 1 })

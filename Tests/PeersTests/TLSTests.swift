@@ -237,8 +237,11 @@ final class OpenSSL: @unchecked Sendable {
             a.network.setMembers([(b, ["https://127.0.0.1:\(port)"])])
             #expect(
                 try await eventually {
-                    a.log.lines("warning cannot talk to a peer", "peer=2", "url=https://127.0.0.1:\(port)", reason)
-                        .count
+                    a.log.lines(
+                        "warning prober detected unhealthy status", "remote-peer-id=2", "url=https://127.0.0.1:\(port)",
+                        reason
+                    )
+                    .count
                         == 1
                 }, "\(a.log.lines()) \(server.text)")
             #expect(a.network.statuses()[0].isConnected == false)
@@ -258,10 +261,12 @@ final class OpenSSL: @unchecked Sendable {
         let b = try await TestMember(2, tls: files.tls("m2"))
         a.knows((b, b.url))
         #expect(
-            try await eventually { !a.log.lines("cannot talk to a peer", "peer=2", "certificate required").isEmpty },
+            try await eventually {
+                !a.log.lines("prober detected unhealthy status", "remote-peer-id=2", "certificate required").isEmpty
+            },
             "\(a.log.lines())")
         #expect(try await eventually { a.status(b)?.failures ?? 0 >= 4 })
-        #expect(a.log.lines("cannot talk to a peer").count == 1, "\(a.log.lines())")
+        #expect(a.log.lines("prober detected unhealthy status").count == 1, "\(a.log.lines())")
         #expect(b.log.lines("rejected connection on peer endpoint", "gave no certificate").count == 1)
         #expect(b.log.lines("rejected connection on peer endpoint").count == 1)
         await stop(a, b)
@@ -277,8 +282,12 @@ final class OpenSSL: @unchecked Sendable {
         #expect(
             try await eventually { !b.log.lines("rejected connection on peer endpoint", "HTTP/2 without TLS").isEmpty },
             "\(b.log.lines())")
-        #expect(try await eventually { !b.log.lines("cannot talk to a peer", "peer=1").isEmpty }, "\(b.log.lines())")
-        #expect(try await eventually { !a.log.lines("cannot talk to a peer", "peer=2").isEmpty }, "\(a.log.lines())")
+        #expect(
+            try await eventually { !b.log.lines("prober detected unhealthy status", "remote-peer-id=1").isEmpty },
+            "\(b.log.lines())")
+        #expect(
+            try await eventually { !a.log.lines("prober detected unhealthy status", "remote-peer-id=2").isEmpty },
+            "\(a.log.lines())")
         await stop(a, b)
     }
 
@@ -304,9 +313,13 @@ final class OpenSSL: @unchecked Sendable {
                 try await eventually { !a.log.lines("rejected connection on peer endpoint", reason).isEmpty },
                 "\(a.log.lines())")
             // Both sides log the reason.
-            #expect(try await eventually { !c.log.lines("cannot talk to a peer", reason).isEmpty }, "\(c.log.lines())")
+            #expect(
+                try await eventually { !c.log.lines("prober detected unhealthy status", reason).isEmpty },
+                "\(c.log.lines())")
             b.knows((c, c.url))
-            #expect(try await eventually { !b.log.lines("cannot talk to a peer", reason).isEmpty }, "\(b.log.lines())")
+            #expect(
+                try await eventually { !b.log.lines("prober detected unhealthy status", reason).isEmpty },
+                "\(b.log.lines())")
             await stop(a, b, c)
         }
     }
@@ -320,7 +333,9 @@ final class OpenSSL: @unchecked Sendable {
         let b = try await TestMember(2, tls: files.tls("m2"))
         b.knows((a, a.url))
         #expect(try await eventually { !a.log.lines("rejected connection on peer endpoint", "revoked").isEmpty })
-        #expect(try await eventually { !b.log.lines("cannot talk to a peer", "revoked").isEmpty }, "\(b.log.lines())")
+        #expect(
+            try await eventually { !b.log.lines("prober detected unhealthy status", "revoked").isEmpty },
+            "\(b.log.lines())")
         await stop(a, b)
     }
 
@@ -348,7 +363,9 @@ final class OpenSSL: @unchecked Sendable {
             #expect(
                 try await eventually { !a.log.lines("rejected connection on peer endpoint", reason).isEmpty },
                 "\(a.log.lines())")
-            #expect(try await eventually { !b.log.lines("cannot talk to a peer", reason).isEmpty }, "\(b.log.lines())")
+            #expect(
+                try await eventually { !b.log.lines("prober detected unhealthy status", reason).isEmpty },
+                "\(b.log.lines())")
             #expect(b.isConnected(to: a) == false)
         }
         await stop(a, b)
@@ -387,7 +404,7 @@ final class OpenSSL: @unchecked Sendable {
         // The files are checked once a second, and only when there is a new connection.
         try await Task.sleep(nanoseconds: 1_100_000_000)
         proxy.cut()
-        #expect(try await eventually { a.log.lines("connected to a peer").count == 2 }, "\(a.log.lines())")
+        #expect(try await eventually { a.log.lines("peer became active").count == 2 }, "\(a.log.lines())")
         #expect(a.log.lines("peer certificates were reloaded").count >= 1)
         #expect(b.log.lines("peer certificates were reloaded").count == 1)
         let c = try await TestMember(3, tls: old.tls("old"))

@@ -33,7 +33,7 @@ private final class Member {
         configuration.unsafeNoFsync = true
         server = try await MartletServer.start(
             configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
-            logQueue: LogQueue(descriptors: []))
+            logQueue: LogQueue())
         let port = try #require(server.addresses.first?.port)
         client = Self.client(port: port, group)
     }
@@ -74,7 +74,8 @@ private final class Member {
             dispatcher: { eventLoop in
                 let made = SnapshotService(
                     store: stateMachine.store, identity: stateMachine.identity, inboxes: inboxes,
-                    durations: Histogram(first: 0.01, count: 17), limits: limits)
+                    durations: Histogram(first: 0.01, count: 17), version: ClusterVersion(stateMachine: stateMachine),
+                    logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() }, limits: limits)
                 service.withLock { $0 = NIOLoopBound(made, eventLoop: eventLoop) }
                 return SnapshotDispatcher(made)
             })

@@ -23,6 +23,12 @@ package enum HTTPProbe {
         return Answer(status: answer.status, headers: headers, body: answer.text)
     }
 
+    /// Makes a POST request on a new connection.
+    package static func post(port: Int, _ path: String, _ body: String) async throws -> Answer {
+        let head = "POST \(path) HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
+        return try await send(port: port, head + body)
+    }
+
     /// One request, which asks for the end of the connection, on a connection of its own.
     package static func send(port: Int, _ request: String, timeoutSeconds: Int = 60) async throws -> Answer {
         let bytes = try await exchange(port: port, Array(request.utf8), timeoutSeconds: timeoutSeconds)

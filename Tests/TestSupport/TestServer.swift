@@ -123,6 +123,13 @@ package final class TestServer: Sendable {
     package var logText: String { Shell.read(logPath) }
     package var logTail: String { "log of \(kind), \(logPath):\n" + String(logText.suffix(3000)) }
 
+    /// Waits for a line of the log that contains all of `parts`.
+    package func waitForLog(_ parts: String...) async throws {
+        try await eventually("the log has a line with \(parts)") {
+            logText.split(separator: "\n").contains { line in parts.allSatisfy { line.contains($0) } }
+        }
+    }
+
     /// Ends the process and removes its files.
     package func discard() async {
         await killHard()

@@ -331,7 +331,7 @@ struct AbuseTests {
         #expect(Probe(server).call("/test.T/Echo", [1]).status == 0)
     }
 
-    @Test func listenersWithoutGRPCSpeakHTTP1Only() throws {
+    @Test func listenersWithoutGRPCAndTLSSpeakHTTP1Only() throws {
         let server = try EmbeddedServer(isGRPCEnabled: false)
         server.send(RawFrames.start)
         #expect(!server.isOpen)

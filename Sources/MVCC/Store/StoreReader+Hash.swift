@@ -42,6 +42,9 @@ extension StoreState {
 extension Store {
     /// True if a compaction waits for `StoreReader.hashCompactions`.
     package var hasUnhashedCompactions: Bool { withState { !$0.unhashed.isEmpty } }
+
+    /// The hashes of the last compactions since the store was opened, oldest first.
+    package var compactionHashes: [KeyValueHash] { withState { Array($0.hashes) } }
 }
 
 /// The hash function of etcd's HashKV: CRC-32C over the name of the bucket, and then for each revision its 17-byte key

@@ -86,6 +86,10 @@ package struct ApplyUpkeep {
     package var mustHashCompactions = false
     /// Everything that compactions up to this revision removed is gone from memory.
     package var sweptRevision: Int64?
+    /// The number of versions that a step of a sweep has removed; nil without a step.
+    package var sweptVersions: Int?
+    /// The time until the next step of a sweep that pauses.
+    package var sweepPauseNanoseconds: UInt64?
     /// There is more to sweep: the next turn may follow at once.
     package var hasMore = false
 }

@@ -33,6 +33,7 @@ package struct ApplyTurn {
     private static let persistBytes = 16 << 20
     private let stateMachine: StateMachine
     private let sweepKeys: Int
+    private let sweepPauseNanoseconds: UInt64
     private let fault: Fault?
     private var waitingReads: [(context: UInt64, index: LogIndex)] = []
     private var spaceAlarms: SpaceAlarms
@@ -43,15 +44,22 @@ package struct ApplyTurn {
     private var toldFounding: UInt64
     /// Another thread hashes compactions, or is about to.
     private var isHashing = false
+    /// The earliest time for the next step of a sweep.
+    private var nextSweep: UInt64 = 0
 
     private var store: Store { stateMachine.store }
 
     /// - Parameters:
     ///   - sweepKeys: keys looked at in one step of removing history. 512 take some tenths of a millisecond.
+    ///   - sweepPauseNanoseconds: the time between two steps of a sweep.
     ///   - fault: nil in production.
-    package init(stateMachine: StateMachine, quota: SpaceQuota, sweepKeys: Int = 512, fault: Fault? = nil) {
+    package init(
+        stateMachine: StateMachine, quota: SpaceQuota, sweepKeys: Int = 512, sweepPauseNanoseconds: UInt64 = 0,
+        fault: Fault? = nil
+    ) {
         self.stateMachine = stateMachine
         self.sweepKeys = sweepKeys
+        self.sweepPauseNanoseconds = sweepPauseNanoseconds
         self.fault = fault
         spaceAlarms = SpaceAlarms(quota: quota, member: stateMachine.identity.memberID, fault: fault)
         published = AppliedView(stateMachine)
@@ -138,17 +146,21 @@ package struct ApplyTurn {
         upkeep.liveBytes = numbers.liveBytes
         upkeep.wakesStore = numbers.unpersistedBytes >= Self.persistBytes
         spaceAlarms.watch(numbers, published, view, now: now, into: &upkeep)
-        sweep(into: &upkeep)
+        if now >= nextSweep { sweep(versions: numbers.versions, now: now, into: &upkeep) }
+        if now < nextSweep { upkeep.sweepPauseNanoseconds = nextSweep - now }
         return upkeep
     }
 
     /// The hashing that the last `lookAfterStore` asked for cannot begin now. The next call asks again.
     package mutating func hashingRefused() { isHashing = false }
 
-    private mutating func sweep(into upkeep: inout ApplyUpkeep) {
+    private mutating func sweep(versions: Int, now: UInt64, into upkeep: inout ApplyUpkeep) {
         switch store.sweepStep(maxKeys: sweepKeys) {
-        case .more: upkeep.hasMore = true
+        case .more:
+            upkeep.sweptVersions = versions - store.numbers().versions
+            if sweepPauseNanoseconds == 0 { upkeep.hasMore = true } else { nextSweep = now + sweepPauseNanoseconds }
         case .finished(let revision):
+            upkeep.sweptVersions = versions - store.numbers().versions
             upkeep.sweptRevision = revision
             upkeep.wakesStore = true
             upkeep.hasMore = true

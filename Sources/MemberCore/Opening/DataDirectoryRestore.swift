@@ -224,7 +224,7 @@ package enum DataDirectoryRestore {
         let prefixes = [MetaKeys.memberPrefix, MetaKeys.removedPrefix, MetaKeys.alarmPrefix]
         meta.removeAll { entry in
             entry.key == MetaKeys.cluster || entry.key == MetaKeys.installed || entry.key == MetaKeys.founding
-                || entry.key == MetaKeys.terms
+                || entry.key == MetaKeys.terms || entry.key == MetaKeys.downgrade
                 || prefixes.contains { entry.key.array.starts(with: $0.array) }
         }
         meta.append(MetaChange(key: MetaKeys.cluster, value: Bytes(MetaKeys.bigEndian(clusterID))))

@@ -45,7 +45,7 @@ package enum ReplicaNote: Sendable {
     /// Another leader is known, or none, or this member has another role.
     case roleChanged(SoftState, term: Term)
     /// The leader's heartbeats to so many members were late by more than one interval.
-    case lateHeartbeats(members: Int)
+    case lateHeartbeats(members: Int, nanoseconds: UInt64)
     /// Leadership goes to another member because the process stops.
     case handsOverToStop(to: MemberID)
     /// Leadership goes to another member because this member's state is wrong.

@@ -105,7 +105,7 @@ package struct ReplicaTurn {
 
     private mutating func tick(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         if now - nextTick > options.tickNanoseconds, replica.isLeader, replica.hasPeers {
-            actions.notes.append(.lateHeartbeats(members: replica.progress.count - 1))
+            actions.notes.append(.lateHeartbeats(members: replica.progress.count - 1, nanoseconds: now - nextTick))
         }
         if replica.isLeader { leaveLeadership(now: now, view, into: &actions) }
         replica.handle(.tick)

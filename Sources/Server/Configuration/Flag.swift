@@ -113,6 +113,22 @@ extension Flag {
         }
     }
 
+    /// A duration for which 0 means the default.
+    static func positiveDuration(
+        _ name: String, _ help: String, default defaultText: String, _ path: Path<Double>
+    ) -> Flag {
+        custom(name, "DURATION", help, default: defaultText, form: .duration) {
+            (configuration, text) throws(ConfigurationError) in
+            let seconds = try duration(text)
+            configuration[keyPath: path] = seconds > 0 ? seconds : defaults[keyPath: path]
+        }
+    }
+
+    /// The flag that set a feature gate before etcd 3.6.
+    static func gate(_ name: String, _ gate: FeatureGate) -> Flag {
+        boolean(name, "the same as the gate \(gate.rawValue)", \.featureGates[gate])
+    }
+
     static func choice<C: RawRepresentable & Sendable>(_ name: String, _ help: String, _ path: Path<C>) -> Flag
     where C.RawValue == String {
         custom(name, "WORD", help, default: defaults[keyPath: path].rawValue) {

@@ -16,6 +16,11 @@ extension FlagTable {
     static let oldNames: [Flag] = [
         ("ca-file", "trusted-ca-file"), ("peer-ca-file", "peer-trusted-ca-file"), ("log-output", "log-outputs"),
         ("experimental-max-learners", "max-learners"),
+        ("experimental-compact-hash-check-time", "compact-hash-check-time"),
+        ("experimental-compaction-batch-limit", "compaction-batch-limit"),
+        ("experimental-compaction-sleep-interval", "compaction-sleep-interval"),
+        ("experimental-warning-apply-duration", "warning-apply-duration"),
+        ("experimental-warning-unary-request-duration", "warning-unary-request-duration"),
         ("experimental-peer-skip-client-san-verification", "peer-skip-client-san-verification"),
         ("experimental-watch-progress-notify-interval", "watch-progress-notify-interval"),
     ].map { old, current in
@@ -40,13 +45,6 @@ extension FlagTable {
         + Flag.ignored(
             "Skipping defragmentation: free space is reused while running",
             ["bootstrap-defrag-threshold-megabytes", "experimental-bootstrap-defrag-threshold-megabytes"])
-        + Flag.ignored("defragmentation stops no service", switches: ["experimental-stop-grpc-service-on-defrag"])
-        + Flag.ignored(
-            "compaction runs in steps bounded by time",
-            [
-                "compaction-batch-limit", "compaction-sleep-interval", "experimental-compaction-batch-limit",
-                "experimental-compaction-sleep-interval",
-            ])
         + Flag.ignored(
             "the store is not locked in memory", switches: ["memory-mlock", "experimental-memory-mlock"])
         + Flag.ignored(
@@ -55,32 +53,18 @@ extension FlagTable {
             "there is no v2 store", ["experimental-enable-v2v3"], switches: ["enable-v2"])
 
     private static let checks =
-        Flag.ignored(
-            "members always compare their states",
-            [
-                "corrupt-check-time", "compact-hash-check-time", "experimental-corrupt-check-time",
-                "experimental-compact-hash-check-time",
-            ], switches: ["experimental-compact-hash-check-enabled"])
+        Flag.ignored("members always compare their states", ["corrupt-check-time", "experimental-corrupt-check-time"])
         + Flag.ignored("every record is checked at start", switches: ["experimental-initial-corrupt-check"])
         + Flag.ignored(
             "remaining times of leases are always kept",
             switches: ["experimental-enable-lease-checkpoint", "experimental-enable-lease-checkpoint-persist"])
         + Flag.ignored(
-            "there is nothing to downgrade", ["downgrade-check-time", "experimental-downgrade-check-time"],
+            "a downgrade lasts until it is cancelled", ["downgrade-check-time", "experimental-downgrade-check-time"],
             switches: ["next-cluster-version-compatible"])
         + Flag.ignored("silent peers are found by probes", ["raft-read-timeout", "raft-write-timeout"])
 
     private static let logging =
         Flag.ignored("the log's level is chosen by --log-level", ["log-package-levels"], switches: ["debug"])
-        + Flag.ignored(
-            "log files are rotated by other programs, such as logrotate with copytruncate",
-            ["log-rotation-config-json"], switches: ["enable-log-rotation"])
-        + Flag.ignored(
-            "slow requests are counted in metrics",
-            [
-                "warning-apply-duration", "warning-unary-request-duration", "experimental-warning-apply-duration",
-                "experimental-warning-unary-request-duration",
-            ])
         + Flag.ignored("profile with perf", switches: ["enable-pprof"])
         + Flag.ignored(
             "there is no tracing",
@@ -127,6 +111,7 @@ extension FlagTable {
         guard ["", "write-only", "write-only-drop-data", "gone"].contains(text) else {
             throw ConfigurationError("invalid value \"\(text)\"")
         }
+        configuration.settingsWithoutEffect["v2-deprecation"] = "write-only"
         configuration.notes.append(
             "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, "
                 + "ignoring user input.")

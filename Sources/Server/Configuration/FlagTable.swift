@@ -5,10 +5,10 @@ import Primitives
 enum FlagTable {
     /// The settings with an effect, in the order of `--help`.
     static let groups: [(title: String, flags: [Flag])] = [
-        ("Member", member + [featureGates]), ("JSON over HTTP", http), ("Raft", raft), ("Limits", limits),
+        ("Member", member), ("JSON over HTTP", http), ("Raft", raft), ("Limits", limits),
         ("Compaction", compaction), ("TLS for clients", clientTLS), ("TLS for peers", peerTLS), ("Users", users),
         ("Logs and metrics", observability),
-        ("Backups", BackupSettings.flags), ("Unsafe", unsafe),
+        ("Backups", BackupSettings.flags), ("Feature gates", gates), ("Unsafe", unsafe),
     ]
 
     static let all: [Flag] = groups.flatMap(\.flags) + restricted + withoutEffect + oldNames
@@ -37,15 +37,12 @@ enum FlagTable {
         .urls("listen-peer-urls", "where peers connect", \.listenPeerURLs),
         .urls("initial-advertise-peer-urls", "peer URLs told to the cluster", \.initialAdvertisePeerURLs),
         .urls("listen-metrics-urls", "metrics and health without gRPC", \.listenMetricsURLs),
-        .urls("listen-client-http-urls", "client HTTP/1.1 away from the gRPC port", \.listenClientHTTPURLs),
+        .urls("listen-client-http-urls", "plain HTTP for clients, away from the gRPC port", \.listenClientHTTPURLs),
         .text("initial-cluster", "NAME=URL,...", "members at first start", default: "this member", \.initialCluster),
         .choice("initial-cluster-state", "new or existing", \.initialClusterState),
         .text(
             "initial-cluster-token", "TOKEN", "part of the cluster's identity, to tell clusters apart",
             \.initialClusterToken),
-        .boolean(
-            "experimental-set-member-localaddr", "dial other members from the address that is advertised to them",
-            \.setsMemberLocalAddress),
         .boolean("socket-reuse-port", "let another process listen on the same ports (SO_REUSEPORT)", \.reusesPort),
         .custom(
             "socket-reuse-address", "", "listen on addresses in state TIME_WAIT (SO_REUSEADDR); always done",
@@ -123,6 +120,12 @@ enum FlagTable {
             "auto-compaction-retention", "N",
             "history to keep: hours or a duration, or revisions; 0 is off; less is kept before writes are refused for space",
             \.autoCompactionRetention),
+        .custom("compaction-batch-limit", "N", "keys in one step of removing compacted history", default: "512") {
+            (configuration, text) throws(ConfigurationError) in
+            let count = try Flag.integer(text, 0...Int(Int32.max))
+            configuration.compactionStepKeys = count > 0 ? count : ServerConfiguration().compactionStepKeys
+        },
+        .duration("compaction-sleep-interval", "pause between two such steps", default: "0s", \.compactionPauseSeconds),
     ]
 
     private static let clientTLS: [Flag] = [
@@ -201,51 +204,48 @@ enum FlagTable {
             configuration.logLevel = level
         },
         .choice("log-format", "json or console", \.logFormat),
-        .custom("log-outputs", "LIST", "default, stderr, stdout, or files", default: "default") {
+        .custom("log-outputs", "LIST", "default, stderr, stdout, systemd/journal, or files", default: "default") {
             (configuration, text) throws(ConfigurationError) in
-            var outputs: [String] = []
-            for var output in text.split(separator: ",").map(\.trimmed) {
-                if output == "systemd/journal" {
-                    configuration.notes.append("--log-outputs: the journal takes what is written to standard error")
-                    output = "stderr"
-                }
-                if !outputs.contains(output) { outputs.append(output) }
+            var outputs: [LogDestination] = []
+            for output in text.split(separator: ",").map({ LogDestination($0.trimmed) }) where !outputs.contains(output)
+            {
+                outputs.append(output)
             }
             if outputs.isEmpty { throw ConfigurationError("names no output") }
             configuration.logOutputs = outputs
         },
+        .boolean("enable-log-rotation", "rotate the one file of --log-outputs", \.rotatesLog),
+        .custom(
+            "log-rotation-config-json", "JSON", "maxsize (MiB), maxage (days), maxbackups, localtime, compress",
+            default: #"{"maxsize":100}"#
+        ) { (configuration, text) throws(ConfigurationError) in
+            configuration.logRotation = text.isEmpty ? LogRotation() : try LogRotation(json: text)
+        },
+        .positiveDuration(
+            "warning-apply-duration", "warn of entries that take longer to apply", default: "100ms", \.slowApplySeconds),
+        .positiveDuration(
+            "warning-unary-request-duration", "warn of unary calls that take longer", default: "300ms",
+            \.slowCallSeconds),
         .choice("metrics", "basic or extensive", \.metricsLevel),
     ]
 
-    private static let gates: Set<String> = [
-        "StopGRPCServiceOnDefrag", "InitialCorruptCheck", "CompactHashCheck", "TxnModeWriteWithSharedBuffer",
-        "LeaseCheckpoint", "LeaseCheckpointPersist", "SetMemberLocalAddr", "FastLeaseKeepAlive", "PriorityRequest",
-        "AllAlpha", "AllBeta",
+    private static let gates: [Flag] = [
+        .custom(
+            "feature-gates", "GATE=BOOL,...",
+            "etcd's gates; CompactHashCheck, SetMemberLocalAddr and StopGRPCServiceOnDefrag have an effect"
+        ) { (configuration, text) throws(ConfigurationError) in
+            for gate in try configuration.featureGates.set(text) {
+                guard let reason = gate.reasonForNoEffect else { continue }
+                configuration.notes.append("--feature-gates: \(gate.rawValue) has no effect: \(reason)")
+            }
+        },
+        .positiveDuration(
+            "compact-hash-check-time", "time between the checks of CompactHashCheck", default: "1m",
+            \.compactHashCheckSeconds),
+        .gate("experimental-compact-hash-check-enabled", .compactHashCheck),
+        .gate("experimental-set-member-localaddr", .setMemberLocalAddress),
+        .gate("experimental-stop-grpc-service-on-defrag", .stopServiceOnDefragment),
     ]
-
-    private static let featureGates = Flag.custom(
-        "feature-gates", "GATE=BOOL,...", "etcd's feature gates; only SetMemberLocalAddr changes anything here"
-    ) { (configuration, text) throws(ConfigurationError) in
-        var ignored: [String] = []
-        for part in text.split(separator: ",") {
-            let pieces = part.split(separator: "=", maxSplits: 1).map(\.trimmed)
-            guard pieces.count == 2, let gate = pieces.first else {
-                throw ConfigurationError("must be GATE=true or GATE=false")
-            }
-            guard gates.contains(gate) else { throw ConfigurationError("unrecognized feature gate: \(gate)") }
-            guard let value = Flag.truth(of: pieces[1]) else {
-                throw ConfigurationError("invalid value of \(gate): \(pieces[1]), use true or false")
-            }
-            if gate == "SetMemberLocalAddr" {
-                configuration.setsMemberLocalAddress = value
-            } else {
-                ignored.append(gate)
-            }
-        }
-        if !ignored.isEmpty {
-            configuration.notes.append("--feature-gates: \(ignored.joined(separator: ", ")) changes nothing here")
-        }
-    }
 
     private static let unsafe: [Flag] = [
         .boolean(

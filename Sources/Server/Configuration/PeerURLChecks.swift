@@ -12,7 +12,7 @@ extension ServerConfiguration {
     /// The local address of connections to other members: the first advertised address that others can reach. Nil for
     /// the system's choice. Source: etcd's gate SetMemberLocalAddr.
     var memberLocalAddress: String? {
-        guard setsMemberLocalAddress else { return nil }
+        guard featureGates[.setMemberLocalAddress] else { return nil }
         return initialAdvertisePeerURLs.lazy.compactMap(\.host).first { host in
             guard let address = try? SocketAddress(ipAddress: host, port: 0).unmapped else { return false }
             return !["0.0.0.0", "::", "::1"].contains(host) && address.ipAddress?.hasPrefix("127.") == false

@@ -27,8 +27,7 @@ package struct ServerConfiguration: Sendable {
     package var initialCluster = ""
     package var initialClusterState = ClusterState.new
     package var initialClusterToken = "etcd-cluster"
-    /// True if connections to other members come from the address that this member advertises.
-    package var setsMemberLocalAddress = false
+    var featureGates = FeatureGates()
 
     // Raft.
     /// Milliseconds between two heartbeats of a leader; one Raft tick.
@@ -61,6 +60,11 @@ package struct ServerConfiguration: Sendable {
     package var autoCompactionMode = CompactionMode.periodic
     /// The text of the flag: hours or a duration in mode periodic, a number of revisions in mode revision. "0" is off.
     package var autoCompactionRetention = "0"
+    /// The number of keys that one step of a sweep visits, and the pause between two steps.
+    package var compactionStepKeys = 512
+    package var compactionPauseSeconds = 0.0
+    /// The interval of the feature gate CompactHashCheck.
+    package var compactHashCheckSeconds = 60.0
 
     // Clients over plain HTTP. `*` stands for all; so does an empty list.
     package var allowedOrigins: Set<String> = ["*"]
@@ -95,7 +99,12 @@ package struct ServerConfiguration: Sendable {
     // Logs and metrics.
     package var logLevel = "info"
     package var logFormat = LogFormat.json
-    package var logOutputs = ["default"]
+    var logOutputs = [LogDestination.standardError]
+    var rotatesLog = false
+    var logRotation = LogRotation()
+    /// The log warns of batches of entries and of unary calls that take longer.
+    package var slowApplySeconds = 0.1
+    package var slowCallSeconds = 0.3
     package var metricsLevel = MetricsLevel.basic
 
     // Unsafe.
@@ -103,6 +112,8 @@ package struct ServerConfiguration: Sendable {
 
     /// Warnings about the settings, such as flags without effect. Logged at start.
     package var notes: [String] = []
+    /// The values of the given flags that have no effect, by name. Logged at start.
+    var settingsWithoutEffect: [String: String] = [:]
 
     package init() {}
 
@@ -145,6 +156,13 @@ extension ServerConfiguration {
             throw ConfigurationError(
                 "--election-timeout[\(electionMilliseconds)ms] is too long, and should be set less than 50000ms")
         }
+        if rotatesLog, logOutputs.count(where: \.isFile) != 1 {
+            throw ConfigurationError("--log-outputs requires a single file path when --enable-log-rotation is set")
+        }
+        if featureGates[.leaseCheckpointPersist], !featureGates[.leaseCheckpoint] {
+            throw ConfigurationError(
+                "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint")
+        }
         try validateAdvertisedURLs()
         try validateTLS()
         try peerTLS.validate(isNeeded: (listenPeerURLs + initialAdvertisePeerURLs).contains { $0.isSecure })
@@ -152,13 +170,17 @@ extension ServerConfiguration {
     }
 
     private func validateTLS() throws(ConfigurationError) {
-        let secureURL = (listenClientURLs + listenClientHTTPURLs + listenMetricsURLs).first { $0.isSecure }
+        let secureURL = (listenClientURLs + listenClientHTTPURLs).first { $0.isSecure }
         if certificateFile.isEmpty != keyFile.isEmpty {
             throw ConfigurationError("--cert-file and --key-file go together: one of them is missing")
         }
         if let secureURL, certificateFile.isEmpty, !autoTLS {
             throw ConfigurationError(
-                "an https client or metrics URL (\(secureURL)) needs --cert-file and --key-file, or --auto-tls")
+                "an https client URL (\(secureURL)) needs --cert-file and --key-file, or --auto-tls")
+        }
+        if let url = listenMetricsURLs.first(where: \.isSecure), certificateFile.isEmpty, !autoTLS {
+            throw ConfigurationError(
+                "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url \(url)")
         }
         if clientCertificateAuth, trustedCAFile.isEmpty {
             throw ConfigurationError("--client-cert-auth needs --trusted-ca-file")

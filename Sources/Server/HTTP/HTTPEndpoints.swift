@@ -14,12 +14,13 @@ final class HTTPEndpoints: HTTPResponder {
     private let applied: AppliedStatus
     private let disks: DiskStatus
     private let alarms: ActiveAlarms
+    private let clusterVersion: ClusterVersion
     private let metrics: ServerMetrics
     private let collector: MetricsCollector
 
     init(
         requests: LoopRequests, member: MemberID, raft: RaftStatus, applied: AppliedStatus, disks: DiskStatus,
-        alarms: ActiveAlarms, metrics: ServerMetrics, collector: MetricsCollector
+        alarms: ActiveAlarms, clusterVersion: ClusterVersion, metrics: ServerMetrics, collector: MetricsCollector
     ) {
         self.requests = requests
         self.member = member
@@ -27,6 +28,7 @@ final class HTTPEndpoints: HTTPResponder {
         self.applied = applied
         self.disks = disks
         self.alarms = alarms
+        self.clusterVersion = clusterVersion
         self.metrics = metrics
         self.collector = collector
     }
@@ -51,6 +53,7 @@ final class HTTPEndpoints: HTTPResponder {
     private func endpoint(_ path: String) -> ((Query, HTTPReply) -> Void)? {
         switch path {
         case "/version": return { _, reply in reply.send(self.version()) }
+        case "/debug/vars": return { _, reply in reply.send(self.variables()) }
         case "/health": return health
         case "/livez", "/readyz": return { self.probe(String(path.dropFirst()), only: nil, $0, $1) }
         default:
@@ -66,11 +69,36 @@ final class HTTPEndpoints: HTTPResponder {
         var json = JSONText()
         json.object { json in
             json.field("etcdserver", ProductVersion.api)
-            json.field("etcdcluster", ProductVersion.cluster)
-            json.field("storage", ProductVersion.storage)
+            json.field("etcdcluster", clusterVersion.current.full)
+            json.field("storage", clusterVersion.current.full)
             json.field("martlet", ProductVersion.product)
         }
         return HTTPResponse(status: 200, contentType: "application/json", text: json.text)
+    }
+
+    /// Answers `/debug/vars` with the state of Raft. The command line is left out, because it can contain a password.
+    private func variables() -> HTTPResponse {
+        let leader = MemberID(raft.leader.load(ordering: .relaxed))
+        let matches = leader == member ? raft.matchIndexes.withLock { $0 } : [:]
+        var json = JSONText()
+        json.object { json in
+            json.field("file_descriptor_limit", DescriptorLimit.current)
+            json.name("raft.status")
+            json.object { json in
+                json.field("id", "\(member)")
+                json.field("term", raft.term.load(ordering: .relaxed))
+                json.field("commit", raft.commitIndex.load(ordering: .relaxed))
+                json.field("lead", "\(leader)")
+                json.field("applied", applied.appliedIndex.load(ordering: .relaxed))
+                json.name("progress")
+                json.object { json in
+                    for (id, match) in matches.sorted(by: { $0.key < $1.key }) {
+                        json.field("\(id)", object: { $0.field("match", match.rawValue) })
+                    }
+                }
+            }
+        }
+        return HTTPResponse(status: 200, contentType: "application/json; charset=utf-8", text: json.text + "\n")
     }
 
     private func sendMetrics(_ reply: HTTPReply) {

@@ -16,6 +16,8 @@ struct MemberMetrics: MetricsSection {
     let logQueue: LogQueue
     /// `--quota-backend-bytes`; negative without a quota.
     let quotaBytes: Int64
+    let version: ClusterVersion
+    let featureGates: FeatureGates
 
     func add(to page: inout MetricsPage) {
         let leader = raft.leader.load(ordering: .relaxed)
@@ -37,14 +39,7 @@ struct MemberMetrics: MetricsSection {
         page.counter("etcd_server_proposals_failed_total", "Failed proposals seen.", metrics.proposalsFailed.current)
         page.gauge(
             "etcd_server_quota_backend_bytes", "Quota on live bytes.", Double(max(0, quotaBytes)))
-        page.family(
-            "etcd_server_version", "Which API version is running. 1 for the label's version.", "gauge",
-            [("server_version=\"\(ProductVersion.api)\"", 1)])
-        page.family(
-            "martlet_version", "Which version of Martlet is running. 1 for the label's version.", "gauge",
-            [("version=\"\(ProductVersion.product)\"", 1)])
-        page.family(
-            "etcd_cluster_version", "Which cluster version is running.", "gauge", [("cluster_version=\"3.7\"", 1)])
+        addVersions(to: &page)
         page.family(
             "etcd_server_id", "This member's identity, in the label.", "gauge", [("server_id=\"\(member)\"", 1)])
         page.gauge(
@@ -60,7 +55,7 @@ struct MemberMetrics: MetricsSection {
         page.histogram(
             "etcd_server_apply_duration_seconds", "Durations of applying one batch of entries.", metrics.applyDuration)
         page.counter(
-            "etcd_server_slow_apply_total", "Batches of entries that took over 100 ms to apply.",
+            "etcd_server_slow_apply_total", "Batches of entries that took too long to apply.",
             metrics.slowApplies.current)
         page.counter(
             "etcd_server_read_indexes_failed_total", "Failed read indexes seen.", metrics.readIndexesFailed.current)
@@ -85,6 +80,23 @@ struct MemberMetrics: MetricsSection {
             "Alarms for every member in cluster. 1 for 'server_id' label with current alarm.",
             "gauge", alarms.map { ("alarm_type=\"\($0.kind.name)\",server_id=\"\($0.member)\"", 1) })
         addLeases(to: &page)
+    }
+
+    private func addVersions(to page: inout MetricsPage) {
+        page.family(
+            "etcd_server_version", "Which API version is running. 1 for the label's version.", "gauge",
+            [("server_version=\"\(ProductVersion.api)\"", 1)])
+        page.family(
+            "martlet_version", "Which version of Martlet is running. 1 for the label's version.", "gauge",
+            [("version=\"\(ProductVersion.product)\"", 1)])
+        page.family(
+            "etcd_cluster_version", "Which cluster version is running.", "gauge",
+            [("cluster_version=\"\(version.current.short)\"", 1)])
+        page.family(
+            "etcd_server_feature_enabled", "1 for each feature gate that is on, else 0.", "gauge",
+            FeatureGate.allCases.map {
+                ("name=\"\($0.rawValue)\",stage=\"\($0.isBeta ? "BETA" : "ALPHA")\"", featureGates[$0] ? 1 : 0)
+            })
     }
 
     /// The checks behind `/livez` and `/readyz`.

@@ -16,12 +16,15 @@ package final class Histogram: Sendable {
     private let boundsNanoseconds: [UInt64]
     private let counts: [Counter]
     private let sumNanoseconds = Counter()
+    private let unitNanoseconds: Double
 
     /// - Parameters:
-    ///   - first: the lowest upper bound in seconds.
+    ///   - first: the lowest upper bound, in the unit.
     ///   - count: how many bounds, each twice the one before.
-    package init(first: Double, count: Int) {
-        boundsNanoseconds = (0..<count).map { UInt64(first * Double(1 << $0) * 1e9) }
+    ///   - unitNanoseconds: the unit of the page of metrics; by default the second.
+    package init(first: Double, count: Int, unitNanoseconds: Double = 1e9) {
+        self.unitNanoseconds = unitNanoseconds
+        boundsNanoseconds = (0..<count).map { UInt64(first * Double(1 << $0) * unitNanoseconds) }
         counts = (0...count).map { _ in Counter() }
     }
 
@@ -37,12 +40,13 @@ package final class Histogram: Sendable {
         let separator = labels.isEmpty ? "" : ","
         for (bound, count) in zip(boundsNanoseconds, counts) {
             total += count.current
-            text += "\(name)_bucket{\(labels)\(separator)le=\"\(MetricsPage.number(Double(bound) / 1e9))\"} \(total)\n"
+            let limit = MetricsPage.number(Double(bound) / unitNanoseconds)
+            text += "\(name)_bucket{\(labels)\(separator)le=\"\(limit)\"} \(total)\n"
         }
         total += counts[counts.count - 1].current
         let braces = labels.isEmpty ? "" : "{\(labels)}"
         text += "\(name)_bucket{\(labels)\(separator)le=\"+Inf\"} \(total)\n"
-        text += "\(name)_sum\(braces) \(Double(sumNanoseconds.current) / 1e9)\n"
+        text += "\(name)_sum\(braces) \(Double(sumNanoseconds.current) / unitNanoseconds)\n"
         text += "\(name)_count\(braces) \(total)\n"
     }
 }

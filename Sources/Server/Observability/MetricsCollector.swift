@@ -44,7 +44,8 @@ final class MetricsCollector: Sendable {
                 member: member, raft: status.raft, applied: status.applied,
                 alarms: ActiveAlarms(stateMachine: stateMachine, disks: status.disks), lessor: stateMachine.lessor,
                 auth: stateMachine.auth,
-                metrics: metrics, logQueue: logQueue, quotaBytes: configuration.quotaBytes),
+                metrics: metrics, logQueue: logQueue, quotaBytes: configuration.quotaBytes,
+                version: ClusterVersion(stateMachine: stateMachine), featureGates: configuration.featureGates),
             StoreMetrics(
                 store: stateMachine.store, operations: stateMachine.operations, disks: status.disks, metrics: metrics),
             PeerMetrics(member: member, network: peers, raft: status.raft),

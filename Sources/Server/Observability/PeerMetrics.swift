@@ -17,7 +17,7 @@ struct PeerMetrics: MetricsSection {
         }
         page.family(
             "etcd_network_known_peers", "The members that this one knows.", "gauge",
-            peers.map { ("Local=\"\(own)\",Remote=\"\($0.member)\"", 1) })
+            ([own] + peers.map(\.member)).map { ("Local=\"\(own)\",Remote=\"\($0)\"", 1) })
         page.family(
             "etcd_network_active_peers", "The members that this one can talk to.", "gauge",
             peers.map { ("Local=\"\(own)\",Remote=\"\($0.member)\"", $0.isConnected ? 1 : 0) })

@@ -8,7 +8,7 @@ package final class ServerMetrics: Sendable {
     package let applyDuration = Histogram(first: 0.0001, count: 20)
     package let leaderChanges = Counter()
     package let proposalsFailed = Counter()
-    /// Batches of entries that took longer to apply than `slowApplyNanoseconds`.
+    /// Batches of entries that took longer to apply than `--warning-apply-duration`.
     package let slowApplies = Counter()
     package let readIndexesFailed = Counter()
     /// Reads that waited for their index for longer than `slowReadIndexNanoseconds`.
@@ -18,6 +18,10 @@ package final class ServerMetrics: Sendable {
     package let walWriteBytes = Counter()
     /// The time at which the last compaction finished its removals, in seconds since 1970; 0 before the first.
     package let lastCompactionSeconds = Atomic<Int>(0)
+    package let compactedVersions = Counter()
+    package let compactionPause = Histogram(first: 1, count: 13, unitNanoseconds: 1e6)
+    package let compactionDuration = Histogram(first: 100, count: 14, unitNanoseconds: 1e6)
+    package let defragmentDuration = Histogram(first: 0.1, count: 13)
     package let snapshotDuration = Histogram(first: 0.01, count: 17)
     package let hashDuration = Histogram(first: 0.01, count: 15)
     package let hashRevisionDuration = Histogram(first: 0.01, count: 15)
@@ -32,16 +36,8 @@ package final class ServerMetrics: Sendable {
     package let healthSuccess = Counter()
     package let healthFailures = Counter()
 
-    /// The duration from which etcd counts an apply as slow.
-    package static let slowApplyNanoseconds: UInt64 = 100_000_000
     /// The time after which etcd repeats a request for a read index.
     package static let slowReadIndexNanoseconds: UInt64 = 500_000_000
-
-    /// Notes the application of one batch of entries.
-    func noteApply(nanoseconds: UInt64) {
-        applyDuration.observe(nanoseconds: nanoseconds)
-        if nanoseconds > Self.slowApplyNanoseconds { slowApplies.add() }
-    }
 }
 
 /// A counter for each label, for rare events. Any thread.

@@ -58,5 +58,23 @@ struct StoreMetrics: MetricsSection {
             "martlet_store_scrubbed_records_total", "Stored records whose checksum was verified in the background.",
             metrics.scrubbedRecords.current)
         metrics.backups.add(to: &page)
+        addUpkeep(to: &page)
+    }
+
+    private func addUpkeep(to page: inout MetricsPage) {
+        page.counter(
+            "etcd_debugging_mvcc_db_compaction_keys_total", "Versions of keys that compactions removed.",
+            metrics.compactedVersions.current)
+        page.histogram(
+            "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", "Durations of the steps of sweeps.",
+            metrics.compactionPause)
+        page.histogram(
+            "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", "Durations of whole sweeps.",
+            metrics.compactionDuration)
+        page.histogram(
+            "etcd_disk_backend_defrag_duration_seconds", "Durations of defragmentations.", metrics.defragmentDuration)
+        page.gauge(
+            "etcd_disk_defrag_inflight", "1 while a defragmentation runs.",
+            disks.isDefragmenting.load(ordering: .relaxed) ? 1 : 0)
     }
 }

@@ -10,16 +10,19 @@ import Synchronization
 /// Runs `ApplyTurn`: applies committed entries, publishes the new state, and passes results on to the replica and the
 /// loops.
 final class ApplyThread {
+    /// The longest sleep. The upkeep of the store depends on other threads, which do not wake this one.
+    private static let patienceNanoseconds: UInt64 = 100_000_000
+
     private let stateMachine: StateMachine
     private let quota: SpaceQuota
     private let inboxes: Inboxes
     private let status: MemberStatus
     private let alarms: AlarmProposals
-    private let metrics: ServerMetrics
     private let logger: Logger
     private let failStop: FailStop
     private let onMembershipChange: () -> Void
     private let clock = SystemClock()
+    private var report: ApplyReport
     private var turn: ApplyTurn
     private var actions = ApplyActions()
     /// Results for each loop, by loop index.
@@ -29,19 +32,24 @@ final class ApplyThread {
 
     /// - Parameter onMembershipChange: called when the published members have changed.
     init(
-        stateMachine: StateMachine, quota: SpaceQuota, inboxes: Inboxes, status: MemberStatus, alarms: AlarmProposals,
+        stateMachine: StateMachine, configuration: ServerConfiguration, inboxes: Inboxes, status: MemberStatus,
+        alarms: AlarmProposals,
         metrics: ServerMetrics, logger: Logger, failStop: FailStop, onMembershipChange: @escaping () -> Void
     ) {
         self.stateMachine = stateMachine
-        self.quota = quota
+        quota = SpaceQuota(bytes: configuration.quotaBytes)
         self.inboxes = inboxes
         self.status = status
         self.alarms = alarms
-        self.metrics = metrics
         self.logger = logger
         self.failStop = failStop
         self.onMembershipChange = onMembershipChange
-        turn = ApplyTurn(stateMachine: stateMachine, quota: quota)
+        turn = ApplyTurn(
+            stateMachine: stateMachine, quota: quota, sweepKeys: configuration.compactionStepKeys,
+            sweepPauseNanoseconds: UInt64(configuration.compactionPauseSeconds * 1e9))
+        report = ApplyReport(
+            members: stateMachine.published.withLock { $0.members }, slowSeconds: configuration.slowApplySeconds,
+            metrics: metrics, logger: logger)
         outcomes = Array(repeating: [], count: inboxes.loops.count)
         reads = Array(repeating: [], count: inboxes.loops.count)
         publishedRevision = stateMachine.store.currentRevision
@@ -52,8 +60,8 @@ final class ApplyThread {
         store.claimWriteSide()
         if status.applied.isCorrupt.load(ordering: .relaxed) { logCorruption() }
         var items: [ApplyItem] = []
-        var hasMore = true
-        while inboxes.apply.takeAll(into: &items, waiting: hasMore ? 0 : 100_000_000) {
+        var patience: UInt64 = 0
+        while inboxes.apply.takeAll(into: &items, waiting: patience) {
             let now = clock.now()
             do throws(StoreError) {
                 try turn.step(items, now: now, view: view, into: &actions)
@@ -61,9 +69,14 @@ final class ApplyThread {
                 failStop("applying after entry \(store.appliedIndex.rawValue): \(error)")
             }
             tellOwners()
-            if actions.published != nil { metrics.noteApply(nanoseconds: clock.now() - now) }
             deliver()
-            hasMore = lookAfterStore(now: now) || !items.isEmpty
+            var end = now
+            if !actions.answers.isEmpty {
+                end = clock.now()
+                report.applied(items, count: actions.answers.count, nanoseconds: end - now)
+            }
+            patience = lookAfterStore(now: end)
+            if !items.isEmpty { patience = 0 }
         }
     }
 
@@ -82,10 +95,7 @@ final class ApplyThread {
         if let published = actions.published { publish(published) }
         for event in actions.replicaEvents { inboxes.tellReplica(event, wakesOwner: actions.wakesReplica) }
         guard !actions.membershipChanges.isEmpty else { return }
-        for change in actions.membershipChanges.flatMap(\.changes) {
-            logger.info(
-                "the membership has changed", metadata: ["change": "\(change.step)", "member": "\(change.member)"])
-        }
+        report.membersChanged(to: stateMachine.published.withLock { $0.members })
         onMembershipChange()
     }
 
@@ -129,20 +139,21 @@ final class ApplyThread {
         }
     }
 
-    /// Carries out the upkeep of the store. Returns true if there is more of it to do.
-    private func lookAfterStore(now: UInt64) -> Bool {
+    /// Carries out the upkeep of the store. Returns the time until its next step, in nanoseconds.
+    private func lookAfterStore(now: UInt64) -> UInt64 {
         let upkeep = turn.lookAfterStore(now: now, view: view)
         status.applied.liveBytes.store(upkeep.liveBytes, ordering: .relaxed)
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
         if upkeep.wantsCommit || upkeep.wakesStore { inboxes.backendSignal.raise() }
         if upkeep.mustHashCompactions { hashCompactions() }
+        if let versions = upkeep.sweptVersions {
+            report.swept(versions: versions, from: now, to: clock.now(), finished: upkeep.sweptRevision)
+        }
         if let revision = upkeep.sweptRevision {
-            metrics.lastCompactionSeconds.store(
-                Int(WallClock.nanoseconds() / 1_000_000_000), ordering: .relaxed)
             for inbox in inboxes.loops { inbox.deliver { $0.sweptRevision = revision } }
         }
-        return upkeep.hasMore
+        return upkeep.hasMore ? 0 : min(upkeep.sweepPauseNanoseconds ?? .max, Self.patienceNanoseconds)
     }
 
     private func propose(_ proposal: AlarmProposal, liveBytes: Int) {

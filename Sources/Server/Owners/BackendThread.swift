@@ -10,7 +10,7 @@ final class BackendThread {
     private let writer: BackendWriter
     private let inboxes: Inboxes
     private let disks: DiskStatus
-    private let commits: Histogram
+    private let metrics: ServerMetrics
     private let dataDirectory: String
     private let logger: Logger
     private let failStop: FailStop
@@ -18,18 +18,18 @@ final class BackendThread {
     private let fileSystem = SystemFileSystem()
     private var turn: StoreTurn
     private var callers: [DefragmentRequest] = []
+    /// The time at which the work for `callers` began.
+    private var defragmentStart: UInt64 = 0
 
-    /// - Parameters:
-    ///   - commits: observes the durations of commits.
-    ///   - dataDirectory: its file system's free space is watched.
+    /// - Parameter dataDirectory: its file system's free space is watched.
     init(
-        store: Store, writer: BackendWriter, inboxes: Inboxes, disks: DiskStatus, commits: Histogram,
+        store: Store, writer: BackendWriter, inboxes: Inboxes, disks: DiskStatus, metrics: ServerMetrics,
         dataDirectory: String, logger: Logger, failStop: FailStop
     ) {
         self.writer = writer
         self.inboxes = inboxes
         self.disks = disks
-        self.commits = commits
+        self.metrics = metrics
         self.dataDirectory = dataDirectory
         self.logger = logger
         self.failStop = failStop
@@ -76,7 +76,7 @@ final class BackendThread {
         do throws(StoreError) {
             let index = try writer.persist(bytesMax: commit.bytesMax)
             let end = clock.now()
-            commits.observe(nanoseconds: end - start)
+            metrics.backendCommit.observe(nanoseconds: end - start)
             turn.committed(commit, from: start, to: end, foundRoom: true)
             if let index { inboxes.tellReplica(.persisted(through: index)) }
         } catch {
@@ -94,7 +94,11 @@ final class BackendThread {
 
     private func takeCallers() {
         callers = newCallers()
-        if !callers.isEmpty { turn.startReturningSpace(now: clock.now()) }
+        guard !callers.isEmpty else { return }
+        logger.info("starting defragment")
+        disks.isDefragmenting.store(true, ordering: .relaxed)
+        defragmentStart = clock.now()
+        turn.startReturningSpace(now: defragmentStart)
     }
 
     private func returnSpace(_ view: StoreView) {
@@ -107,6 +111,11 @@ final class BackendThread {
         guard let result = turn.finishedSlice(pass, self.view, from: start, to: clock.now()) else { return }
         // A caller may write as soon as it has its answer.
         publish()
+        guard !callers.isEmpty else { return }
+        let nanoseconds = clock.now() - defragmentStart
+        metrics.defragmentDuration.observe(nanoseconds: nanoseconds)
+        disks.isDefragmenting.store(false, ordering: .relaxed)
+        if case .done = result { logger.info("finished defragment", metadata: ["took": .duration(nanoseconds)]) }
         for caller in callers { caller.answer(result) }
         callers = []
     }

@@ -8,6 +8,9 @@ import WriteAheadLog
 /// Runs `LogTurn` on the thread that owns the log: publishes the state of the log's disk, measures syncs, and ends the
 /// process when the log can no longer be trusted.
 final class LogRunner {
+    /// The duration from which etcd warns of a sync.
+    private static let slowSyncNanoseconds: UInt64 = 1_000_000_000
+
     private let writer: LogWriter
     private let disks: DiskStatus
     private let metrics: ServerMetrics
@@ -39,7 +42,7 @@ final class LogRunner {
     func write(_ items: [LogItem]) {
         let start = clock.now()
         useDisk { () throws(WALError) in try turn.write(items, into: &actions) }
-        if actions.didSync { metrics.walFsync.observe(nanoseconds: clock.now() - start) }
+        if actions.didSync { noteSync(nanoseconds: clock.now() - start) }
         publish()
     }
 
@@ -63,6 +66,14 @@ final class LogRunner {
         }
         do throws(WALError) { try call() } catch { failStop("\(error)") }
         if !turn.isBehind { disks.logBusySince.store(0, ordering: .relaxed) }
+    }
+
+    private func noteSync(nanoseconds: UInt64) {
+        metrics.walFsync.observe(nanoseconds: nanoseconds)
+        guard nanoseconds > Self.slowSyncNanoseconds else { return }
+        logger.warning(
+            "slow fdatasync",
+            metadata: ["took": .duration(nanoseconds), "expected-duration": .duration(Self.slowSyncNanoseconds)])
     }
 
     private func publish() {

@@ -29,14 +29,14 @@ final class OwnerThreads: Sendable {
         log = LogAccess(log: logRunner, inboxes: inboxes, peers: peers)
         backendThread = BackendThread(
             store: core.store, writer: core.backendWriter, inboxes: inboxes, disks: status.disks,
-            commits: metrics.backendCommit, dataDirectory: configuration.effectiveDataDirectory, logger: logger,
+            metrics: metrics, dataDirectory: configuration.effectiveDataDirectory, logger: logger,
             failStop: failStop)
         nonisolated(unsafe) let backendThread = backendThread
         nonisolated(unsafe) let replicaThread = ReplicaThread(
             core: core, configuration: configuration, autoCompaction: autoCompaction, log: log, inboxes: inboxes,
             peers: peers, status: status, metrics: metrics, logger: logger, failStop: failStop)
         nonisolated(unsafe) let applyThread = ApplyThread(
-            stateMachine: core.stateMachine, quota: SpaceQuota(bytes: configuration.quotaBytes), inboxes: inboxes,
+            stateMachine: core.stateMachine, configuration: configuration, inboxes: inboxes,
             status: status, alarms: alarms, metrics: metrics, logger: logger, failStop: failStop,
             onMembershipChange: onMembershipChange)
         nonisolated(unsafe) let maintenanceThread = MaintenanceThread(

@@ -20,6 +20,7 @@ final class ReplicaThread {
     private let logger: Logger
     private let failStop: FailStop
     private let clock = SystemClock()
+    private var leadership: LeadershipLog
     private var turn: ReplicaTurn
     private var actions = ReplicaActions()
 
@@ -29,6 +30,7 @@ final class ReplicaThread {
         failStop: FailStop
     ) {
         member = core.identity.memberID
+        leadership = LeadershipLog(member: member)
         self.log = log
         self.inboxes = inboxes
         self.peers = peers
@@ -109,9 +111,10 @@ final class ReplicaThread {
     private func take(_ note: ReplicaNote) {
         logger.log(note)
         switch note {
-        case .roleChanged:
+        case .roleChanged(let state, let term):
+            leadership.note(state, term: term, to: logger)
             for inbox in inboxes.loops { inbox.deliver { $0.hasLeaderNews = true } }
-        case .lateHeartbeats(let members): metrics.heartbeatSendFailures.add(members)
+        case .lateHeartbeats(let members, _): metrics.heartbeatSendFailures.add(members)
         case .contradicted(let reason):
             logger.critical("\(text(reason))")
             status.applied.refuseClients()

@@ -12,11 +12,16 @@ final class HealthService {
 
     private let inboxes: Inboxes
     private let applied: AppliedStatus
+    private let disks: DiskStatus
+    /// The feature gate StopGRPCServiceOnDefrag.
+    private let pausesForDefragment: Bool
     private var watches: [ObjectIdentifier: HealthWatch] = [:]
 
-    init(inboxes: Inboxes, applied: AppliedStatus) {
+    init(inboxes: Inboxes, applied: AppliedStatus, disks: DiskStatus, pausesForDefragment: Bool) {
         self.inboxes = inboxes
         self.applied = applied
+        self.disks = disks
+        self.pausesForDefragment = pausesForDefragment
     }
 
     func check(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
@@ -39,6 +44,7 @@ final class HealthService {
     /// A joined member is healthy during elections too, because the other members have no leader either. etcd does the
     /// same.
     private var health: UInt64 {
+        if pausesForDefragment, disks.isDefragmenting.load(ordering: .relaxed) { return Self.notServing }
         let serves = !inboxes.isStopping.load(ordering: .relaxed) && !applied.isCorrupt.load(ordering: .relaxed)
         return serves ? Self.serving : Self.notServing
     }

@@ -86,7 +86,7 @@ package final class LoopDispatcher: RPCDispatcher {
         case .defragment: services.maintenance.defragment(call)
         case .hash: services.maintenance.hash(call)
         case .hashKV: services.maintenance.hashKV(call, message)
-        case .downgrade: services.maintenance.downgrade(call, message)
+        case .downgrade: services.downgrade.downgrade(call, message)
         case .moveLeader: services.cluster.moveLeader(call, message)
         case .authenticate: services.auth.authenticate(call, message)
         case .authStatus: services.auth.status(call)

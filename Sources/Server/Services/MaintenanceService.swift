@@ -8,7 +8,8 @@ import Synchronization
 import Transport
 import Wire
 
-/// `etcdserverpb.Maintenance` without snapshots. Owner: the event loop. Hashes are made on the maintenance thread.
+/// `etcdserverpb.Maintenance` without snapshots and downgrades. Owner: the event loop. Hashes are made on the
+/// maintenance thread.
 final class MaintenanceService {
     private let requests: LoopRequests
     private let headers: ResponseHeaders
@@ -17,6 +18,7 @@ final class MaintenanceService {
     private let applied: AppliedStatus
     private let disks: DiskStatus
     private let alarms: ActiveAlarms
+    private let version: ClusterVersion
     private let inboxes: Inboxes
     private let metrics: ServerMetrics
     private let quotaBytes: Int64
@@ -24,7 +26,8 @@ final class MaintenanceService {
     /// - Parameter quotaBytes: `--quota-backend-bytes`; negative without a quota.
     init(
         requests: LoopRequests, headers: ResponseHeaders, store: Store, raft: RaftStatus, applied: AppliedStatus,
-        disks: DiskStatus, alarms: ActiveAlarms, inboxes: Inboxes, metrics: ServerMetrics, quotaBytes: Int64
+        disks: DiskStatus, alarms: ActiveAlarms, version: ClusterVersion, inboxes: Inboxes, metrics: ServerMetrics,
+        quotaBytes: Int64
     ) {
         self.requests = requests
         self.headers = headers
@@ -33,6 +36,7 @@ final class MaintenanceService {
         self.applied = applied
         self.disks = disks
         self.alarms = alarms
+        self.version = version
         self.inboxes = inboxes
         self.metrics = metrics
         self.quotaBytes = quotaBytes
@@ -54,6 +58,7 @@ final class MaintenanceService {
         // applied entry is committed, so the larger number counts.
         let appliedIndex = applied.appliedIndex.load(ordering: .acquiring)
         let committed = max(raft.commitIndex.load(ordering: .acquiring), appliedIndex)
+        let target = version.downgradeTarget
         let response = StatusResponse(
             header: headers.current, version: ProductVersion.api,
             databaseSize: Int64(fileBytes), leader: leader,
@@ -61,8 +66,8 @@ final class MaintenanceService {
             raftTerm: raft.term.load(ordering: .relaxed),
             raftAppliedIndex: appliedIndex, errors: errors,
             databaseSizeInUse: Int64(sizes.inUseBytes), isLearner: applied.isLearner.load(ordering: .relaxed),
-            storageVersion: ProductVersion.storage, databaseSizeQuota: max(quotaBytes, 0),
-            downgradeInfo: DowngradeInfo())
+            storageVersion: version.current.full, databaseSizeQuota: quotaBytes,
+            downgradeInfo: DowngradeInfo(enabled: target != nil, targetVersion: target?.full ?? ""))
         call.reply(response.encoded().array)
     }
 
@@ -96,15 +101,6 @@ final class MaintenanceService {
             return call.fail(RPCStatus(isStopping ? .stopped : .tooManyRequests))
         }
         inboxes.backendSignal.raise()
-    }
-
-    /// Martlet has no earlier version, so all targets are refused, with etcd's texts.
-    func downgrade(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
-        guard let request = try? DowngradeRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
-        if request.action == DowngradeRequest.cancel { return call.fail(RPCStatus(.noDowngrade)) }
-        let parts = request.version.split(separator: ".", omittingEmptySubsequences: false)
-        let isVersion = (2...3).contains(parts.count) && parts.allSatisfy { UInt32($0) != nil }
-        call.fail(RPCStatus(isVersion ? .invalidDowngradeTarget : .malformedDowngradeTarget))
     }
 
     func hash(_ call: RPCCall) {

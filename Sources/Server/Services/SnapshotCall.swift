@@ -1,5 +1,6 @@
 import DataTransfer
 import IOInterfaces
+import Logging
 import MVCC
 import NIOCore
 import Primitives
@@ -18,18 +19,22 @@ final class SnapshotService {
     private let identity: StateMachine.Identity
     private let inboxes: Inboxes
     private let durations: Histogram
+    private let version: ClusterVersion
+    private let logger: Logger
     private let limits: SnapshotCall.Limits
     private(set) var callCount = 0
 
     /// - Parameter durations: of the snapshots sent.
     init(
         store: Store, identity: StateMachine.Identity, inboxes: Inboxes, durations: Histogram,
-        limits: SnapshotCall.Limits = SnapshotCall.Limits()
+        version: ClusterVersion, logger: Logger, limits: SnapshotCall.Limits = SnapshotCall.Limits()
     ) {
         self.store = store
         self.identity = identity
         self.inboxes = inboxes
         self.durations = durations
+        self.version = version
+        self.logger = logger
         self.limits = limits
     }
 
@@ -41,7 +46,8 @@ final class SnapshotService {
         }
         callCount += 1
         return SnapshotCall(
-            call: call, store: store, identity: identity, inboxes: inboxes, durations: durations, limits: limits
+            call: call, store: store, identity: identity, inboxes: inboxes, durations: durations,
+            version: version.current.full, logger: logger, limits: limits
         ) { [self] in callCount -= 1 }
     }
 }
@@ -82,6 +88,9 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     private let identity: StateMachine.Identity
     private let inboxes: Inboxes
     private let durations: Histogram
+    /// The version of etcd that the file is for. A downgrade lowers it.
+    private let version: String
+    private let logger: Logger
     private let clock = SystemClock()
     private let limits: Limits
     private let onEnd: () -> Void
@@ -101,13 +110,15 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
 
     init(
         call: RPCCall, store: Store, identity: StateMachine.Identity, inboxes: Inboxes, durations: Histogram,
-        limits: Limits, onEnd: @escaping () -> Void
+        version: String, logger: Logger, limits: Limits, onEnd: @escaping () -> Void
     ) {
         self.call = call
         self.store = store
         self.identity = identity
         self.inboxes = inboxes
         self.durations = durations
+        self.version = version
+        self.logger = logger
         self.limits = limits
         self.onEnd = onEnd
     }
@@ -152,7 +163,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         let format: SnapshotStream.Format =
             call.metadata(named: compressedSnapshotHeader.name) == compressedSnapshotHeader.value
             ? .martlet(clusterID: identity.clusterID, memberID: identity.memberID)
-            : .etcd(storageVersion: ProductVersion.storage)
+            : .etcd(storageVersion: version)
         producer = SnapshotProducer(store: store, format: format, estimatedBytes: sizes.inUseBytes)
         produce()
         let bound = NIOLoopBound(self, eventLoop: call.eventLoop)
@@ -174,7 +185,11 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         sentBytes = end
         readySince = .now()
         if isLast {
-            durations.observe(nanoseconds: clock.now() - startedAt)
+            let nanoseconds = clock.now() - startedAt
+            durations.observe(nanoseconds: nanoseconds)
+            logger.info(
+                "successfully sent database snapshot to client",
+                metadata: ["took": .duration(nanoseconds), "storage-version": "\(version)"])
             release()
             return false
         }
@@ -187,7 +202,6 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     }
 
     private func send(_ bytes: Bytes, _ range: Range<Int>, remainingBytes: UInt64) {
-        let version = ProductVersion.storage
         let size =
             ProtoSize.uint64(2, remainingBytes) + ProtoSize.bytes(3, count: range.count) + ProtoSize.string(4, version)
         call.send(size: size) { buffer in

@@ -16,6 +16,7 @@ struct LoopServices {
     let cluster: ClusterService
     let watch: WatchService
     let maintenance: MaintenanceService
+    let downgrade: DowngradeService
     let health: HealthService
     let snapshot: SnapshotService
     let auth: AuthService
@@ -52,6 +53,7 @@ final class ClientLoop {
         let (store, identity) = (stateMachine.store, stateMachine.identity)
         let (raft, applied, disks) = (status.raft, status.applied, status.disks)
         let alarms = ActiveAlarms(stateMachine: stateMachine, disks: disks)
+        let version = ClusterVersion(stateMachine: stateMachine)
         let electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
         let headers = ResponseHeaders(identity: identity, raft: raft, store: store)
         let reader = try store.makeReader()
@@ -66,7 +68,8 @@ final class ClientLoop {
                 electionNanoseconds: electionNanoseconds, requestBytesMax: configuration.maxRequestBytes),
             backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: status.writes.waitingBytes),
             path: ReplicaPath(store: store, raft: raft, inboxes: inboxes), reader: reader,
-            authorization: authorization, slowReads: metrics.slowReadIndexes, failStop: failStop, pinned: pinned)
+            authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger, failStop: failStop,
+            pinned: pinned)
         watches = try Self.makeWatches(inbox, configuration, stateMachine, status, failStop, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
         leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
@@ -99,10 +102,15 @@ final class ClientLoop {
             watch: WatchService(watches: watches, authorization: authorization),
             maintenance: MaintenanceService(
                 requests: requests, headers: headers, store: store, raft: raft, applied: applied, disks: disks,
-                alarms: alarms, inboxes: inboxes, metrics: metrics, quotaBytes: configuration.quotaBytes),
-            health: HealthService(inboxes: inboxes, applied: applied),
+                alarms: alarms, version: version, inboxes: inboxes, metrics: metrics,
+                quotaBytes: configuration.quotaBytes),
+            downgrade: DowngradeService(requests: requests, headers: headers, version: version, logger: logger),
+            health: HealthService(
+                inboxes: inboxes, applied: applied, disks: disks,
+                pausesForDefragment: configuration.featureGates[.stopServiceOnDefragment]),
             snapshot: SnapshotService(
-                store: store, identity: identity, inboxes: inboxes, durations: metrics.snapshotDuration),
+                store: store, identity: identity, inboxes: inboxes, durations: metrics.snapshotDuration,
+                version: version, logger: logger),
             auth: AuthService(
                 requests: requests, authorization: authorization, tokens: tokens,
                 passwords: PasswordHasher(cost: configuration.bcryptCost), headers: headers))
@@ -111,7 +119,7 @@ final class ClientLoop {
             applied: applied)
         endpoints = HTTPEndpoints(
             requests: requests, member: identity.memberID, raft: raft, applied: applied, disks: disks, alarms: alarms,
-            metrics: metrics, collector: collector)
+            clusterVersion: version, metrics: metrics, collector: collector)
         begin(tickSeconds: min(max(configuration.watchProgressNotifySeconds / 10, 0.02), 0.25))
     }
 

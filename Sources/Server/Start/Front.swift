@@ -89,7 +89,8 @@ struct Front {
 
     /// Publishes the member in its cluster, and then serves clients.
     func join(
-        _ configuration: ServerConfiguration, _ stateMachine: StateMachine, _ onServing: @escaping @Sendable () -> Void
+        _ configuration: ServerConfiguration, _ stateMachine: StateMachine, _ logger: Logger,
+        _ onServing: @escaping @Sendable () -> Void
     ) {
         let (server, first) = (server, loops[0])
         let clientURLs = configuration.advertiseClientURLs.map(\.description)
@@ -100,6 +101,11 @@ struct Front {
             ) {
                 server.beginAccepting()
                 onServing()
+                for url in configuration.listenClientURLs + configuration.listenClientHTTPURLs {
+                    logger.info(
+                        "serving client traffic \(url.isSecure ? "securely" : "insecurely")",
+                        metadata: ["address": "\(url)"])
+                }
             }.begin()
         }
     }
@@ -201,6 +207,9 @@ struct Front {
         }
         transport.onRejection = { rejections.note($0, $1) }
         transport.onMemoryRelief = { rejections.noteRelief(count: $0, bytes: $1) }
+        let slowCalls = SlowCallLog(logger: logger)
+        transport.slowCallTime = .microseconds(Int64(configuration.slowCallSeconds * 1e6))
+        transport.onSlowCall = { slowCalls.note($0) }
         transport.measuresHandling = configuration.metricsLevel == .extensive
         transport.limits.receivedMessageBytesMax = configuration.maxRequestBytes + (512 << 10)
         // In JSON a message is longer by a third, for base64, and by the names of its fields.

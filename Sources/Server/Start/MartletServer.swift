@@ -157,10 +157,15 @@ package final class MartletServer: Sendable {
                 logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
             } else {
                 side.adopt(loop: front.loops[0])
-                front.join(configuration, stateMachine) {
+                front.join(configuration, stateMachine, logger) {
                     backups?.start(stateMachine, inboxes, metrics.backups)
                     onServing()
                 }
+            }
+            if configuration.featureGates[.compactHashCheck] {
+                CompactionHashCheck(
+                    stateMachine: stateMachine, raft: status.raft, peers: peers, alarms: alarms, logger: logger
+                ).start(intervalSeconds: configuration.compactHashCheckSeconds, on: group.next(), inboxes: inboxes)
             }
             return MartletServer(
                 configuration: configuration, stateMachine: stateMachine, inboxes: inboxes, raft: status.raft,

@@ -232,6 +232,9 @@ final class PeerSide: PeerDelegate {
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) {
+        if method == CompactionHashCheck.method {
+            return reply(.success(StateHashMark.encode(CompactionComparison.marks(of: stateMachine.store))))
+        }
         guard let request = LeaderRequest(rawValue: method) else {
             return reply(.failure(RPCStatus(.unimplemented, "peer call \(method) is not known")))
         }
@@ -325,7 +328,7 @@ private final class ReceivedImage: SnapshotSink {
             throw SnapshotRefusal.otherHistory(committed.index)
         }
         logger.info(
-            "received a snapshot",
+            "verified database snapshot",
             metadata: [
                 "index": "\(index.rawValue)", "bytes": "\(status.streamBytes)", "revision": "\(status.revision)",
             ])

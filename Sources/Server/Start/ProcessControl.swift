@@ -14,13 +14,13 @@ package enum ProcessControl {
         reason: String, exitCode: Int32 = 1, format: ServerConfiguration.LogFormat = .json, log: LogQueue? = nil
     ) -> Never {
         let isTerminal = isatty(STDERR_FILENO) == 1
-        let record = LogLine(level: .critical, message: reason).text(format)
+        let record = LogLine(level: .critical, message: reason).record(format)
         // The earlier records are written first, because they can explain the end.
         let isLogged = log?.closeAndWait(with: isTerminal ? nil : record, milliseconds: outputMillisecondsMax) == true
         if isTerminal {
             writeToStandardError("martlet: fatal: \(reason)\n")
         } else if !isLogged || log?.writesToStandardError == false {
-            writeToStandardError(record)
+            writeToStandardError(record.text)
         }
         _exit(exitCode)
     }
@@ -66,24 +66,7 @@ package enum ProcessControl {
 
     /// Notifies systemd that the server is ready. Source: sd_notify(3).
     package static func notifyReady() {
-        guard let path = getenv("NOTIFY_SOCKET").map({ String(cString: $0) }), !path.isEmpty else { return }
-        let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { return }
-        defer { close(descriptor) }
-        var address = sockaddr_un()
-        address.sun_family = sa_family_t(AF_UNIX)
-        var name = Array(path.utf8)
-        guard name.count < MemoryLayout.size(ofValue: address.sun_path) else { return }
-        // A leading @ means the abstract namespace.
-        if name[0] == UInt8(ascii: "@") { name[0] = 0 }
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
-        let length = socklen_t(MemoryLayout<sa_family_t>.size + name.count)
-        let message = Array("READY=1".utf8)
-        _ = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                sendto(descriptor, message, message.count, Int32(MSG_NOSIGNAL), $0, length)
-            }
-        }
+        if let path = getenv("NOTIFY_SOCKET") { UnixDatagram.send(Array("READY=1".utf8), to: String(cString: path)) }
     }
 
     private static func stopSignals() -> sigset_t {

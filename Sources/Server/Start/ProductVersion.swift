@@ -3,8 +3,7 @@ package enum ProductVersion {
     /// The version of etcd's API. Kubernetes parses it as a semantic version and enables features by it.
     package static let api = "3.7.1"
     /// The cluster version that belongs to `api`.
-    package static let cluster = "3.7.0"
-    package static let storage = "3.7.0"
+    static let cluster = MinorVersion(major: 3, minor: 7)
     /// The version of Martlet.
     package static let product = "0.1.0"
 }

@@ -15,8 +15,8 @@ package enum ServerMain {
         if configuration.isDryRun { describeConversion(configuration) }
         DescriptorLimit.raise()
         let queue: LogQueue
-        do { queue = LogQueue(descriptors: try LogQueue.descriptors(for: configuration.logOutputs)) } catch {
-            ProcessControl.stop(reason: "\(error)", format: configuration.logFormat)
+        do { queue = try LogQueue(configuration) } catch {
+            ProcessControl.stop(reason: "--log-outputs: \(error)", format: configuration.logFormat)
         }
         _ = WorkerThread.start("martlet-logs") { queue.run() }
         martlet_name_files_in_faults()
@@ -49,7 +49,8 @@ package enum ServerMain {
                 arguments: arguments, environment: environment, readFile: ConfigurationFile.read)
             {
             case .printVersion:
-                print("Martlet Version: \(ProductVersion.product)\nAPI Version: \(ProductVersion.api)")
+                // Scripts parse the first line.
+                print("etcd Version: \(ProductVersion.api)\nMartlet Version: \(ProductVersion.product)")
                 exit(0)
             case .printHelp(let text):
                 print(text, terminator: "")
@@ -75,11 +76,9 @@ package enum ServerMain {
         _ configuration: ServerConfiguration, _ queue: LogQueue, _ ends: AsyncStream<LifeEnd>,
         _ life: AsyncStream<LifeEnd>.Continuation, _ isRunning: RunningFlag
     ) async throws -> Never {
-        let handler = QueueLogHandler(queue: queue, level: configuration.logLevel, format: configuration.logFormat)
+        let handler = QueueLogHandler(queue: queue, level: configuration.logLevel)
         let logger = Logger(label: "martlet") { _ in handler }
-        logger.info(
-            "starting Martlet",
-            metadata: ["version": "\(ProductVersion.product)", "api-version": "\(ProductVersion.api)"])
+        logger.info("starting Martlet", metadata: configuration.startFields)
         for note in configuration.notes { logger.warning("\(note)") }
         // The lock is held until the process ends. Otherwise a waiting process could take the directory while the
         // member restarts.
@@ -96,12 +95,16 @@ package enum ServerMain {
             switch await iterator.next() {
             case .snapshotReceived(let index):
                 // A snapshot is installed by a restart, so that a store is always opened in the same way.
-                logger.info("installing a snapshot", metadata: ["index": "\(index.rawValue)"])
+                let fields: Logger.Metadata = ["incoming-leader-snapshot-index": .stringConvertible(index.rawValue)]
+                logger.info("applying snapshot", metadata: fields)
                 let applied = await server.stop(isRestart: true)
                 isRunning.value.store(false, ordering: .releasing)
                 try StoreDirectory.install(snapshotAt: index, over: applied, configuration)
+                if index > applied { logger.info("applied snapshot", metadata: fields) }
             case .signal(let received):
-                logger.info("received signal; shutting down", metadata: ["signal": "\(received)"])
+                logger.info(
+                    "received signal; shutting down",
+                    metadata: ["signal": received == SIGINT ? "interrupt" : "terminated"])
                 await server.stop()
                 end(queue)
                 ProcessControl.end(after: received)

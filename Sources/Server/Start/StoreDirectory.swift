@@ -54,7 +54,7 @@ struct StoreDirectory {
     ) throws(IOInterfaces.IOError) -> any FileLock {
         let fileSystem = SystemFileSystem()
         let directory = configuration.effectiveDataDirectory
-        try create(directory, fileSystem)
+        try fileSystem.createDirectoryAndParents(directory)
         return try fileSystem.lock(directory + "/lock")
     }
 
@@ -66,7 +66,7 @@ struct StoreDirectory {
         let store = storePath(configuration)
         do {
             if let slash = configuration.walDirectory.lastIndex(of: "/") {
-                try create(String(configuration.walDirectory[..<slash]), fileSystem)
+                try fileSystem.createDirectoryAndParents(String(configuration.walDirectory[..<slash]))
             }
             try fileSystem.createDirectory(store)
             try SnapshotInstall.removeLeftover(in: store, fileSystem)
@@ -83,19 +83,6 @@ struct StoreDirectory {
         } catch let error as StoreError {
             throw StartError("\(store): \(error)")
         } catch { throw StartError("\(error)") }
-    }
-
-    /// Creates a directory and its missing parents, and makes their names durable.
-    private static func create(_ path: String, _ fileSystem: SystemFileSystem) throws(IOInterfaces.IOError) {
-        var about = stat()
-        if path.isEmpty { return }
-        guard stat(path, &about) != 0, errno == ENOENT, let slash = path.dropLast().lastIndex(of: "/") else {
-            return try fileSystem.createDirectory(path)
-        }
-        let parent = String(path[..<slash])
-        try create(parent, fileSystem)
-        try fileSystem.createDirectory(path)
-        try fileSystem.syncDirectory(parent.isEmpty ? "/" : parent)
     }
 
     /// Warns if other users can open the directory. Its permissions are not changed, because an operator or a volume's

@@ -145,6 +145,12 @@ package enum NameLookup {
 }
 
 extension SocketAddress {
+    /// The address as Go writes it; nil for a unix socket.
+    package var hostAndPort: String? {
+        guard let host = unmapped.ipAddress, let port else { return nil }
+        return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+
     /// The IPv4 address, if a socket for both families reports it as an IPv6 address (RFC 4291, section 2.5.5.2).
     /// Otherwise the address itself.
     package var unmapped: SocketAddress {

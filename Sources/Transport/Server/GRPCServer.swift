@@ -27,6 +27,14 @@ private struct LoopReference: Sendable {
     }
 }
 
+/// A unary call that took longer than `ServerConfiguration.slowCallTime`, from its headers to its end.
+package struct SlowCall: Sendable {
+    package let methodIndex: Int
+    package let client: SocketAddress?
+    package let duration: TimeAmount
+    package let code: RPCCode
+}
+
 /// The settings of a server.
 package struct ServerConfiguration: Sendable {
     package var limits = HTTP2Limits()
@@ -48,6 +56,9 @@ package struct ServerConfiguration: Sendable {
     package var onMemoryRelief: (@Sendable (_ count: Int, _ bytes: Int) -> Void)?
     /// Called on an event loop when a connection was closed because it broke a limit or spoke another protocol.
     package var onRejection: (@Sendable (_ client: SocketAddress?, _ reason: String) -> Void)?
+    /// Called on an event loop at the end of a unary call that took longer than `slowCallTime`.
+    package var onSlowCall: (@Sendable (SlowCall) -> Void)?
+    package var slowCallTime = TimeAmount.nanoseconds(.max)
     /// Called when connections are refused or cannot be accepted, at most every ten seconds, on any thread.
     package var onTrouble: (@Sendable (ConnectionTrouble) -> Void)?
 
@@ -67,7 +78,7 @@ package final class GRPCServer: Sendable {
         package var security: PipelineSecurity?
         /// True to serve plaintext clients, too, if `security` is set.
         package var acceptsPlaintext = false
-        /// True to serve gRPC. If false, the listener serves only HTTP/1.1, for metrics and probes.
+        /// True to serve gRPC. If false, the listener serves only plain HTTP, for metrics and probes.
         package var isGRPCEnabled: Bool
         /// True if connections wait in the kernel's queue until `beginAccepting`.
         package var acceptsLater: Bool

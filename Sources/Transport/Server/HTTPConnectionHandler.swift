@@ -184,11 +184,13 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         let responder = loop.responder(listener: listener.name)
         switch spoken {
         case .http2:
-            guard listener.isGRPCEnabled else { return context.close(promise: nil) }
+            // TLS offers HTTP/2 on every listener, and clients such as Prometheus choose it.
+            guard listener.isGRPCEnabled || info.isSecure else { return context.close(promise: nil) }
             // HTTP/2 does not use half-closed connections. If they are allowed, a write that fails while the end of the
             // input is being read trips an assertion of NIO (2.101, debug builds).
             try? context.channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: false)
-            let connection = ServerConnection(loop: loop, info: info, responder: responder, transport: self)
+            let connection = ServerConnection(
+                loop: loop, info: info, isGRPCEnabled: listener.isGRPCEnabled, responder: responder, transport: self)
             state = .http2(connection)
             connection.flush()
             if first.readableBytes > 0 { first.withUnsafeReadableBytes { connection.bytesRead($0) } }

@@ -7,6 +7,8 @@ import Primitives
 final class ServerConnection: HTTP2Session {
     let loop: ServerLoop
     let info: ConnectionInfo
+    /// If false, no path names a method.
+    private let isGRPCEnabled: Bool
     let responder: (any HTTPResponder)?
     private unowned let transport: HTTPConnectionHandler
 
@@ -61,9 +63,13 @@ final class ServerConnection: HTTP2Session {
     /// The number of bytes that are passed to the socket at a time.
     private static let flushBytes = 128 * 1024
 
-    init(loop: ServerLoop, info: ConnectionInfo, responder: (any HTTPResponder)?, transport: HTTPConnectionHandler) {
+    init(
+        loop: ServerLoop, info: ConnectionInfo, isGRPCEnabled: Bool, responder: (any HTTPResponder)?,
+        transport: HTTPConnectionHandler
+    ) {
         self.loop = loop
         self.info = info
+        self.isGRPCEnabled = isGRPCEnabled
         self.responder = responder
         self.transport = transport
         let limits = loop.configuration.limits
@@ -118,6 +124,8 @@ final class ServerConnection: HTTP2Session {
         guard !isClosed, !isFlushing, !isInsideLibrary else { return }
         isFlushing = true
         defer { isFlushing = false }
+        // Calls end while their frames are written. One reading of the clock serves them all.
+        now = loop.eventLoop.now
         while transport.isWritable {
             let more = drain(upTo: Self.flushBytes)
             let count = output.bytes.readableBytes
@@ -327,7 +335,7 @@ final class ServerConnection: HTTP2Session {
     override func header(streamID: Int32, name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
         headerCall?._withUnsafeGuaranteedRef { call in
             call.request.add(name: name, value: value, listBytesMax: limits.headerListBytesMax) { path in
-                guard let method = loop.dispatcher.resolve(path: path) else { return false }
+                guard isGRPCEnabled, let method = loop.dispatcher.resolve(path: path) else { return false }
                 call.method = method
                 return true
             }
@@ -400,6 +408,12 @@ final class ServerConnection: HTTP2Session {
         loop.counters.streamsClosed += 1
         if call.isStarted {
             loop.counters.handled[call.method.index * RPCCode.allCases.count + call.status.code.rawValue] += 1
+            if now - call.startedAt > loop.configuration.slowCallTime, call.method.kind == .unary {
+                loop.configuration.onSlowCall?(
+                    SlowCall(
+                        methodIndex: call.method.index, client: info.remoteAddress, duration: now - call.startedAt,
+                        code: call.status.code))
+            }
             if loop.configuration.measuresHandling {
                 let duration = NIODeadline.now() - call.startedAt
                 loop.counters.noteHandling(call.method.index, nanoseconds: duration.nanoseconds)

@@ -130,8 +130,8 @@ package struct HashKVRequest: WireEncodable, Equatable, Sendable {
 
 /// `etcdserverpb.DowngradeRequest`: the action (1) and the target version (2).
 package struct DowngradeRequest: Equatable, Sendable {
-    /// `DowngradeAction.CANCEL`.
-    package static let cancel: Int32 = 2
+    /// The known values of `action`.
+    package enum Action: Int32, Sendable { case validate, enable, cancel }
 
     package var action: Int32 = 0
     package var version = ""

@@ -35,7 +35,8 @@ package struct AlarmResponse: WireEncodable, Equatable, Sendable {
     }
 }
 
-/// `etcdserverpb.DowngradeInfo`: whether a downgrade is under way.
+/// `etcdserverpb.DowngradeInfo`: whether a downgrade is under way. `membershippb.DowngradeInfoSetRequest` has the same
+/// fields.
 package struct DowngradeInfo: WireEncodable, Equatable, Sendable {
     package var enabled: Bool
     package var targetVersion: String
@@ -43,6 +44,18 @@ package struct DowngradeInfo: WireEncodable, Equatable, Sendable {
     package init(enabled: Bool = false, targetVersion: String = "") {
         self.enabled = enabled
         self.targetVersion = targetVersion
+    }
+
+    package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
+        self.init()
+        var reader = ProtoReader(bytes)
+        while let tag = try reader.nextField() {
+            switch tag {
+            case .varint(1): enabled = try reader.bool()
+            case .bytes(2): targetVersion = try reader.string()
+            default: try reader.skip(tag)
+            }
+        }
     }
 
     package var encodedSize: Int {
@@ -54,6 +67,25 @@ package struct DowngradeInfo: WireEncodable, Equatable, Sendable {
     package func write(to writer: inout ProtoWriter) {
         writer.bool(1, enabled)
         writer.string(2, targetVersion)
+    }
+}
+
+/// `etcdserverpb.DowngradeResponse`.
+package struct DowngradeResponse: WireEncodable, Equatable, Sendable {
+    package var header: ResponseHeader
+    /// The version of the cluster, such as `3.7`.
+    package var version: String
+
+    package init(header: ResponseHeader, version: String) {
+        self.header = header
+        self.version = version
+    }
+
+    package var encodedSize: Int { ProtoSize.message(1, header) + ProtoSize.string(2, version) }
+
+    package func write(to writer: inout ProtoWriter) {
+        writer.message(1, header)
+        writer.string(2, version)
     }
 }
 

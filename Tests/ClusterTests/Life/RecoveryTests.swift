@@ -78,18 +78,18 @@ extension ClusterTests {
                 await reads.value
                 await patient.close()
                 try await away.server.waitUntilServing()
-                #expect(away.server.logText.contains("installing a snapshot"), "the log was not cut")
+                #expect(away.server.logText.contains("applying snapshot"), "the log was not cut")
                 let (next, attempts) = try await counted { try await away.client.put("from it", "1") }
                 #expect(next == first + 1 || attempts > 1)
                 #expect(try await away.client.list("big/", countOnly: true).count == 16)
                 try await cluster.waitUntilEqual()
                 // The leader now knows the member's position, so it sends further entries from its log.
-                let offers = away.server.logText.components(separatedBy: "receiving a snapshot").count
+                let offers = away.server.logText.components(separatedBy: "receiving database snapshot").count
                 for number in 0..<3 {
                     try await surely { try await leader.client.put("one more", "\(number)") }
                     try await cluster.waitUntilEqual()
                 }
-                #expect(away.server.logText.components(separatedBy: "receiving a snapshot").count == offers)
+                #expect(away.server.logText.components(separatedBy: "receiving database snapshot").count == offers)
                 // The member restarts from the installed snapshot.
                 await away.server.killHard()
                 try await away.server.start()

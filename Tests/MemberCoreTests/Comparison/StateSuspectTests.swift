@@ -22,6 +22,19 @@ import Testing
         StateSuspect.among(marks, voters: voters, waitsForAll: waitsForAll).suspects.map(\.member)
     }
 
+    @Test func aClearedAlarmReturnsOnlyForANewerCompaction() {
+        var comparison = CompactionComparison()
+        func accused(_ own: [StateHashMark], corrupt: [MemberID] = []) -> [MemberID] {
+            let all = [Self.a: marks(1, 2, 3), Self.b: marks(1, 2, 3), Self.c: own]
+            return comparison.suspects(among: all, voters: all.keys.sorted(), corrupt: corrupt).map(\.member)
+        }
+        #expect(accused([]) == [] && accused(marks(1)) == [])
+        // A proposal of the alarm can be lost, so it is repeated until the alarm is on.
+        #expect(accused(marks(1, 9)) == [Self.c] && accused(marks(1, 9)) == [Self.c])
+        #expect(accused(marks(1, 9), corrupt: [Self.c]) == [] && accused(marks(1, 9)) == [])
+        #expect(accused(marks(1, 9, 8)) == [Self.c])
+    }
+
     @Test func agreementBlamesNobody() {
         let same = marks(7, 8)
         #expect(blamed([Self.a: same, Self.b: same, Self.c: same], voters: [Self.a, Self.b, Self.c]) == [])

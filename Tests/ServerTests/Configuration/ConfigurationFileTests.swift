@@ -65,7 +65,7 @@ import Testing
         #expect(configuration.maxTxnOperations == 64)
         #expect(configuration.keepaliveIntervalSeconds == 7)
         #expect(configuration.watchProgressNotifySeconds == 5)
-        #expect(configuration.logOutputs == ["stdout", "/var/log/m.log"])
+        #expect(configuration.logOutputs == [.standardOutput, .file("/var/log/m.log")])
         #expect(configuration.certificateFile == "/c" && configuration.keyFile == "/k")
         #expect(configuration.clientCertificateAuth && configuration.trustedCAFile == "/ca")
         #expect(configuration.peerTLS.certificateFile == "/pc" && configuration.peerTLS.keyFile == "/pk")
@@ -140,7 +140,7 @@ import Testing
                 tls-max-version: 'TLS1.3'
                 """)
         try configuration.validateFirstStart()
-        #expect(configuration.cipherSuites.count == 2 && configuration.logOutputs == ["stderr"])
+        #expect(configuration.cipherSuites.count == 2 && configuration.logOutputs == [.standardError])
         #expect(configuration.notes.count == 11, "\(configuration.notes)")
     }
 

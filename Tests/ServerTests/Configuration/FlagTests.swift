@@ -247,7 +247,11 @@ import Testing
             ("--initial-cluster=default", "name=url"), ("--initial-cluster=other=http://localhost:2380", "local name"),
             ("--initial-cluster=default=http://elsewhere:2381", "--initial-advertise-peer-urls"),
             ("--initial-cluster=default=http://127.0.0.1", "--initial-cluster: URL address does not have"),
-            ("--listen-metrics-urls=https://localhost:2381", "needs --cert-file and --key-file, or --auto-tls"),
+            ("--listen-metrics-urls=https://localhost:2381", "must be provided for metrics secure url"),
+            ("--feature-gates=LeaseCheckpointPersist=true", "requires enabling feature gate LeaseCheckpoint"),
+            ("--enable-log-rotation", "requires a single file path"),
+            ("--log-rotation-config-json={", "improperly formatted log rotation config"),
+            (#"--log-rotation-config-json={"maxsize":true}"#, "invalid log rotation config"),
             ("--listen-client-http-urls=unixs://m.sock", "needs --cert-file and --key-file, or --auto-tls"),
             ("--cipher-suites=NOPE", "--cipher-suites: unexpected TLS cipher suite \"NOPE\""),
             ("--proxy=on", "there is no proxy"),
@@ -317,7 +321,7 @@ import Testing
         #expect(short.notes == ["--watch-progress-notify-interval is taken as 100ms, the shortest"])
         let none = try Self.parse(["--watch-progress-notify-interval=0s"])
         #expect(none.watchProgressNotifySeconds == 600 && none.notes.isEmpty)
-        #expect(try Self.parse(["--log-level=WARN", "--log-outputs=stderr,systemd/journal"]).logOutputs == ["stderr"])
+        #expect(try Self.parse(["--log-level=WARN", "--log-outputs=systemd/journal"]).logOutputs == [.journal])
         let large = try Self.parse(["--max-request-bytes=100000000"])
         #expect(large.maxRequestBytes == 64 << 20 && large.notes.count == 1)
         #expect(try Self.parse(["--max-concurrent-streams=100000"]).maxConcurrentStreams == 100_000)
@@ -325,6 +329,15 @@ import Testing
         #expect(Self.refusal(["--listen-metrics-urls=https://localhost:2381", "--auto-tls"]) == "accepted")
         // Flags that only a first start needs are only checked then.
         #expect(try Self.parse(["--initial-cluster=nonsense"]).initialCluster == "nonsense")
+    }
+
+    @Test("A feature gate's own setting beats AllAlpha and AllBeta")
+    func featureGates() throws {
+        let defaults = try Self.parse([]).featureGates
+        #expect(FeatureGate.allCases.filter { defaults[$0] } == [.fastLeaseKeepAlive, .sharedTransactionBuffer])
+        let gates = try Self.parse(["--feature-gates=CompactHashCheck=false,AllAlpha=true,AllBeta=false"]).featureGates
+        #expect(gates[.setMemberLocalAddress] && !gates[.compactHashCheck] && !gates[.fastLeaseKeepAlive])
+        #expect(try Self.parse(["--experimental-compact-hash-check-enabled"]).featureGates[.compactHashCheck])
     }
 
     @Test("An old flag name works with a warning, and the current name takes precedence")

@@ -26,10 +26,7 @@ extension ServerTests {
         ]
 
         private func post(_ server: TestServer, _ path: String, _ body: String) async throws -> HTTPProbe.Answer {
-            let request =
-                "POST \(path) HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
-                + body
-            return try await HTTPProbe.send(port: server.clientPort, request)
+            try await HTTPProbe.post(port: server.clientPort, path, body)
         }
 
         private func masked(_ body: String) -> String {

@@ -69,6 +69,18 @@ extension ServerTests {
             await server.discard()
         }
 
+        @Test("an https address for metrics serves HTTP/2, but no gRPC")
+        func secureMetrics() async throws {
+            let url = "https://127.0.0.1:\(try Ports.free())"
+            try await withServer(.martlet, ["--listen-metrics-urls", url, "--auto-tls"]) { _ in
+                let curl = ["curl", "-sik", "--http2"]
+                let page = try await Shell.run(curl + [url + "/metrics"]).output
+                #expect(page.hasPrefix("HTTP/2 200") && page.contains("etcd_network_known_peers{"))
+                let call = ["-H", "content-type: application/grpc", "-X", "POST", url + "/etcdserverpb.KV/Range"]
+                #expect(try await Shell.run(curl + call).output.contains("grpc-status: 12"))
+            }
+        }
+
         @Test("probes can be selected, excluded and shown in detail")
         func probes() async throws {
             try await withServer { server in

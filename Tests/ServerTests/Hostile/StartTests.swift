@@ -64,7 +64,7 @@ extension ServerTests {
             let server = try TestServer(.martlet, [flag, "https://127.0.0.1:\(try Ports.free())"])
             try server.launch()
             #expect(await server.waitForEnd(within: .seconds(60)) == 1)
-            #expect(server.logText.contains("needs --cert-file and --key-file"), "\(server.logText)")
+            #expect(server.logText.contains(/--cert-file(,| and) --key-file/), "\(server.logText)")
             await server.discard()
         }
 

@@ -158,7 +158,21 @@ cases:
       - {call: Maintenance/Downgrade, request: {action: VALIDATE, version: $target}, error: {code: INVALID_ARGUMENT, message: $text}}
 
   - name: downgrade-cancel-of-none
-    doc: Cancelling a downgrade when there is none is FAILED_PRECONDITION [rpctypes ErrGRPCNoInflightDowngrade]
-    level: "3.6"
+    doc: Cancelling a downgrade when there is none succeeds [etcd EtcdServer.downgradeCancel]
+    level: "3.7"
+    needs: private
     steps:
-      - {call: Maintenance/Downgrade, request: {action: CANCEL}, error: {code: FAILED_PRECONDITION, message: "etcdserver: no inflight downgrade job"}}
+      - {call: Maintenance/Downgrade, request: {action: CANCEL}, response: {version: "3.7"}}
+
+  - name: downgrade-enable-and-cancel
+    doc: Status shows an enabled downgrade until it is cancelled [rpc.proto, DowngradeRequest, StatusResponse.downgradeInfo]
+    level: "3.7"
+    needs: private
+    steps:
+      - {call: Maintenance/Downgrade, request: {action: VALIDATE, version: "3.6.2"}, response: {version: "3.7"}}
+      - {call: Maintenance/Status, response: {downgradeInfo: {enabled: false}}}
+      - {call: Maintenance/Downgrade, request: {action: ENABLE, version: "3.6"}, response: {version: "3.7"}}
+      - {call: Maintenance/Downgrade, request: {action: ENABLE, version: "3.6"}, error: {code: FAILED_PRECONDITION, message: "etcdserver: cluster has a downgrade job in progress"}}
+      - {call: Maintenance/Status, response: {downgradeInfo: {enabled: true, targetVersion: "3.6.0"}}}
+      - {call: Maintenance/Downgrade, request: {action: CANCEL}}
+      - {call: Maintenance/Status, response: {downgradeInfo: {enabled: false}}}

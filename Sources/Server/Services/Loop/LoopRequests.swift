@@ -1,4 +1,5 @@
 import Auth
+import Logging
 import MVCC
 import MemberCore
 import NIOCore
@@ -30,6 +31,7 @@ final class LoopRequests {
     private let reader: StoreReader
     private let authorization: Authorization
     private let slowReads: Counter
+    private let logger: Logger
     private let failStop: FailStop
     private let pinned: PinnedAnswers
     private var pending: PendingRequests<Waiter>
@@ -40,14 +42,15 @@ final class LoopRequests {
     ///   - slowReads: counts reads that wait long for their index.
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
-        path: ReplicaPath, reader: StoreReader, authorization: Authorization, slowReads: Counter, failStop: FailStop,
-        pinned: PinnedAnswers
+        path: ReplicaPath, reader: StoreReader, authorization: Authorization, slowReads: Counter, logger: Logger,
+        failStop: FailStop, pinned: PinnedAnswers
     ) {
         self.eventLoop = eventLoop
         self.path = path
         self.reader = reader
         self.authorization = authorization
         self.slowReads = slowReads
+        self.logger = logger
         self.failStop = failStop
         self.pinned = pinned
         pending = PendingRequests(identities: identities, limits: limits, backlog: backlog)
@@ -181,7 +184,10 @@ final class LoopRequests {
     func tick() {
         let now = now
         while let (waiter, error) = pending.nextExpired(now: now) { fail(waiter, error) }
-        slowReads.add(pending.newSlowReads(patience: ServerMetrics.slowReadIndexNanoseconds, now: now))
+        let count = pending.newSlowReads(patience: ServerMetrics.slowReadIndexNanoseconds, now: now)
+        guard count > 0 else { return }
+        slowReads.add(count)
+        logger.warning("waiting for ReadIndex response took too long", metadata: ["reads": .stringConvertible(count)])
     }
 
     /// Fails all waiting requests when the server stops.

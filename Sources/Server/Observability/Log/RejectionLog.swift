@@ -1,21 +1,16 @@
 import Logging
 import NIOCore
 import Synchronization
+import Transport
 import TransportSecurity
 
 /// Logs rejected connections of clients with the reason, in etcd's format.
 ///
-/// Anyone who reaches the port can cause these lines, so their number is limited. In each period, a client gets one
-/// line for each reason, and there are at most `linesMax` lines. The first line of the next period has the number of
-/// omitted lines. Any thread.
+/// Anyone who reaches the port can cause these lines, so `LogThrottle` limits them: a client gets one line for
+/// each reason in a period. Any thread.
 final class RejectionLog: Sendable {
-    static let period = TimeAmount.seconds(10)
-    static let linesMax = 20
-
     private struct State {
-        var periodEnd = NIODeadline.uptimeNanoseconds(0)
-        var told: Set<String> = []
-        var leftOut = 0
+        var throttle = LogThrottle()
         /// The streams and bytes that were ended since the last line about memory, and the time of the next line.
         var ended = (count: 0, bytes: 0)
         var nextRelief = NIODeadline.uptimeNanoseconds(0)
@@ -32,12 +27,13 @@ final class RejectionLog: Sendable {
         guard error.isRoutine else { return note(client, error.message) }
         logger.debug(
             "rejected connection on client endpoint",
-            metadata: ["remote-addr": "\(Self.text(client))", "error": "\(error.message)"])
+            metadata: ["remote-addr": "\(client?.hostAndPort ?? "unknown")", "error": "\(error.message)"])
     }
 
     func note(_ client: SocketAddress?, _ reason: String, now: NIODeadline = .now()) {
-        guard let leftOut = admit("\(client?.ipAddress ?? "") \(reason)", now) else { return }
-        var metadata: Logger.Metadata = ["remote-addr": "\(Self.text(client))", "error": "\(reason)"]
+        let subject = "\(client?.ipAddress ?? "") \(reason)"
+        guard let leftOut = state.withLock({ $0.throttle.admit(subject, now: now) }) else { return }
+        var metadata: Logger.Metadata = ["remote-addr": "\(client?.hostAndPort ?? "unknown")", "error": "\(reason)"]
         if leftOut > 0 { metadata["rejections-not-logged"] = "\(leftOut)" }
         logger.warning("rejected connection on client endpoint", metadata: metadata)
     }
@@ -48,7 +44,7 @@ final class RejectionLog: Sendable {
         let ended = state.withLock { state -> (count: Int, bytes: Int)? in
             state.ended = (state.ended.count + count, state.ended.bytes + bytes)
             guard now >= state.nextRelief else { return nil }
-            state.nextRelief = now + Self.period
+            state.nextRelief = now + LogThrottle.period
             defer { state.ended = (0, 0) }
             return state.ended
         }
@@ -56,26 +52,5 @@ final class RejectionLog: Sendable {
         logger.warning(
             "clients hold too much memory: ended streams that were not read or not finished for the longest time",
             metadata: ["ended": "\(ended.count)", "bytes": "\(ended.bytes)"])
-    }
-
-    /// Returns the number of lines that were omitted before this one, or nil if this one must be omitted too.
-    private func admit(_ line: String, _ now: NIODeadline) -> Int? {
-        state.withLock { state in
-            if now >= state.periodEnd {
-                state.periodEnd = now + Self.period
-                state.told = []
-            }
-            guard state.told.count < Self.linesMax, state.told.insert(line).inserted else {
-                state.leftOut += 1
-                return nil
-            }
-            defer { state.leftOut = 0 }
-            return state.leftOut
-        }
-    }
-
-    private static func text(_ client: SocketAddress?) -> String {
-        guard let client, let host = client.ipAddress, let port = client.port else { return "unknown" }
-        return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 }

@@ -7,10 +7,9 @@ extension Logger {
     /// Logs a decision of `ReplicaTurn`.
     func log(_ note: ReplicaNote) {
         switch note {
-        case .roleChanged(let state, let term):
-            info(
-                "raft role changed",
-                metadata: ["role": "\(state.role)", "term": "\(term.rawValue)", "leader": "\(state.leader)"])
+        case .lateHeartbeats(_, let nanoseconds):
+            warning(
+                "leader failed to send out heartbeat on time", metadata: ["exceeded-duration": .duration(nanoseconds)])
         case .handsOverToStop(let member):
             info("handing leadership over before stopping", metadata: ["to": "\(member)"])
         case .handsOverCorrupt(let member):
@@ -24,9 +23,8 @@ extension Logger {
         case .refusedMessage(let reason):
             error("refused a message of another member", metadata: ["reason": "\(reason)"])
         case .compactsEarly(let compaction, let space): log(compaction, space)
-        // Late heartbeats are a metric. The replica thread logs a contradiction, because the text names the data
-        // directory.
-        case .lateHeartbeats, .contradicted: break
+        // The replica thread logs these, because their texts need its state.
+        case .roleChanged, .contradicted: break
         }
     }
 

@@ -1,4 +1,4 @@
-import Glibc
+import IOInterfaces
 package import Logging
 import Synchronization
 
@@ -11,7 +11,7 @@ package final class LogQueue: Sendable {
     package static let linesMax = 4096
 
     private struct State {
-        var lines: [String] = []
+        var lines: [LogRecord] = []
         var dropped = 0
         var closed = false
     }
@@ -20,42 +20,38 @@ package final class LogQueue: Sendable {
     private let wakeUp = Signal()
     private let written = Latch()
     private let droppedTotal = Atomic<Int>(0)
-    private let descriptors: [Int32]
+    private let format: ServerConfiguration.LogFormat
+    // Only the thread that calls `run` writes to the outputs.
+    nonisolated(unsafe) private let outputs: [any LogOutput]
+    /// True if the lines also go to standard error.
+    let writesToStandardError: Bool
 
     /// Lines lost since the start because the queue was full.
     package var droppedCount: Int { droppedTotal.load(ordering: .relaxed) }
 
-    /// - Parameter descriptors: open files that every line goes to.
-    package init(descriptors: [Int32]) {
-        self.descriptors = descriptors
+    /// Makes a queue without outputs, for a server inside another program.
+    package init() {
+        format = .json
+        outputs = []
+        writesToStandardError = false
     }
 
-    /// Opens the sinks that `--log-outputs` names.
-    package static func descriptors(for outputs: [String]) throws(ConfigurationError) -> [Int32] {
-        var result: [Int32] = []
-        for output in outputs {
-            switch output {
-            case "default", "stderr": result.append(STDERR_FILENO)
-            case "stdout": result.append(STDOUT_FILENO)
-            default:
-                let descriptor = open(output, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
-                if descriptor < 0 {
-                    throw ConfigurationError("--log-outputs: \(output): \(String(cString: strerror(errno)))")
-                }
-                result.append(descriptor)
-            }
-        }
-        return result
+    /// Opens the outputs that the settings name.
+    init(_ configuration: ServerConfiguration) throws(IOError) {
+        format = configuration.logFormat
+        outputs = try configuration.openLogOutputs()
+        writesToStandardError = configuration.logOutputs.contains(.standardError)
     }
 
     /// Adds a line, or drops it if the queue is full.
-    package func push(_ line: String) {
+    func push(_ line: LogLine) {
+        let record = line.record(format)
         let accepted = state.withLock { state in
             guard state.lines.count < Self.linesMax, !state.closed else {
                 state.dropped += 1
                 return false
             }
-            state.lines.append(line)
+            state.lines.append(record)
             return true
         }
         if accepted { wakeUp.raise() } else { droppedTotal.add(1, ordering: .relaxed) }
@@ -72,18 +68,15 @@ package final class LogQueue: Sendable {
                 }
                 return (state.lines, state.dropped, state.closed)
             }
-            var text = lines.joined()
+            var records = lines
             if dropped > 0 {
                 let count: Logger.Metadata = ["count": .stringConvertible(dropped)]
-                text += LogLine(level: .warning, message: "log lines dropped", metadata: count).text(.json)
+                records.append(LogLine(level: .warning, message: "log lines dropped", metadata: count).record(format))
             }
-            if !text.isEmpty { emit(text) }
+            for output in outputs { output.write(records) }
             if closed { return written.open() }
         }
     }
-
-    /// True if the lines also go to standard error.
-    package var writesToStandardError: Bool { descriptors.contains(STDERR_FILENO) }
 
     /// Ends the writer after the queued lines.
     package func close() { _ = close(with: nil) }
@@ -94,13 +87,13 @@ package final class LogQueue: Sendable {
     /// - Parameter last: a line that is written after the others, also when the queue is full.
     /// - Returns: false when there is no writer, or none any more: `last` is not written.
     @discardableResult
-    package func closeAndWait(with last: String? = nil, milliseconds: Int) -> Bool {
-        guard !descriptors.isEmpty, close(with: last) else { return false }
+    func closeAndWait(with last: LogRecord? = nil, milliseconds: Int) -> Bool {
+        guard !outputs.isEmpty, close(with: last) else { return false }
         written.wait(milliseconds: milliseconds)
         return true
     }
 
-    private func close(with last: String?) -> Bool {
+    private func close(with last: LogRecord?) -> Bool {
         let isFirst = state.withLock { state in
             if state.closed { return false }
             if let last { state.lines.append(last) }
@@ -110,21 +103,6 @@ package final class LogQueue: Sendable {
         wakeUp.raise()
         return isFirst
     }
-
-    private func emit(_ text: String) {
-        var text = text
-        text.withUTF8 { bytes in
-            for descriptor in descriptors {
-                var written = 0
-                while written < bytes.count {
-                    let count = write(descriptor, bytes.baseAddress! + written, bytes.count - written)
-                    if count < 0, errno == EINTR { continue }
-                    if count <= 0 { break }
-                    written += count
-                }
-            }
-        }
-    }
 }
 
 /// A swift-log handler that writes etcd's line formats to a `LogQueue`.
@@ -132,11 +110,9 @@ package struct QueueLogHandler: LogHandler {
     package var metadata: Logger.Metadata = [:]
     package var logLevel: Logger.Level
     private let queue: LogQueue
-    private let format: ServerConfiguration.LogFormat
 
-    package init(queue: LogQueue, level: String, format: ServerConfiguration.LogFormat) {
+    package init(queue: LogQueue, level: String) {
         self.queue = queue
-        self.format = format
         switch level {
         case "debug": logLevel = .debug
         case "info": logLevel = .info
@@ -155,6 +131,6 @@ package struct QueueLogHandler: LogHandler {
         let line = LogLine(
             level: event.level, message: event.message.description,
             metadata: metadata.merging(event.metadata ?? [:]) { $1 }, file: event.file, line: event.line)
-        queue.push(line.text(format))
+        queue.push(line)
     }
 }

@@ -1,0 +1,29 @@
+package import MVCC
+package import Primitives
+package import StateMachine
+
+/// Compares the hashes that members have taken of their compactions. Such a hash covers the records as they were read
+/// from the store, while `StateComparison` covers them as they were applied.
+package struct CompactionComparison: Sendable {
+    /// The newest compaction for which each member was accused. An alarm that an operator has cleared comes back only
+    /// for a newer one.
+    private var accused: [MemberID: LogIndex] = [:]
+
+    package init() {}
+
+    /// The hashes of a store's last compactions. The index of each mark is the compacted revision.
+    package static func marks(of store: Store) -> [StateHashMark] {
+        store.compactionHashes.map { StateHashMark(index: LogIndex(UInt64($0.hashRevision)), hash: $0.hash) }
+    }
+
+    /// Returns the members that differ from the majority and have not had the alarm for that difference.
+    ///
+    /// - Parameter corrupt: the members that an alarm CORRUPT names now.
+    package mutating func suspects(
+        among marks: [MemberID: [StateHashMark]], voters: [MemberID], corrupt: [MemberID]
+    ) -> [StateSuspect] {
+        let suspects = StateSuspect.among(marks, voters: voters, waitsForAll: true).suspects
+        for suspect in suspects where corrupt.contains(suspect.member) { accused[suspect.member] = suspect.newest }
+        return suspects.filter { $0.newest > accused[$0.member] ?? .zero }
+    }
+}
