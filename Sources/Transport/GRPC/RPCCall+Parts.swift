@@ -35,7 +35,15 @@ extension RPCCall {
         prefixSize: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void, shared: any SharedBytes, _ range: Range<Int>
     ) {
         assert(eventLoop.inEventLoop)
-        guard isLive, let server, checkSize(prefixSize + range.count) else { return }
+        guard let server else {
+            // A `LocalCall` takes whole messages.
+            return send(size: prefixSize + range.count) { message in
+                fill(UnsafeMutableRawBufferPointer(rebasing: message[..<prefixSize]))
+                UnsafeMutableRawBufferPointer(rebasing: message[prefixSize...])
+                    .copyMemory(from: UnsafeRawBufferPointer(rebasing: shared.bytes[range]))
+            }
+        }
+        guard isLive, checkSize(prefixSize + range.count) else { return }
         noteHolding(server)
         appendToParts(size: prefixSize, messageBytes: prefixSize + range.count, fill)
         parts.append(.shared(shared, range))
