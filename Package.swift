@@ -78,6 +78,7 @@ let package = Package(
         .systemLibrary(name: "CLibYAML", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CNghttp2", providers: [.apt(["libnghttp2-dev"])]),
         .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CResolver"),
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         .target(name: "CPlatform", linkerSettings: [.linkedLibrary("crypt")]),
         .target(name: "CCurl"),
@@ -108,7 +109,7 @@ let package = Package(
             "Simulator",
             [
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Snapshots",
-                "Leasing", "StateMachine", "MemberCore", collections, heap,
+                "Leasing", "Auth", "StateMachine", "MemberCore", collections, heap,
             ]),
         executable("martlet-simulate", ["Simulator", "IOInterfaces", "Primitives", arguments]),
 
@@ -117,9 +118,8 @@ let package = Package(
         library(
             "Transport",
             [
-                "Primitives", "CNghttp2", "CPlatform", "CZlib", "TransportSecurity", nio, posix, http1,
-                concurrencyHelpers,
-                collections,
+                "Primitives", "CNghttp2", "CPlatform", "CResolver", "CZlib", "TransportSecurity", nio, posix, http1,
+                concurrencyHelpers, collections,
             ]),
         library(
             "DataTransfer",

@@ -50,9 +50,11 @@ package final class SimpleTokens: Sendable {
     package func user(of token: Bytes, now: UInt64) -> Bytes? {
         let deadline = now &+ timeToLive.load(ordering: .relaxed)
         return state.withLock { state in
-            guard let found = state.tokens[token], found.deadline > now else { return nil }
-            state.tokens[token]?.deadline = deadline
-            return found.user
+            guard let place = state.tokens.index(forKey: token), state.tokens.values[place].deadline > now else {
+                return nil
+            }
+            state.tokens.values[place].deadline = deadline
+            return state.tokens.values[place].user
         }
     }
 

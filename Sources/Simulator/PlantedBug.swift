@@ -70,6 +70,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case forgetFailedCommits = "forget-failed-commits"
     /// A member that starts on an existing log raises the term by 1.
     case reuseTerms = "reuse-terms"
+    /// Reads are checked without the newest change of users and roles.
+    case stalePermissions = "stale-permissions"
+    /// A client's write is proposed with the rights of the cluster itself.
+    case writeAsCluster = "write-as-cluster"
 
     /// A description in one line.
     package var summary: String {
@@ -105,6 +109,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .lateChange: "tells the replica of membership changes after their entries"
         case .forgetHashes: "never removes compacted history, because its hash is never taken"
         case .keepDiskFull: "does not notice room on the store's disk once it was full"
+        case .stalePermissions: "checks reads without the newest change of users and roles"
+        case .writeAsCluster: "proposes the writes of clients with the rights of the cluster"
         case .reuseTerms: "uses a term again that a restored disk has forgotten"
         case .forgetFailedCommits: "takes commits for done that found the disk full"
         }
@@ -134,6 +140,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .keepNoSpace, .forgetHashes, .keepDiskFull: ["liveness"]
         case .lateChange: ["trap"]
         case .reuseTerms: ["divergence"]
+        case .stalePermissions, .writeAsCluster: ["authorization"]
         case .forgetFailedCommits: ["revisions", "state machine", "state hash", "contents", "start", "trap"]
         case .tornSnapshot: ["start", "snapshot", "state hash", "contents", "trap"]
         }
@@ -147,6 +154,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .forgetForwarded, .earlyRenewal, .forgetMark, .forgetHashes: 3
         case .timeoutAsRefusal, .readWithoutIndex, .repeatChange: 4
         case .reuseTerms: 5
+        case .stalePermissions, .writeAsCluster: 6
         default: 1
         }
     }
@@ -158,6 +166,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .timeoutAsRefusal: .timeoutAsRefusal
         case .readWithoutIndex: .readWithoutIndex
         case .repeatChange: .repeatedChange
+        case .stalePermissions: .stalePermissions
         default: nil
         }
     }

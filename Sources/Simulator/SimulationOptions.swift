@@ -17,8 +17,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// remains the same run in its own generation. Generation 1: all faults that are not named here. 2: damaged disks,
     /// states that differ, quotas. 3: connections that take time to open, renewals of revoked leases, logs that lose
     /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
+    /// 6: users and roles that change.
     package let generation: Int
-    package static let newestGeneration = 5
+    package static let newestGeneration = 6
 
     var network = NetworkOptions()
     var preVote = true
@@ -76,6 +77,10 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// After everything else, a majority of the disks is replaced by old copies.
     var restoresDisks = false
 
+    // Generation 6.
+    /// Requests have users, and the clients change users and roles.
+    var changesUsers = false
+
     // Workload.
     var clientCount = 4
     var watcherCount = 3
@@ -110,6 +115,13 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             drawLoss()
         }
         if self.generation >= 5 { drawRestoration() }
+        if self.generation >= 6 { drawUsers() }
+    }
+
+    private mutating func drawUsers() {
+        var random = PRNG(seed: seed &* 0xe703_7ed1 &+ 17)
+        // An altered entry must change the state, which a denied write does not.
+        changesUsers = !alters && (random.chance(oneIn: 2) || bug != nil)
     }
 
     private mutating func drawRestoration() {
@@ -297,7 +309,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (clogsLinks, "clogs"), (changesMembers, "membership"), (transfers, "transfers"),
             (cutsSnapshots, "cut snapshots"), (flipsSnapshotBits, "flipped snapshots"), (usesLeases, "leases"),
             (compacts, "compaction"), (flipsLogBits, "flipped log"), (flipsRecordBits, "flipped records"),
-            (alters, "other states"), (restoresDisks, "restored disks"),
+            (alters, "other states"), (restoresDisks, "restored disks"), (changesUsers, "users"),
         ]
         words += switches.filter(\.0).map(\.1)
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }

@@ -76,6 +76,13 @@ package struct SimulationCounters: Sendable, Equatable {
     package var noSpaceAlarms = 0
     package var alarmsCleared = 0
     package var disksRestored = 0
+    package var accessChanges = 0
+    package var readsPermitted = 0
+    package var readsDenied = 0
+    package var writesPermitted = 0
+    package var writesDenied = 0
+    /// Writes that a change of users or roles has passed on their way to the log.
+    package var writesOvertaken = 0
 
     package init() {}
 
@@ -125,5 +132,11 @@ package struct SimulationCounters: Sendable, Equatable {
         a.noSpaceAlarms += b.noSpaceAlarms
         a.alarmsCleared += b.alarmsCleared
         a.disksRestored += b.disksRestored
+        a.accessChanges += b.accessChanges
+        a.readsPermitted += b.readsPermitted
+        a.readsDenied += b.readsDenied
+        a.writesPermitted += b.writesPermitted
+        a.writesDenied += b.writesDenied
+        a.writesOvertaken += b.writesOvertaken
     }
 }

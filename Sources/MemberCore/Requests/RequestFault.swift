@@ -8,4 +8,6 @@ package enum RequestFault: Sendable {
     case repeatedChange
     /// A leader renews leases without a proof that it still leads.
     case unconfirmedRenewal
+    /// An event loop overlooks the newest change of users and roles.
+    case stalePermissions
 }

@@ -1,4 +1,6 @@
+import Auth
 package import Primitives
+import StateMachine
 
 /// A guarantee that the cluster violated, found by a checker. It ends the run.
 package struct Violation: Error, CustomStringConvertible, Sendable {
@@ -30,11 +32,14 @@ package final class CommittedHistory {
         /// committed.
         package let seenTerm: Term
         package let compactRevision: Int64
+        /// The users and roles after the entry.
+        let access: AccessModel
     }
 
     private struct Proposed {
         var payload: Bytes
         var request: Request
+        var caller: Caller
         var index: LogIndex?
         var isRefused = false
     }
@@ -42,6 +47,7 @@ package final class CommittedHistory {
     /// The index at which the founding members start. All entries come after it.
     package let foundation: LogIndex
     package private(set) var model: KeyValueModel
+    private(set) var access = AccessModel()
     private var items: [Item] = []
     private var proposed: [UInt64: Proposed] = [:]
 
@@ -68,9 +74,13 @@ package final class CommittedHistory {
 
     package func request(_ id: UInt64) -> Request? { proposed[id]?.request }
 
-    /// Records a request before a member receives it.
+    /// Records a request that needs no permission, before a member receives it.
     package func propose(_ id: UInt64, _ request: Request, payload: Bytes) {
-        proposed[id] = Proposed(payload: payload, request: request)
+        propose(id, request, payload: payload, by: .cluster)
+    }
+
+    func propose(_ id: UInt64, _ request: Request, payload: Bytes, by caller: Caller) {
+        proposed[id] = Proposed(payload: payload, request: request, caller: caller)
     }
 
     /// Records that a member has refused a request, which is then not in the log and never will be.
@@ -105,6 +115,7 @@ package final class CommittedHistory {
         guard let given = answer(request) else {
             throw complaint("the answer to request \(id) does not fit \(request)")
         }
+        try AuthorizationChecker.check(given, expected: item.answer, to: request, at: entry.index)
         if given != item.answer {
             throw complaint(
                 "entry \(entry.index.rawValue), \(request), was answered \(given) instead of \(item.answer)")
@@ -128,12 +139,14 @@ package final class CommittedHistory {
                 throw complaint("request \(id) was refused, but is applied at \(entry.index.rawValue)")
             }
             proposed[id]?.index = entry.index
-            answer = model.apply(known.request)
+            var refusal = access.refusal(of: known.request, by: known.caller, keys: model)
+            if refusal == nil, case .access(let change) = known.request { refusal = access.apply(change) }
+            answer = refusal.map { Answer(.refused(.auth($0)), revision: 0) } ?? model.apply(known.request)
         }
         items.append(
             Item(
                 term: entry.term, payload: entry.payload, kind: entry.kind, answer: answer, revision: model.revision,
-                seenTerm: seenTerm, compactRevision: model.compactRevision))
+                seenTerm: seenTerm, compactRevision: model.compactRevision, access: access))
     }
 
     private func complaint(_ message: String) -> Violation { Violation("state machine", message) }

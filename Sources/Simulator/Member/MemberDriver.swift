@@ -113,6 +113,7 @@ package final class MemberDriver {
     var alter: ((Entry) -> Bytes?)?
     // The types that make production's decisions, and the state that its threads share.
     var applier: ApplyTurn
+    var permissions: LoopPermissions
     var applyActions = ApplyActions()
     var published: AppliedView
     var persister: StoreTurn
@@ -152,6 +153,7 @@ package final class MemberDriver {
         coordinator = ReplicaTurn(
             replica: core.replica, stateMachine: core.stateMachine, options: replicaOptions, now: now,
             fault: bug?.replicaFault)
+        permissions = LoopPermissions(core.stateMachine.auth, fault: bug?.requestFault)
         appender = LogTurn(writer: core.logWriter, fault: bug?.logFault)
         self.options = options
         // Small steps allow a crash between any two of them.

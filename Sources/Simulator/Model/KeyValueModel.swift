@@ -97,6 +97,7 @@ package struct KeyValueModel: Sendable {
             _ = perform(attached.map { .delete(KeyRange(key: $0), wantsPrevious: false) })
             return Answer(.done, revision: revision)
         case .alarm(let action, let member, let kind): return alarm(action, Alarm(member: member, kind: kind))
+        case .access: return Answer(.done, revision: revision)
         case .checkpoint, .other: return Answer(.done, revision: 0)
         }
     }

@@ -215,7 +215,7 @@ package enum Operation {
     case checkpoint([(id: Int64, remainingSeconds: Int64)])
     case alarm(action: Int64, member: UInt64, kind: Int64)
     case attributes(member: UInt64, name: String, clientURLs: [String])
-    /// Bytes that are not a valid message, in the field with this number.
+    /// Any bytes, a valid message or not, in the field with this number.
     case garbage(UInt32, [UInt8])
 
     package var fieldNumber: UInt32 {
@@ -266,9 +266,11 @@ package enum Operation {
     }
 
     /// The payload of the log entry for this operation.
-    package func payload(id: UInt64) -> Bytes {
+    package func payload(id: UInt64, user: Bytes = Bytes(), authRevision: UInt64 = 0) -> Bytes {
         var header = PlainMessage()
         header.number(1, Int64(bitPattern: id))
+        header.bytes(2, user)
+        header.number(3, Int64(bitPattern: authRevision))
         var proto = PlainMessage()
         if fieldNumber < 100 { proto.message(UInt64(fieldNumber), body) }
         proto.message(100, header.bytes)

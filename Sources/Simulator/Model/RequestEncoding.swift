@@ -1,3 +1,4 @@
+import Auth
 package import Primitives
 package import StateMachine
 import Wire
@@ -38,12 +39,17 @@ extension Request {
         case .checkpoint(let checkpoints): .checkpoint(checkpoints.map { ($0.id, $0.remainingSeconds) })
         case .alarm(let action, let member, let kind):
             .alarm(action: Int64(action), member: member.rawValue, kind: Int64(kind.rawValue))
+        case .access(let change): .garbage(change.fieldNumber, change.body)
         case .other: .garbage(1302, [])
         }
     }
 
     /// The payload of the log entry for this request.
     package func payload(id: UInt64) -> Bytes { operation.payload(id: id) }
+
+    func payload(id: UInt64, by caller: Caller) -> Bytes {
+        operation.payload(id: id, user: caller.name, authRevision: caller.revision)
+    }
 
     /// Decodes a request that a member itself has proposed.
     init(internal payload: Bytes) {
@@ -99,7 +105,7 @@ extension Answer {
             }
             self.init(.txn(succeeded: view.succeeded, results), revision: view.header.revision)
         case .grant: self = try Answer(lease: bytes)
-        case .compact, .revoke: self.init(.done, revision: try Self.revision(bytes))
+        case .compact, .revoke, .access: self.init(.done, revision: try Self.revision(bytes))
         case .alarm: self = try Answer(alarms: bytes)
         case .checkpoint, .other: self.init(.done, revision: 0)
         }

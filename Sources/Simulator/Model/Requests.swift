@@ -85,6 +85,7 @@ package enum Request: Hashable, Sendable {
     case checkpoint([Checkpoint])
     /// The number of a `StateMachine.AlarmAction`, the member, and the kind of alarm.
     case alarm(Int32, MemberID, AlarmKind)
+    case access(AccessChange)
     /// A request of the cluster itself, which changes no key and no lease.
     case other
 

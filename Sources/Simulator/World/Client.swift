@@ -20,6 +20,8 @@ struct Client {
     /// A lease whose revocation was just acknowledged. The client then tries to renew it, which must fail. Generation
     /// 3.
     var revoked: Int64?
+    /// The user of the current request. Generation 6.
+    var user = Bytes()
 }
 
 /// A request that waits for its answer.
@@ -36,6 +38,8 @@ struct Waiting {
     var askedAt: UInt64
     /// The value of `LeaseChecker.jumpedNanoseconds` when the request was sent.
     var jumped: UInt64
+    /// The last entry that was acknowledged when the request was sent.
+    var floor: LogIndex
 }
 
 /// The next request of a client.

@@ -48,7 +48,8 @@ extension Simulation {
         let machine = machines[clients[index].member]
         guard machine.isUp else { return goOn(index, after: time(5_000_000..<100_000_000)) }
         let id = nextRequestID + 1
-        let plan = clients[index].plan(options, nextID: id)
+        let change = options.changesUsers ? clients[index].planAccess(history.access) : nil
+        let plan = change ?? clients[index].plan(options, nextID: id)
         let kind: Waiting.Kind
         switch plan {
         case .serializable(let range, let at): return try readLocally(index, machine, range, at)
@@ -65,7 +66,8 @@ extension Simulation {
             .client(index, request: clients[index].request), at: now + (isHealthy ? AnswerChecker.limit : patience))
         linearizability.invoke(id)
         waiting[id] = Waiting(
-            client: index, kind: kind, member: machine.index, askedAt: now, jumped: leases.jumpedNanoseconds)
+            client: index, kind: kind, member: machine.index, askedAt: now, jumped: leases.jumpedNanoseconds,
+            floor: linearizability.floorIndex)
         try arrive(id, at: machine)
     }
 
@@ -82,6 +84,7 @@ extension Simulation {
         let index = history.index(ofRequest: id) ?? .zero
         durability.acknowledged(index)
         counters.acknowledged += 1
+        countAccess(request, by: clients[asked.client].user, answer)
         trace.note(.acknowledge, time: now, member: machine.index, UInt64(asked.client), id, index.rawValue)
         if case .grant(let lease, _) = request, case .lease(_, let ttl) = answer.result {
             leases.renewed(lease, asked: asked.askedAt, jumped: asked.jumped, ttlSeconds: ttl)
@@ -156,6 +159,10 @@ extension Simulation {
         switch asked.kind {
         case .write, .keepAlive: throw Violation("answers", "request \(context) is answered as a read")
         case .read(let range, let at, let key):
+            guard try permitsRead(range, by: clients[asked.client].user, floor: asked.floor, driver) else {
+                linearizability.abandon(context)
+                break
+            }
             switch try read(range, at, driver) {
             case .rows(let rows, let revision):
                 trace.note(
@@ -201,6 +208,7 @@ extension Simulation {
         else { return goOn(index) }
         try checkServing(machine)
         if machine.wrongSince != nil { return goOn(index) }
+        guard try permitsRead(range, by: clients[index].user, floor: .zero, driver) else { return goOn(index) }
         switch try read(range, at, driver) {
         case .rows(let rows, let revision):
             counters.reads += 1

@@ -259,6 +259,7 @@ extension Simulation {
     /// Tells the lease checker about an entry that is applied for the first time.
     private func noteCommitted(_ entry: Entry, id: UInt64) throws(Violation) {
         guard entry.kind == .normal, let request = history.request(id) else { return }
+        guard history[entry.index]?.answer.authError == nil else { return }
         switch request {
         case .revoke(let lease):
             if id >> 48 == 0 {

@@ -1,3 +1,4 @@
+import Auth
 import MVCC
 import MemberCore
 import Primitives
@@ -20,9 +21,10 @@ extension Simulation {
         if let error = refusal(of: asked.kind, driver) { return try fail(id, error) }
         switch asked.kind {
         case .write(let request, _):
-            let payload = request.payload(id: id)
+            let caller = driver.permissions.caller(named: clients[asked.client].user)
+            let payload = request.payload(id: id, by: options.bug == .writeAsCluster ? .cluster : caller)
             guard options.generation < 2 || admits(payload, machine, driver) else { return try fail(id, .noSpace) }
-            history.propose(id, request, payload: payload)
+            history.propose(id, request, payload: payload, by: caller)
             let error = machine.front?.pending.propose(
                 Proposal(id: id, payload: payload), for: .client(id), through: OwnerPath(driver: driver),
                 now: driver.now)
@@ -143,6 +145,8 @@ extension Request {
         case .revoke: .leaseRevoke
         case .compact: .compact
         case .alarm: .alarm
+        // A member's condition treats all changes of users and roles alike.
+        case .access: .authEnable
         default: .txn
         }
     }

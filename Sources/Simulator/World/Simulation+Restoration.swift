@@ -1,3 +1,4 @@
+import Auth
 import IOInterfaces
 import MVCC
 import MemberCore
@@ -90,7 +91,8 @@ extension Simulation {
             let value = Bytes(utf8: "\(nextRequestID)")
             let put = Request.single(.put(key: Client.key(0), value: value, lease: 0, wantsPrevious: false))
             let revision = leader.core.store.currentRevision
-            hand(machine, .propose(Proposal(id: nextRequestID, payload: put.payload(id: nextRequestID))))
+            let payload = put.payload(id: nextRequestID, by: options.changesUsers ? .cluster : .anonymous)
+            hand(machine, .propose(Proposal(id: nextRequestID, payload: payload)))
             // Another leader may have been elected in the meantime; then the write may be lost with the old one.
             try wait("a write") { leader.core.store.currentRevision > revision || !leader.isLeader }
         }

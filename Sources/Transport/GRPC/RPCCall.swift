@@ -82,6 +82,11 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         request.value(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))
     }
 
+    /// Like `metadata`, without a copy. The bytes must not be kept.
+    package func metadataBytes(_ name: StaticString) -> UnsafeRawBufferPointer? {
+        request.bytes(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))
+    }
+
     /// The first value of a request header, for a name that is not a literal.
     package func metadata(named name: String) -> String? {
         var name = name

@@ -66,11 +66,14 @@ final class RequestHead {
         fields.commit(6 + name.count + value.count)
     }
 
-    func value(_ name: UnsafeRawBufferPointer) -> String? {
-        var found: String?
+    func value(_ name: UnsafeRawBufferPointer) -> String? { bytes(name).map { String(decoding: $0, as: UTF8.self) } }
+
+    /// Like `value`, without a copy. The bytes are valid until the fields change.
+    func bytes(_ name: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        var found: UnsafeRawBufferPointer?
         forEachField { field, value in
             guard compareBytes(field, name) == 0 else { return true }
-            found = String(decoding: value, as: UTF8.self)
+            found = value
             return false
         }
         return found

@@ -1,5 +1,6 @@
 import Auth
 import IOInterfaces
+import MemberCore
 import Primitives
 import StateMachine
 import Synchronization
@@ -23,7 +24,7 @@ final class Authorization {
     private let acceptsCertificates: Bool
     private let applied: AppliedStatus
     private let clock = SystemClock()
-    private var authorizer: Authorizer
+    private var permissions: LoopPermissions
     private var knownJWTs = KnownJWTs()
 
     /// - Parameter acceptsCertificates: `--client-cert-auth`: a call without a token is of the user that its
@@ -34,21 +35,13 @@ final class Authorization {
         self.tokens = tokens
         self.acceptsCertificates = acceptsCertificates
         self.applied = applied
-        authorizer = Authorizer(auth.table)
+        permissions = LoopPermissions(auth)
     }
 
     var isEnabled: Bool { auth.isEnabled.load(ordering: .relaxed) }
 
     /// The newest state of users and roles that this member has applied.
-    var table: AuthTable {
-        refresh()
-        return authorizer.table
-    }
-
-    private func refresh() {
-        // Enabling alone does not raise the revision, and nothing here depends on it.
-        if auth.revision.load(ordering: .acquiring) != authorizer.table.revision { authorizer.adopt(auth.table) }
-    }
+    var table: AuthTable { permissions.table() }
 
     // MARK: Users
 
@@ -58,7 +51,7 @@ final class Authorization {
     func caller(of call: RPCCall) throws(RequestError) -> Caller {
         guard isEnabled else { return .anonymous }
         let revision = auth.revision.load(ordering: .acquiring)
-        if let token = Self.token(of: call) {
+        if let token = Self.token(of: call).map({ Bytes(copying: $0) }) {
             switch tokens {
             case .simple:
                 guard let user = auth.tokens.user(of: token, now: clock.now()) else { throw .auth(.invalidToken) }
@@ -72,19 +65,19 @@ final class Authorization {
         guard acceptsCertificates, call.metadata("grpcgateway-accept") == nil,
             let certificate = call.connection?.peerIdentity as? PeerCertificate
         else { return .anonymous }
-        return Caller(name: Bytes(utf8: certificate.commonName), revision: revision)
+        return permissions.caller(named: Bytes(utf8: certificate.commonName))
     }
 
-    private static func token(of call: RPCCall) -> Bytes? {
-        guard let text = call.metadata("token") ?? call.metadata("authorization") else { return nil }
-        let prefix = "Bearer "
-        return Bytes(utf8: text.hasPrefix(prefix) ? String(text.dropFirst(prefix.count)) : text)
+    private static func token(of call: RPCCall) -> UnsafeRawBufferPointer? {
+        guard let text = call.metadataBytes("token") ?? call.metadataBytes("authorization") else { return nil }
+        let prefix = "Bearer ".utf8
+        return text.starts(with: prefix) ? UnsafeRawBufferPointer(rebasing: text[prefix.count...]) : text
     }
 
     /// Returns whether the token of a call comes with an entry that this member has not applied yet. The call has to
     /// wait for it.
     func mustWait(_ call: RPCCall) -> Bool {
-        guard case .simple = tokens, let token = Self.token(of: call)?.array else { return false }
+        guard case .simple = tokens, let token = Self.token(of: call) else { return false }
         guard let point = token.lastIndex(of: UInt8(ascii: ".")) else { return false }
         var index: UInt64 = 0
         for digit in token[(point + 1)...] {
@@ -118,8 +111,7 @@ final class Authorization {
     /// Checks that the user of a call has the role `root`.
     func requireRoot(_ call: RPCCall) throws(RequestError) {
         let caller = try caller(of: call)
-        refresh()
-        do throws(AuthError) { try authorizer.checkRoot(caller) } catch { throw .auth(error) }
+        try permissions.checkRoot(caller)
     }
 
     func isRoot(_ call: RPCCall) -> Bool { (try? requireRoot(call)) != nil }
@@ -131,9 +123,7 @@ final class Authorization {
     ) throws(RequestError) -> ReadPermit {
         guard isEnabled else { return ReadPermit(revision: 0) }
         let caller = try caller(of: call)
-        refresh()
-        do throws(AuthError) { try authorizer.checkRead(caller, key: key, end: end) } catch { throw .auth(error) }
-        return ReadPermit(revision: authorizer.table.revision)
+        return ReadPermit(revision: try permissions.checkRead(caller, key: key, end: end))
     }
 
     /// Checks that users and roles have not changed between the permission and the revision that is read.
@@ -144,7 +134,6 @@ final class Authorization {
     /// Checks that the user of a call may change a key.
     func permitWrite(_ call: RPCCall, key: UnsafeRawBufferPointer) throws(RequestError) {
         let caller = try caller(of: call)
-        refresh()
-        do throws(AuthError) { try authorizer.checkWrite(caller, key: key) } catch { throw .auth(error) }
+        try permissions.checkWrite(caller, key: key)
     }
 }
