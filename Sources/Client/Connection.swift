@@ -47,7 +47,7 @@ package struct Dialer: Sendable {
             return try await RPCChannel.connect(
                 to: address, on: group, configuration: configuration,
                 security: tls.map { source in
-                    Self.security(source) { error in failure.withLockedValue { if $0 == nil { $0 = error } } }
+                    .client(source) { error in failure.withLockedValue { if $0 == nil { $0 = error } } }
                 })
         } catch {
             var reason = ClientError(error)
@@ -58,21 +58,6 @@ package struct Dialer: Sendable {
             }
             throw reason
         }
-    }
-
-    private static func security(
-        _ source: TLSContextSource, failed: @escaping @Sendable (TLSError) -> Void
-    ) -> PipelineSecurity {
-        PipelineSecurity(
-            install: { channel in
-                try channel.pipeline.syncOperations.addHandlers([
-                    TLSHandler(source: source), TLSFailureObserver(failed),
-                ])
-            },
-            inspect: { event in
-                guard let event = event as? TLSHandshakeCompleted else { return nil }
-                return ConnectionSecurity(applicationProtocol: event.negotiatedProtocol, peerIdentity: event.peer)
-            })
     }
 }
 

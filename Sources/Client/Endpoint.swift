@@ -20,9 +20,7 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     package init?(_ text: String) {
         description = text
         let hasScheme = ServerURL.scheme(of: text) != nil
-        guard let url = try? ServerURL(hasScheme ? text : "http://" + text, defaultPort: "2379"), url.host != "" else {
-            return nil
-        }
+        guard let url = ServerURL(endpoint: text) else { return nil }
         address = url.address
         security = !hasScheme ? .configured : url.isSecure ? .tls : .plaintext
     }

@@ -60,14 +60,7 @@ final class PeerSecurity: Sendable {
     /// connection's event loop with each error, even after the handshake: only then does the server refuse a client's
     /// certificate (RFC 8446, section 4.4.2).
     func dialling(host: String?, failed: @escaping @Sendable (TLSError) -> Void) -> PipelineSecurity {
-        let client = client
-        return PipelineSecurity(
-            install: { channel in
-                let pipeline = channel.pipeline.syncOperations
-                try pipeline.addHandler(TLSHandler(source: client, serverName: host))
-                try pipeline.addHandler(TLSFailureObserver(failed))
-            },
-            inspect: Self.inspect)
+        .client(client, serverName: tls.serverName ?? host, failed: failed)
     }
 
     private static let inspect: @Sendable (Any) -> ConnectionSecurity? = { event in

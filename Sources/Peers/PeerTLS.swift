@@ -25,6 +25,8 @@ package struct PeerTLS: Sendable, Equatable {
     package var skipsClientSANVerification = false
     /// `--peer-auto-tls`: does not verify the certificates of other members.
     package var isAutomatic = false
+    /// The certificates of dialled members must be valid for this name; nil for the host of their URL.
+    package var serverName: String?
     package var cipherSuites: [String] = []
     package var minimumVersion = TLSVersion.tls12
     package var maximumVersion: TLSVersion?

@@ -25,6 +25,17 @@ enum ConfigurationFile {
             "reuse-address": "socket-reuse-address", "reuseaddress": "socket-reuse-address",
         ],
         "discovery-config": ["token": "discovery-token"],
+        "discovery-config.client": [
+            "endpoints": "discovery-endpoints", "dial-timeout": "discovery-dial-timeout",
+            "request-timeout": "discovery-request-timeout", "keepalive-time": "discovery-keepalive-time",
+            "keepalive-timeout": "discovery-keepalive-timeout",
+        ],
+        "discovery-config.client.secure": [
+            "cert": "discovery-cert", "key": "discovery-key", "cacert": "discovery-cacert",
+            "insecure-transport": "discovery-insecure-transport",
+            "insecure-skip-tls-verify": "discovery-insecure-skip-tls-verify",
+        ],
+        "discovery-config.client.auth": ["username": "discovery-user", "password": "discovery-password"],
     ]
 
     /// The settings in the file. Keys without a flag are included under their own names, and the caller handles them.
@@ -39,21 +50,26 @@ enum ConfigurationFile {
         var result: [(name: String, value: String)] = []
         for (key, value) in entries {
             guard let name = key.text?.lowercased() else { throw ConfigurationError("\(path): a key is not a text") }
-            guard let section = nested[name] else {
-                result.append((name, try scalar(value, name, path)))
-                continue
-            }
-            guard let settings = value.isNull ? [] : value.entries else {
-                throw ConfigurationError("\(path): \(name): not a mapping of settings")
-            }
-            for (key, value) in settings {
-                let inner = key.text?.lowercased() ?? "?"
-                let flag = section[inner] ?? "\(name).\(inner)"
-                result.append((flag, try scalar(value, flag, path)))
-            }
+            result += try settings(value, name, path)
         }
         // A null means the default, like in etcd's sample file.
         return result.filter { !$0.value.isEmpty }
+    }
+
+    /// The setting of a key, or all settings of a section.
+    private static func settings(
+        _ node: YAMLDocument.Node, _ name: String, _ path: String
+    ) throws(ConfigurationError) -> [(name: String, value: String)] {
+        guard let section = nested[name] else { return [(name, try scalar(node, name, path))] }
+        guard let entries = node.isNull ? [] : node.entries else {
+            throw ConfigurationError("\(path): \(name): not a mapping of settings")
+        }
+        var result: [(name: String, value: String)] = []
+        for (key, value) in entries {
+            let inner = key.text?.lowercased() ?? "?"
+            result += try settings(value, section[inner] ?? "\(name).\(inner)", path)
+        }
+        return result
     }
 
     private static func scalar(

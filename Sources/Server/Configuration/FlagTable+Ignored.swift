@@ -3,10 +3,7 @@ extension FlagTable {
     /// Accepted with these values only, because Martlet cannot do what other values ask for.
     static let restricted: [Flag] =
         [.only("proxy", ["off"], "there is no proxy")]
-        + [
-            "discovery", "discovery-proxy", "discovery-srv", "discovery-srv-name", "discovery-token",
-            "discovery-endpoints",
-        ].map { .only($0, [""], "name the members by --initial-cluster") }
+        + ["discovery", "discovery-proxy"].map { .only($0, [""], "use --discovery-token and --discovery-endpoints") }
 
     /// Accepted with any value; a warning says why there is no effect.
     static let withoutEffect: [Flag] =
@@ -80,13 +77,9 @@ extension FlagTable {
                 "proxy-failure-wait", "proxy-refresh-interval", "proxy-dial-timeout", "proxy-write-timeout",
                 "proxy-read-timeout",
             ])
+        + Flag.ignored("a member ends when discovery fails", ["discovery-fallback"])
         + Flag.ignored(
-            "members are named by --initial-cluster",
-            [
-                "discovery-fallback", "discovery-dial-timeout", "discovery-request-timeout",
-                "discovery-keepalive-time", "discovery-keepalive-timeout", "discovery-cert", "discovery-key",
-                "discovery-cacert", "discovery-user", "discovery-password",
-            ], switches: ["discovery-insecure-transport", "discovery-insecure-skip-tls-verify"])
+            "every discovery request has a time limit", ["discovery-keepalive-time", "discovery-keepalive-timeout"])
         + Flag.ignored(
             "etcd ignores it too",
             switches: [

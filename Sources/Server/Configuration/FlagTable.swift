@@ -7,7 +7,7 @@ enum FlagTable {
     static let groups: [(title: String, flags: [Flag])] = [
         ("Member", member), ("JSON over HTTP", http), ("Raft", raft), ("Limits", limits),
         ("Compaction", compaction), ("TLS for clients", clientTLS), ("TLS for peers", peerTLS), ("Users", users),
-        ("Logs and metrics", observability),
+        ("Logs and metrics", observability), ("Discovery at first start", discoveryByDNS + discoveryByToken),
         ("Backups", BackupSettings.flags), ("Feature gates", gates), ("Unsafe", unsafe),
     ]
 
@@ -21,8 +21,8 @@ enum FlagTable {
     static func flag(environmentName: String) -> Flag? { byEnvironmentName[environmentName] }
 
     /// The known name that is most similar to a wrong one, with at most three differences.
-    static func suggestion(for name: String) -> String? {
-        let candidates = all.map { ($0.name, editDistance($0.name, name)) }
+    static func suggestion(for name: String, among flags: [Flag] = all) -> String? {
+        let candidates = flags.map { ($0.name, editDistance($0.name, name)) }
         return candidates.min { $0.1 < $1.1 }.flatMap { $0.1 <= min(3, name.utf8.count / 2) ? $0.0 : nil }
     }
 

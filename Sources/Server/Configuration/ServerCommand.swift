@@ -1,6 +1,8 @@
 /// The action that the command line asks for.
 package enum ServerCommand: Sendable {
     case run(ServerConfiguration)
+    /// `martlet gateway start`.
+    case proxy(ServerConfiguration)
     case printVersion
     case printHelp(String)
 }
@@ -30,7 +32,16 @@ extension ServerCommand {
         arguments: [String], environment: [String: String],
         readFile: (String) throws(ConfigurationError) -> [(name: String, value: String)]
     ) throws(ConfigurationError) {
-        let given = try Self.split(arguments)
+        if arguments.first == "gateway" {
+            self = try Self.gateway(Array(arguments.dropFirst()))
+            return
+        }
+        if arguments.first == "grpc-proxy" {
+            throw ConfigurationError(
+                "martlet has no grpc-proxy: use `martlet gateway start` for one address in front of the members, or "
+                    + "run `etcd grpc-proxy start` with Martlet's endpoints for namespaces and shared watches")
+        }
+        let given = try Self.split(arguments, flags: FlagTable.all)
         if given.contains(where: { $0.name == "version" && $0.value != "false" }) {
             self = .printVersion
             return
@@ -61,6 +72,24 @@ extension ServerCommand {
         }
         try configuration.validate()
         self = .run(configuration)
+    }
+
+    /// Reads the words after `gateway`. Flags may stand before and after `start`.
+    private static func gateway(_ arguments: [String]) throws(ConfigurationError) -> ServerCommand {
+        var words = arguments
+        let start = words.firstIndex(of: "start").map { words.remove(at: $0) }
+        let given = try split(words, flags: FlagTable.proxy)
+        if start == nil || given.contains(where: { $0.name == "help" || $0.name == "h" }) {
+            return .printHelp(FlagTable.proxyHelpText)
+        }
+        var configuration = ServerConfiguration()
+        for setting in given {
+            guard let flag = FlagTable.proxy.first(where: { $0.name == setting.name }) else {
+                throw unknown(setting.name, among: FlagTable.proxy)
+            }
+            try configuration.apply(setting, flag)
+        }
+        return .proxy(configuration)
     }
 
     /// The variables that belong to no flag.
@@ -99,19 +128,18 @@ extension ServerCommand {
     }
 
     /// Splits the words after the program's name into names and values; unknown names and stray words are errors.
-    private static func split(_ arguments: [String]) throws(ConfigurationError) -> [Setting] {
+    private static func split(_ arguments: [String], flags: [Flag]) throws(ConfigurationError) -> [Setting] {
         var result: [Setting] = []
         var rest = arguments[...]
         while let word = rest.popFirst() {
             guard word.hasPrefix("-"), word != "-", word != "--" else {
-                let hint = ["gateway", "grpc-proxy"].contains(word) ? "martlet has no \(word)" : "write --name=value"
-                throw ConfigurationError("'\(word)' is not a valid flag: \(hint)", isUsage: true)
+                throw ConfigurationError("'\(word)' is not a valid flag: write --name=value", isUsage: true)
             }
             let body = word.drop { $0 == "-" }
             let name = String(body.prefix { $0 != "=" })
-            let flag = FlagTable.flag(name)
+            let flag = flags.first { $0.name == name }
             let isSwitch = ["version", "help", "h"].contains(name) || flag?.form == .boolean
-            guard flag != nil || isSwitch || name == "config-file" else { throw unknown(name) }
+            guard flag != nil || isSwitch || name == "config-file" else { throw unknown(name, among: flags) }
             let value: String
             if body.contains("=") {
                 value = String(body.dropFirst(name.count + 1))
@@ -127,8 +155,8 @@ extension ServerCommand {
         return result
     }
 
-    private static func unknown(_ name: String) -> ConfigurationError {
-        let hint = FlagTable.suggestion(for: name).map { " (did you mean --\($0)?)" } ?? ""
+    private static func unknown(_ name: String, among flags: [Flag]) -> ConfigurationError {
+        let hint = FlagTable.suggestion(for: name, among: flags).map { " (did you mean --\($0)?)" } ?? ""
         return ConfigurationError("flag provided but not defined: -\(name)\(hint); see --help", isUsage: true)
     }
 }
@@ -149,7 +177,7 @@ extension ServerConfiguration {
         }
     }
 
-    private mutating func apply(_ setting: Setting, _ flag: Flag) throws(ConfigurationError) {
+    fileprivate mutating func apply(_ setting: Setting, _ flag: Flag) throws(ConfigurationError) {
         switch flag.effect {
         case .set(let setter):
             do throws(ConfigurationError) { try setter(&self, setting.value) } catch {

@@ -28,6 +28,8 @@ package struct ServerConfiguration: Sendable {
     package var initialClusterState = ClusterState.new
     package var initialClusterToken = "etcd-cluster"
     var featureGates = FeatureGates()
+    package var discovery = DiscoveryFlags()
+    package var proxy = ProxyFlags()
 
     // Raft.
     /// Milliseconds between two heartbeats of a leader; one Raft tick.
@@ -164,6 +166,7 @@ extension ServerConfiguration {
                 "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint")
         }
         try validateAdvertisedURLs()
+        try discovery.validate(hasInitialCluster: !initialCluster.isEmpty)
         try validateTLS()
         try peerTLS.validate(isNeeded: (listenPeerURLs + initialAdvertisePeerURLs).contains { $0.isSecure })
         _ = try AutoCompaction(mode: autoCompactionMode, retention: autoCompactionRetention)

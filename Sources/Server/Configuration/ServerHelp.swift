@@ -3,6 +3,7 @@ extension FlagTable {
     static var helpText: String {
         var text = """
             Usage: martlet [--flag=value ...]
+                   martlet gateway start [--flag=value ...]    a TCP proxy; see martlet gateway --help
 
             The environment variable of --data-dir is ETCD_DATA_DIR, and so on. A flag beats its variable.
 
@@ -12,14 +13,7 @@ extension FlagTable {
                   print the version and exit
 
             """
-        for (title, flags) in groups {
-            text += "\n\(title):\n"
-            for flag in flags {
-                let placeholder = flag.placeholder.isEmpty ? "" : " " + flag.placeholder
-                let defaultText = flag.defaultText.isEmpty ? "" : " (default \(flag.defaultText))"
-                text += "  --\(flag.name)\(placeholder)\n      \(flag.help)\(defaultText)\n"
-            }
-        }
+        for (title, flags) in groups { text += "\n\(title):\n" + flags.map(help).joined() }
         text += "\nAccepted for compatibility with etcd, without effect:\n"
         var reasons: [String] = []
         var names: [String: [String]] = [:]
@@ -30,6 +24,17 @@ extension FlagTable {
         }
         for reason in reasons { text += "  \(reason):\n" + wrapped(names[reason] ?? []) }
         return text
+    }
+
+    static var proxyHelpText: String {
+        "Usage: martlet gateway start [--flag=value ...]\n\n"
+            + "Passes TCP connections on to the members of a cluster.\n\n" + proxy.map(help).joined()
+    }
+
+    private static func help(_ flag: Flag) -> String {
+        let placeholder = flag.placeholder.isEmpty ? "" : " " + flag.placeholder
+        let defaultText = flag.defaultText.isEmpty ? "" : " (default \(flag.defaultText))"
+        return "  --\(flag.name)\(placeholder)\n      \(flag.help)\(defaultText)\n"
     }
 
     private static func reasonForNoEffect(_ flag: Flag) -> String {

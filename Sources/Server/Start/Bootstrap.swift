@@ -1,4 +1,5 @@
 import Leasing
+import Logging
 import MVCC
 import MemberCore
 import NIOCore
@@ -21,11 +22,12 @@ enum Bootstrap {
     /// - Parameter isEmpty: the data directory has no applied entry. Otherwise its content counts, and not the flags.
     /// - Throws: `StartError`, `ConfigurationError`.
     static func options(
-        _ configuration: ServerConfiguration, isEmpty: Bool, tls: PeerTLS?, group: any EventLoopGroup
+        _ configuration: ServerConfiguration, isEmpty: Bool, tls: PeerTLS?, group: any EventLoopGroup, logger: Logger
     ) async throws -> MemberOptions {
         var options: MemberOptions
         if isEmpty {
-            options = try await firstStart(configuration, tls, group)
+            let complete = try await Discovery.complete(configuration, group: group, logger: logger)
+            options = try await firstStart(complete, tls, group)
         } else {
             options = try founding(configuration, InitialCluster(alone: configuration))
         }
@@ -66,14 +68,14 @@ enum Bootstrap {
         let members = cluster.names.map { name in
             let urls = (cluster.urls(of: name) ?? []).map(\.description)
             // Each founder knows only its own client URLs, but all must found the same state. The URLs are published
-            // through the log later.
+            // through the log later. The same holds for the names of founders from DNS.
             return ClusterMember(
                 id: ClusterIdentity.memberID(
                     peerURLs: urls, token: configuration.initialClusterToken, sha1: Digest.sha1),
-                name: name, peerURLs: urls,
+                name: isAlone || configuration.discovery.domain.isEmpty ? name : "", peerURLs: urls,
                 clientURLs: isAlone ? configuration.advertiseClientURLs.map(\.description) : [])
         }
-        guard let own = members.first(where: { $0.name == configuration.name }) else {
+        guard let own = cluster.names.firstIndex(of: configuration.name).map({ members[$0] }) else {
             throw StartError("--initial-cluster does not name \(configuration.name)")
         }
         let clusterID = ClusterIdentity.clusterID(members: members.map(\.id), sha1: Digest.sha1)

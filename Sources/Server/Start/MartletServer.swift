@@ -122,7 +122,7 @@ package final class MartletServer: Sendable {
         try await EtcdTakeover.run(configuration, logger: logger)
         let directory = try StoreDirectory.open(configuration)
         let options = try await Bootstrap.options(
-            configuration, isEmpty: directory.isEmpty, tls: peerTLS, group: group)
+            configuration, isEmpty: directory.isEmpty, tls: peerTLS, group: group, logger: logger)
         for note in directory.notes { logger.warning("\(note)") }
         let core = try MemberParts.open(
             options, fileSystem: SystemFileSystem(), backend: directory.backend, random: &random)

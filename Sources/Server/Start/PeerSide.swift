@@ -108,6 +108,8 @@ final class PeerSide: PeerDelegate {
         tls.clientCertificateFile = flags.clientCertificateFile.nonEmpty
         tls.clientKeyFile = flags.clientKeyFile.nonEmpty
         tls.trustedCAFile = flags.trustedCAFile.nonEmpty
+        // A forged SRV record can name any host with a public certificate. Like etcd, demands one for the domain.
+        if tls.trustedCAFile == nil { tls.serverName = configuration.discovery.domain.nonEmpty }
         tls.requiresClientCertificate = flags.clientCertificateAuth
         tls.allowedCommonNames = flags.allowedCommonNames
         tls.allowedHostnames = flags.allowedHostnames
@@ -246,7 +248,7 @@ final class PeerSide: PeerDelegate {
 }
 
 extension String {
-    fileprivate var nonEmpty: String? { isEmpty ? nil : self }
+    var nonEmpty: String? { isEmpty ? nil : self }
 }
 
 /// The reason for refusing a snapshot.

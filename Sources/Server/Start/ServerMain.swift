@@ -42,7 +42,7 @@ package enum ServerMain {
         }
     }
 
-    /// Reads flags, environment and file. Ends the process if they are wrong, or ask for the version or for help.
+    /// Reads flags, environment and file. Ends the process if they are wrong, or ask for anything but a member.
     private static func settings(_ arguments: [String], _ environment: [String: String]) -> ServerConfiguration {
         do throws(ConfigurationError) {
             switch try ServerCommand(
@@ -56,6 +56,7 @@ package enum ServerMain {
                 print(text, terminator: "")
                 exit(0)
             case .run(let configuration): return configuration
+            case .proxy(let configuration): ProxyMain.run(configuration)
             }
         } catch {
             guard error.isUsage else { ProcessControl.stop(reason: error.description) }

@@ -74,7 +74,7 @@ extension GRPCServer {
     }
 
     /// Binds the socket of a listener. On a machine without IPv6, a socket for all addresses is an IPv4 socket.
-    func bind(_ bootstrap: ServerBootstrap, to target: BindTarget) async throws -> any Channel {
+    static func bind(_ bootstrap: ServerBootstrap, to target: BindTarget) async throws -> any Channel {
         switch target {
         case .unix(let path):
             return try await bootstrap.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
@@ -89,7 +89,7 @@ extension GRPCServer {
         }
     }
 
-    private static func reason(_ error: any Error) -> String {
+    static func reason(_ error: any Error) -> String {
         guard let error = error as? IOError else { return "\(error)" }
         return "bind: \(String(cString: strerror(error.errnoCode)).lowercased())"
     }

@@ -185,7 +185,7 @@ package final class GRPCServer: Sendable {
                     ChannelOptions.Types.SocketOption(level: .tcp, name: Self.userTimeout),
                     value: SocketOptionValue(configuration.limits.writeStallTimeout.nanoseconds / 1_000_000))
         }
-        let channel = try await bind(bootstrap, to: target)
+        let channel = try await Self.bind(bootstrap, to: target)
         let refused = state.withLockedValue { state in
             if !state.isShutDown { state.listeners.append(channel) }
             if !state.isShutDown, listener.acceptsLater { state.waitingListeners.append(channel) }

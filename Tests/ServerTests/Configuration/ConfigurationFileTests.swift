@@ -164,7 +164,11 @@ import Testing
         for key in keys { #expect(configuration.notes.contains { $0.hasSuffix("\(key): unrecognized key, ignored") }) }
         let former = try Self.read("SocketOpts: x\nsocket-options: {ReusePort: true}")
         #expect(former.reusesPort && former.notes.count == 1)
-        #expect(Self.refusal("discovery-config: {token: abc}").contains("name the members by --initial-cluster"))
+        #expect(Self.refusal("discovery-config: {token: abc}").contains("--discovery-endpoints must be set"))
+        let discovery = try Self.read(
+            "discovery-config: {token: t, client: {endpoints: [a, b], dial-timeout: 3000000000, auth: {username: u}}}"
+        ).discovery
+        #expect(discovery.endpoints == ["a", "b"] && discovery.dialSeconds == 3 && discovery.user == "u")
     }
 
     @Test("The error for a missing file has its name")

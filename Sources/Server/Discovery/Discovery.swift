@@ -1,0 +1,45 @@
+import Logging
+import NIOCore
+import NIOPosix
+import Transport
+
+/// Finds the members of a cluster for a member without data: in DNS, or at a discovery service.
+enum Discovery {
+    /// Returns the configuration as if `--initial-cluster` had named the members. Changes nothing without the flags
+    /// of discovery.
+    static func complete(
+        _ configuration: ServerConfiguration, group: any EventLoopGroup, logger: Logger
+    ) async throws -> ServerConfiguration {
+        var complete = configuration
+        if !configuration.discovery.token.isEmpty {
+            complete.initialCluster = try await TokenDiscovery(configuration, group: group, logger: logger).cluster()
+            complete.initialClusterToken = configuration.discovery.token
+        } else if !configuration.discovery.domain.isEmpty {
+            complete.initialCluster = try await NIOThreadPool.singleton.runIfActive { try clusterInDNS(configuration) }
+        } else {
+            return configuration
+        }
+        logger.info("discovered the cluster", metadata: ["initial-cluster": "\(complete.initialCluster)"])
+        return complete
+    }
+
+    /// Each SRV record is a member, also one whose host has no address yet: all founders must count the same members.
+    /// Records have no member names, so the others are called by their URLs. Blocks.
+    private static func clusterInDNS(_ configuration: ServerConfiguration) throws -> String {
+        let dns = configuration.discovery
+        let records = try NameLookup.servers(of: .peers, name: dns.serviceName, domain: dns.domain)
+        let urls = Set(records.map(\.url)).sorted { $0.description < $1.description }
+        let own = urls.filter { url in
+            configuration.initialAdvertisePeerURLs.contains { ServerURL.areEqual([$0], [url], timeout: .zero) }
+        }
+        guard !own.isEmpty else {
+            throw ConfigurationError(
+                "cannot find local etcd member \"\(configuration.name)\" in SRV records: "
+                    + "--initial-advertise-peer-urls has none of \(urls)")
+        }
+        guard own.count == 1 else {
+            throw ConfigurationError("several SRV records lead to this member, but each counts as a member: \(own)")
+        }
+        return urls.map { "\($0 == own[0] ? configuration.name : $0.description)=\($0)" }.joined(separator: ",")
+    }
+}
