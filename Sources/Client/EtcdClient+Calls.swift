@@ -115,6 +115,12 @@ extension EtcdClient {
         return try await unary(.hashKV, request, isRead: true)
     }
 
+    package func downgrade(
+        _ request: Etcdserverpb_DowngradeRequest
+    ) async throws(ClientError) -> Etcdserverpb_DowngradeResponse {
+        try await unary(.downgrade, request, isRead: request.action == .validate)
+    }
+
     package func moveLeader(to target: UInt64) async throws(ClientError) -> Etcdserverpb_MoveLeaderResponse {
         var request = Etcdserverpb_MoveLeaderRequest()
         request.targetID = target

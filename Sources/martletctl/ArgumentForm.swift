@@ -19,12 +19,13 @@ extension GlobalOptions {
     private static let commandSwitchNames: Set<String> = [
         "prefix", "prev-kv", "from-key", "keys-only", "count-only", "print-value-only", "ignore-value",
         "ignore-lease", "interactive", "progress-notify", "physical", "once", "keys", "cluster", "learner", "range",
-        "skip-hash-check", "mark-compacted", "all-namespaces", "watch", "no-password", "detail",
+        "skip-hash-check", "mark-compacted", "all-namespaces", "watch", "no-password", "detail", "no-dest-prefix",
+        "dest-insecure-transport", "auto-compact", "auto-defrag",
     ]
 
     /// Flags with a negative form: `--flag=false` differs from a missing flag.
     private static let invertedNames: Set<String> = [
-        "insecure-transport", "insecure-discovery", "mark-compacted", "interactive",
+        "insecure-transport", "insecure-discovery", "mark-compacted", "interactive", "dest-insecure-transport",
     ]
 
     /// Converts command-line arguments. Global flags before the command move to its end, but stay before `--`. Requests
@@ -50,6 +51,9 @@ extension GlobalOptions {
                 } else {
                     own.append(argument)
                 }
+            } else if let name, ["make-mirror", "check"].contains(own.first), name == "prefix" || value == "" {
+                // The prefix of these commands is a text. The parser takes an empty text only as a separate argument.
+                own += value == "" ? ["--\(name)", ""] : [argument]
             } else if let name, switchNames.contains(name) || commandSwitchNames.contains(name) {
                 given.insert(name)
                 let target = switchForm(name, value)

@@ -4,14 +4,8 @@ import ToolSupport
 /// Finds commands by name before the parser runs. The parser cannot distinguish an unknown command from a misplaced
 /// argument.
 enum CommandTree {
-    /// Advice for the commands of etcdctl that this tool lacks.
-    private static let missing = [
-        "bench": "use the command martlet-bench",
-        "check": "use martlet-bench, or etcdctl check on the same endpoints",
-        "make-mirror": "use etcdctl make-mirror on the same endpoints",
-        "downgrade": "Martlet refuses every downgrade; for an etcd, use etcdctl",
-        "completion": "use martletctl --generate-completion-script bash, zsh or fish",
-    ]
+    /// Advice for commands that this tool lacks.
+    private static let missing = ["bench": "use the command martlet-bench"]
 
     /// The command that `words` name, its path, and the remaining words.
     private static func walk(_ words: [String]) -> (command: any ParsableCommand.Type, path: [String], rest: [String]) {

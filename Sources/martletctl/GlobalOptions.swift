@@ -3,11 +3,12 @@ import Client
 import Primitives
 import SwiftProtobuf
 import ToolSupport
+import Transport
 
 /// The flags of all commands, with etcdctl's names, forms and defaults. This is the only place that defines them.
 ///
 /// A missing flag takes its value from the environment: `ETCDCTL_` and the flag's name in capitals, with `_` for `-`.
-/// `checkRefused` rejects values that only etcdctl supports. `martletctl options` lists these flags; the help of single
+/// `checkRefused` rejects values that are out of range. `martletctl options` lists these flags; the help of single
 /// commands does not.
 struct GlobalOptions: ParsableArguments {
     @Option(help: .global("Endpoints, separated by commas."))
@@ -60,7 +61,7 @@ struct GlobalOptions: ParsableArguments {
 
     @Option(
         name: [.customShort("d"), .customLong("discovery-srv")],
-        help: .global("Domain whose SRV records name the endpoints; not supported, use --endpoints."))
+        help: .global("Domain whose SRV records name the endpoints."))
     var discoverySRV = ""
 
     @Option(name: .customLong("discovery-srv-name"), help: .global("Service name in SRV records; used with -d."))
@@ -85,11 +86,8 @@ struct GlobalOptions: ParsableArguments {
         return Printer(format: format, isHex: hex)
     }
 
-    /// Throws if a flag has a value that only etcdctl supports.
+    /// Throws if a flag has a value that is out of range.
     func checkRefused() throws(CommandError) {
-        if !discoverySRV.isEmpty {
-            throw .failure("--discovery-srv: SRV records are not looked up; name the endpoints with --endpoints")
-        }
         if maxRecvBytes < 0 { throw .badArguments("--max-recv-bytes must not be negative") }
         if maxRequestBytes < 0 { throw .badArguments("--max-request-bytes must not be negative") }
     }
@@ -102,16 +100,32 @@ struct GlobalOptions: ParsableArguments {
         throw .failure("trying to send message larger than max (\(bytes) vs. \(maxRequestBytes))")
     }
 
-    /// The endpoints in the given order.
-    var endpointList: [String] {
-        endpoints.split(separator: ",").map { String($0.drop { $0 == " " }) }.filter { !$0.isEmpty }
+    /// The endpoints in the given order, or those of the SRV records.
+    func endpointList() throws(CommandError) -> [String] {
+        if discoverySRV.isEmpty {
+            return endpoints.split(separator: ",").map { String($0.drop { $0 == " " }) }.filter { !$0.isEmpty }
+        }
+        let records: [ServiceRecord]
+        do throws(NameLookup.Failure) {
+            records = try NameLookup.servers(of: .clients, name: discoverySRVName, domain: discoverySRV)
+        } catch { throw .failure(error.description) }
+        var list: [String] = []
+        for url in records.map(\.url) {
+            if url.isSecure || insecureDiscovery {
+                list.append(url.description)
+            } else {
+                Output.error("ignoring discovered insecure endpoint \"\(url)\"")
+            }
+        }
+        if list.isEmpty { throw .failure("the SRV records of \(discoverySRV) name no endpoint with TLS") }
+        return list
     }
 }
 
 extension ArgumentHelp {
     /// Completion scripts contain only visible options, so the options are visible while a script is generated.
     private static let showsGlobalOptions = RawText.commandLine().contains {
-        $0.hasPrefix("--generate-completion-script")
+        $0 == "completion" || $0.hasPrefix("--generate-completion-script")
     }
 
     /// The help of a global option, which only `martletctl options` shows.

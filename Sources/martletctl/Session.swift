@@ -47,7 +47,8 @@ extension GlobalOptions {
     func clientConfiguration(endpoints texts: [String]? = nil) throws(CommandError) -> EtcdClient.Configuration {
         try checkRefused()
         var endpoints: [Endpoint] = []
-        for text in texts ?? endpointList {
+        let list = if let texts { texts } else { try endpointList() }
+        for text in list {
             guard let endpoint = Endpoint(text) else { throw .badArguments("bad endpoint \(GoText.quoted(text))") }
             endpoints.append(endpoint)
         }
@@ -99,6 +100,8 @@ extension GlobalOptions {
             keyFile: key.isEmpty ? nil : key)
         tls.applicationProtocols = ["h2"]
         tls.insecureSkipVerify = insecureSkipTLSVerify
+        // A forged record can name any host, so the certificate must be valid for the domain.
+        if !discoverySRV.isEmpty, !insecureDiscovery { tls.serverName = discoverySRV }
         return tls
     }
 

@@ -68,7 +68,7 @@ struct ArgumentFormTests {
             ])
         #expect(arrange("get a", ["ETCDCTL_DISCOVERY_SRV": "b.c"]) == ["get", "a", "--discovery-srv=b.c"])
         for (line, text) in [
-            ("get -d b.c", "--discovery-srv"), ("get --max-recv-bytes=-1", "--max-recv-bytes"),
+            ("get --max-recv-bytes=-1", "--max-recv-bytes"),
             ("get --max-request-bytes=-1", "--max-request-bytes"),
         ] {
             let options = try GlobalOptions.parse(Array(arrange(line).dropFirst()))
@@ -94,7 +94,6 @@ struct ArgumentFormTests {
         let unknown = CommandTree.problem(["nonsense", "a"])
         #expect(unknown?.message.hasPrefix("unknown command \"nonsense\" for \"martletctl\"\nRun") == true)
         #expect(CommandTree.problem(["endpoint", "x"])?.message.contains("\"martletctl endpoint\"") == true)
-        #expect(CommandTree.problem(["make-mirror", "a"])?.message.contains("etcdctl") == true)
         #expect(CommandTree.problem(["bench", "put"])?.message.contains("use the command martlet-bench") == true)
     }
 }

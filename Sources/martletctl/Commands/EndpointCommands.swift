@@ -42,7 +42,7 @@ func forEachEndpoint<Result: Sendable>(
 
 /// The endpoints of a command: the given ones, or with `--cluster` the client URLs of all members.
 func selectedEndpoints(_ global: GlobalOptions, isCluster: Bool) async throws -> [String] {
-    isCluster ? try await global.clusterEndpoints() : global.endpointList
+    isCluster ? try await global.clusterEndpoints() : try global.endpointList()
 }
 
 struct EndpointHealthCommand: AsyncParsableCommand {

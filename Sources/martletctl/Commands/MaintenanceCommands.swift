@@ -107,7 +107,8 @@ struct MoveLeaderCommand: AsyncParsableCommand {
         }
         let printer = try global.printer()
         // Only the leader accepts the request, so its endpoint is needed.
-        for endpoint in global.endpointList {
+        let endpoints = try global.endpointList()
+        for endpoint in endpoints {
             let moved = try await global.session(endpoints: [endpoint]) { client in
                 let status = try await client.status()
                 let isLeader = status.leader == status.header.memberID
@@ -118,7 +119,7 @@ struct MoveLeaderCommand: AsyncParsableCommand {
                 return
             }
         }
-        let list = "[" + global.endpointList.joined(separator: " ") + "]"
+        let list = "[" + endpoints.joined(separator: " ") + "]"
         throw CommandError.badArguments("no leader endpoint given at \(list)")
     }
 }

@@ -39,10 +39,11 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     }
 
     private func save(to path: String) async throws {
-        guard global.endpointList.count == 1 else {
+        let endpoints = try global.endpointList()
+        guard endpoints.count == 1 else {
             throw CommandError.failure(
                 "snapshot must be requested to one selected node, not multiple "
-                    + "[\(global.endpointList.joined(separator: " "))]")
+                    + "[\(endpoints.joined(separator: " "))]")
         }
         try await global.session { client in
             let stream = try await client.snapshot(isCompressed: format == .martlet)

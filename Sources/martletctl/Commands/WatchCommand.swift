@@ -127,10 +127,6 @@ private actor Watcher {
         var command: [String]
     }
 
-    private static let refusals: Set<RPCCode> = [
-        .permissionDenied, .unauthenticated, .invalidArgument, .unimplemented, .failedPrecondition, .cancelled,
-    ]
-
     private let client: EtcdClient
     private let printer: Printer
     private var watches: [Watch] = []
@@ -173,9 +169,7 @@ private actor Watcher {
                 for index in watches.indices { await create(index, on: stream) }
                 for try await response in stream { try handle(response) }
             } catch let error as ClientError {
-                // Stopping servers and broken connections end a stream with various codes. Only a refusal of the
-                // request would repeat on the next connection.
-                if Self.refusals.contains(error.code) { throw CommandError.failure(error.description) }
+                if error.isRefusal { throw CommandError.failure(error.description) }
             }
             stream = nil
             try await Task.pause(for: .milliseconds(200))
@@ -200,13 +194,13 @@ private actor Watcher {
             if !response.canceled { return }
         }
         if response.canceled {
-            Output.error("watch was canceled (\(Self.reason(response)))")
+            Output.error("watch was canceled (\(response.reasonOfCancellation))")
             if printer.format != .simple { Output.write(try printer.watch(response)) }
             throw CommandError(.interrupted, "watch is canceled by the server")
         }
         let index = numbers[response.watchID]
-        if let index, response.header.revision >= watches[index].request.startRevision, !response.fragment {
-            watches[index].request.startRevision = response.header.revision + 1
+        if let index, response.deliveredRevision >= watches[index].request.startRevision, !response.fragment {
+            watches[index].request.startRevision = response.deliveredRevision + 1
         }
         let isProgress = response.events.isEmpty && response.header.revision != 0
         // A progress response applies to every watch of the stream.
@@ -219,10 +213,24 @@ private actor Watcher {
             try EventCommand.run(watches[index].command, event: event, revision: response.header.revision)
         }
     }
+}
 
-    private static func reason(_ response: Etcdserverpb_WatchResponse) -> String {
-        if response.compactRevision != 0 { return "etcdserver: mvcc: required revision has been compacted" }
-        if !response.cancelReason.isEmpty { return response.cancelReason }
+extension ClientError {
+    /// True if a stream would end in the same way on the next connection. Stopping servers and broken connections end a
+    /// stream with various other codes.
+    var isRefusal: Bool {
+        [.permissionDenied, .unauthenticated, .invalidArgument, .unimplemented, .failedPrecondition, .cancelled]
+            .contains(code)
+    }
+}
+
+extension Etcdserverpb_WatchResponse {
+    /// The watch has delivered everything up to this revision. The header is further ahead while a watch catches up.
+    var deliveredRevision: Int64 { events.last?.kv.modRevision ?? header.revision }
+
+    var reasonOfCancellation: String {
+        if compactRevision != 0 { return "etcdserver: mvcc: required revision has been compacted" }
+        if !cancelReason.isEmpty { return cancelReason }
         return "etcdserver: mvcc: required revision is a future revision"
     }
 }

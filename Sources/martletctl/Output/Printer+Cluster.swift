@@ -216,6 +216,19 @@ extension Printer {
                 json.object { $0.header(response.header, isPresent: response.hasHeader) }
             })
     }
+
+    /// Prints the result of `downgrade ACTION`.
+    func downgrade(_ response: Etcdserverpb_DowngradeResponse, action: String) throws(CommandError) -> [UInt8] {
+        try print(
+            response,
+            simple: { $0.line("Downgrade \(action) success, cluster version \(response.version)") },
+            json: { json in
+                json.object { json in
+                    json.header(response.header, isPresent: response.hasHeader)
+                    json.field("version", response.version)
+                }
+            })
+    }
 }
 
 extension JSONText {

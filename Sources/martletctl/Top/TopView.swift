@@ -101,7 +101,7 @@ package struct TopView: Sendable {
         else { return "-" }
         let seconds = Double(sample.time - old.time) / 1e9
         let rate = Double(status.header.revision - oldStatus.header.revision) / seconds
-        return rate > 0 && rate < 10 ? Self.fixed(rate, digits: 1) : "\(Int(rate.rounded()))"
+        return rate > 0 && rate < 10 ? GoText.fixed(rate, digits: 1) : "\(Int(rate.rounded()))"
     }
 
     private func syncs(_ sample: MemberSample) -> String {
@@ -132,14 +132,6 @@ package struct TopView: Sendable {
     /// `0.42ms`, `12.5ms`, `1280ms`: three digits or more.
     static func milliseconds(_ value: Double) -> String {
         if value >= 100 { return "\(Int(value.rounded()))ms" }
-        return fixed(value, digits: value >= 10 ? 1 : 2) + "ms"
-    }
-
-    private static func fixed(_ value: Double, digits: Int) -> String {
-        var scale = 1.0
-        for _ in 0..<digits { scale *= 10 }
-        let whole = Int((value * scale).rounded())
-        let fraction = String(whole % Int(scale))
-        return "\(whole / Int(scale))." + String(repeating: "0", count: digits - fraction.count) + fraction
+        return GoText.fixed(value, digits: value >= 10 ? 1 : 2) + "ms"
     }
 }

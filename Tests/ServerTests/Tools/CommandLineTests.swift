@@ -12,6 +12,7 @@ extension ServerTests {
             "snapshot save", "snapshot save unwritten", "snapshot save x --endpoints=a:1,b:2", "get a --cert nofile",
             "get a --cert nofile --key nofile", "get a --cacert nofile", "get a --insecure-discovery=false",
             "get a --discovery-srv-name x", "get a --endpoints=", "lock", "elect", "elect a", "elect a b --listen",
+            "make-mirror", "check perf --load huge",
         ]
 
         @Test("errors have etcdctl's exit code and last line, without a server and with wrong flags")
@@ -115,8 +116,8 @@ extension ServerTests {
             arguments: [
                 ("nonsense", "Run 'martletctl --help' for usage."),
                 ("lease x", "Run 'martletctl lease --help' for usage."),
-                ("lease grant --x", "Run 'martletctl lease grant --help' for usage."), ("make-mirror a", "use etcdctl"),
-                ("get a -d b", "--endpoints"),
+                ("lease grant --x", "Run 'martletctl lease grant --help' for usage."),
+                ("completion csh", "bash, zsh or fish"),
                 ("defrag --data-dir x", "etcdutl"),
             ])
         func advice(line: String, expected: String) async throws {
