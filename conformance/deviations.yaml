@@ -1,11 +1,17 @@
 # Differences from the documented behaviour that are known and meant, or, for released versions of etcd, known bugs.
 # A map from a server's name to a list of cases and reasons; a case may end in *. With `failure`, only a message that
 # contains it is the difference that is meant. `--deviations FILE --server NAME`.
-martlet:
-  - case: http/gateway-*
-    reason: The JSON gateway is not offered; no part of Kubernetes uses it.
-    failure: "no JSON: 404 page not found"
+martlet: []
 etcd-3.5.1:
+  - case: auth/denials[nested]
+    reason: This version does not check the operations of a nested transaction; 3.7.1 does.
+    failure: "expected error"
+  - case: auth/denials[compaction]
+    reason: This version lets every user compact; 3.7.1 does not.
+    failure: "expected error"
+  - case: auth/denials[hash]
+    reason: This version refuses the call with the code UNKNOWN; 3.7.1 has PERMISSION_DENIED.
+    failure: UNKNOWN
   - case: kubernetes/etcd-14685-killed-while-defragmenting
     reason: A bug of this version, etcd#13766 and etcd#14685, fixed in 3.5.3 and 3.5.6; after the kill a revision holds the changes of two requests.
   - case: kubernetes/etcd-13766-killed-under-load

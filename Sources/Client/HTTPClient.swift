@@ -12,6 +12,7 @@ package enum HTTPClient {
         package var target: String
         /// A JSON text; nil for a request without a body.
         package var body: [UInt8]?
+        package var headers: [(String, String)] = []
 
         package init(method: String = "GET", _ target: String, body: [UInt8]? = nil) {
             self.method = method
@@ -89,6 +90,7 @@ package enum HTTPClient {
         private func sendNext(_ context: ChannelHandlerContext) {
             let request = requests[answers.count]
             var headers: HTTPHeaders = ["Host": host]
+            headers.add(contentsOf: request.headers)
             if answers.count == requests.count - 1 { headers.add(name: "Connection", value: "close") }
             if let body = request.body {
                 headers.add(name: "Content-Type", value: "application/json")

@@ -60,7 +60,9 @@ extension ConformanceTests {
         @Test("the reference passes the suite, so the cases are right")
         func reference() async throws {
             let program = try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE")
-            let areas: Set = ["kv", "txn", "range", "revisions", "errors", "health", "http", "lock", "election"]
+            let areas: Set = [
+                "kv", "txn", "range", "revisions", "errors", "health", "http", "lock", "election", "gateway",
+            ]
             #expect(try await passed(program, "etcd-3.5.1", areas: areas, runs: 2) >= 200)
         }
 

@@ -13,6 +13,7 @@ package enum Suite {
     /// The areas, in the order in which they run and are reported.
     package static let areas = [
         "kv", "txn", "range", "revisions", "watch", "lease", "maintenance", "cluster", "auth", "lock", "election",
+        "gateway",
         "errors", "limits", "transport", "http", "health", "tls", "concurrency", "kubernetes",
     ]
 

@@ -2,6 +2,7 @@
 # https://etcd.io/docs/v3.6/op-guide/authentication/rbac/.
 area: auth
 level: "3.5"
+flags: [--bcrypt-cost=4]
 cases:
   - name: off
     doc: Authentication is off at first, and gives no tokens [ErrGRPCAuthNotEnabled]

@@ -115,3 +115,49 @@ cases:
       - {call: KV/Range, request: {key: a/, range_end: a0}, response: {count: 2}, eventually: 5000}
       - cancel: w
       - {call: KV/Range, request: {key: a/, range_end: a0}, response: {kvs: [{key: $key}]}, eventually: 5000}
+
+  - name: earlier-term
+    doc: The leader key of an earlier term neither proclaims nor ends the current one [v3election.proto, LeaderKey.rev]
+    vars: {old: {name: a, key: $key, rev: $rev, lease: $lease}}
+    steps:
+      - {grant: lease, ttl: 60}
+      - {call: Election/Campaign, request: {name: a, lease: $lease, value: one}, save: {key: leader.key, rev: leader.rev}}
+      - {call: Election/Resign, request: {leader: $old}}
+      - {call: Election/Campaign, request: {name: a, lease: $lease, value: two}, response: {leader: {key: $key, rev: $rev+2}}}
+      - {call: Election/Proclaim, request: {leader: $old, value: late}, error: {message: "election: not leader"}}
+      - {call: Election/Resign, request: {leader: $old}}
+      - {call: Election/Leader, request: {name: a}, response: {kv: {value: two}}}
+
+  - name: oldest-key-leads
+    doc: The leader is the key that was created first, whatever its name and later changes [concurrency, Election.Leader]
+    steps:
+      - {put: {ab/other: election, a/z: first, a/b: second}}
+      - {put: {a/z: changed}}
+      - {call: Election/Leader, request: {name: a}, response: {kv: {key: a/z, value: changed}}}
+
+  - name: observe-misses-nothing
+    doc: Observe delivers proclamations in quick succession, each and in order [v3election.proto, Election.Observe]
+    steps:
+      - {grant: lease, ttl: 60}
+      - {call: Election/Campaign, request: {name: a, lease: $lease, value: one}, save: {key: leader.key, rev: leader.rev}}
+      - {open: o, method: Election/Observe, request: {name: a}}
+      - finish: o
+      - {expect: o, response: {kv: {value: one}}}
+      - {repeat: 10, steps: [{call: Election/Proclaim, request: {leader: {name: a, key: $key, rev: $rev, lease: $lease}, value: "v${i}"}}]}
+      - {repeat: 10, steps: [{expect: o, response: {kv: {value: "v${i}"}}}]}
+
+  - name: unknown-lease
+    doc: A campaign with a lease that does not exist fails and leaves no candidate [v3election.proto, CampaignRequest.lease]
+    steps:
+      - {call: Election/Campaign, request: {name: a, lease: 7777777}, error: {message: "etcdserver: requested lease not found"}}
+      - {call: Election/Leader, request: {name: a}, error: {message: "election: no leader"}}
+
+  - name: observe-large-value
+    doc: Observe delivers a proclamation of many network packets [v3election.proto, Election.Observe]
+    steps:
+      - {put: {a/leader: small}}
+      - {open: o, method: Election/Observe, request: {name: a}}
+      - finish: o
+      - {expect: o, response: {kv: {value: small}}}
+      - {put: {a/leader: {$repeat: x, $count: 500000}}}
+      - {expect: o, response: {kv: {value: {$bytes: 500000}}}}

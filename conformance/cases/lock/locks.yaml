@@ -123,3 +123,42 @@ cases:
     steps:
       - {call: Lock/Unlock, request: {key: nothing}, response: {header: {revision: {$gt: 0}}}}
       - {call: Lock/Unlock, request: {}, error: {code: UNKNOWN, message: "etcdserver: key is not provided"}}
+
+  - name: fencing
+    doc: A write that compares the lock's key succeeds only while the lock is held [v3lock.proto, LockResponse.key]
+    rows:
+      - {row: unlocked, method: Lock/Unlock, request: {key: $key}}
+      - {row: lease-ended, method: Lease/LeaseRevoke, request: {ID: $lease}}
+    vars: {write: {compare: [{key: $key, target: CREATE, create_revision: $rev}], success: [{request_put: {key: data}}]}}
+    steps:
+      - {grant: lease, ttl: 60}
+      - {call: Lock/Lock, request: {name: a, lease: $lease}, save: {key: key, rev: header.revision}}
+      - {call: KV/Txn, request: $write, response: {succeeded: true}}
+      - {call: $method, request: $request}
+      - {call: KV/Txn, request: $write, response: {succeeded: null}}
+
+  - name: held-by-a-client-library
+    doc: Any older key under the name holds the lock, so the service and client libraries exclude each other [concurrency, Mutex]
+    steps:
+      - {put: {a/other: ""}}
+      - {grant: lease, ttl: 60}
+      - {open: w, method: Lock/Lock, request: {name: a, lease: $lease}}
+      - finish: w
+      - {call: KV/Range, request: {key: a/, range_end: a0}, response: {count: 2}, eventually: 5000}
+      - {put: {a/other: changed}}
+      - {silence: w, ms: 100}
+      - {delete: a/other, save: {rev: header.revision}}
+      - {expect: w, response: {header: {revision: $rev}}}
+
+  - name: waiter-in-between-leaves
+    doc: The last in line goes on waiting for the holder when the key between them is deleted [concurrency, waitDeletes]
+    steps:
+      - {put: {a/holder: "", a/between: ""}}
+      - {grant: lease, ttl: 60}
+      - {open: w, method: Lock/Lock, request: {name: a, lease: $lease}}
+      - finish: w
+      - {call: KV/Range, request: {key: a/, range_end: a0}, response: {count: 3}, eventually: 5000}
+      - {delete: a/between}
+      - {silence: w, ms: 100}
+      - {delete: a/holder, save: {rev: header.revision}}
+      - {expect: w, response: {header: {revision: $rev}}}

@@ -12,7 +12,8 @@
 /// - `expect: NAME` compares the next message with `response`. `events: NAME` compares the next events with `list`.
 /// - `silence: NAME` fails if a message arrives within `ms` milliseconds.
 /// - `finish: NAME` ends the client's side, and `cancel: NAME` the call. `ended: NAME` expects the end, with `error`.
-/// - `http: GET /health` expects `status`, `headers`, `text` or `json`. `body` is the request's body.
+/// - `http: GET /health` expects `status`, `headers`, `text` or `json`. The request has `body`, which
+///   `{$raw: TEXT}` sends unchanged, and the headers in `metadata`.
 /// - `sleep: 100` waits for 100 milliseconds.
 /// - `repeat: 5` runs `steps` five times with the variable `i` from 0 to 4. `retry: 5` runs `steps` until none fails, up
 ///   to five times.
@@ -61,7 +62,7 @@ struct Step: Sendable {
         case .silence: ["ms"]
         case .finish, .cancel, .sleep: []
         case .ended: ["error", "within"]
-        case .http: ["status", "headers", "text", "json", "body", "eventually"]
+        case .http: ["status", "headers", "text", "json", "body", "metadata", "eventually"]
         case .repeat, .retry: ["steps"]
         }
     }

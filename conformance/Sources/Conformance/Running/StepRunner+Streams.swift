@@ -115,8 +115,13 @@ extension StepRunner {
     private func httpOnce(_ step: Step) async throws {
         let words = try scope.evaluate(step.argument.text ?? "").text?.split(separator: " ") ?? []
         guard words.count == 2 else { throw SuiteError("http: METHOD PATH") }
-        let body = try step.value["body"].map { Array(try scope.resolve($0, method: "").json.utf8) }
-        let request = HTTPClient.Request(method: String(words[0]), String(words[1]), body: body)
+        var request = HTTPClient.Request(method: String(words[0]), String(words[1]))
+        request.headers = metadata(step)
+        if let body = step.value["body"] {
+            let isNamed = ["/lock/", "/election/"].contains { words[1].contains($0) }
+            let value = try scope.resolve(body, method: isNamed ? "Lock/" : "")
+            if case .bytes(let raw) = value { request.body = raw } else { request.body = Array(value.json.utf8) }
+        }
         let answer = try await context.target.http([request], endpoint: context.endpoint)[0]
         let matcher = Matcher(scope: scope, method: "HTTP")
         var wrong: String?
@@ -135,7 +140,7 @@ extension StepRunner {
                 throw CaseFailure("no JSON: \(answer.text.prefix(300))")
             }
             // The JSON gateway encodes bytes as base64.
-            if words[1].hasPrefix("/v3/") { json = Method.withBytes(json, field: nil, method: "HTTP") }
+            if words[1].hasPrefix("/v3") { json = Method.withBytes(json, field: nil, method: "HTTP") }
             if wrong == nil, let expected = step.value["json"] {
                 wrong = try matcher.mismatch(expected, json, path: "json")
             }
