@@ -69,6 +69,7 @@ TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURD
 test soak: export MARTLET_OPTIMISE := 1
 test: lint reference
 	@./scripts/dependencies $(PACKAGES) $(TEST_PACKAGES)
+	@./scripts/clients .build/clients
 	$(PROGRAMS)
 	$(TEST) computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
 	$(TEST) network --no-parallel --filter '^($(NETWORK))\.'
