@@ -37,17 +37,17 @@ struct WatchArgumentTests {
 
     /// The parser accepts the declarations of all commands. It checks a declaration only when the command is used.
     @Test func everyCommandCanBeParsed() throws {
+        let arguments = [
+            "snapshot convert": ["a", "b"], "hashkv": ["a"], "migrate to-etcd": ["--data-dir", "a"],
+            "completion": ["bash"],
+        ]
         func visit(_ command: any ParsableCommand.Type, _ path: [String]) throws {
             let subcommands = command.configuration.subcommands
             if subcommands.isEmpty {
-                let compares = path.last?.hasPrefix("compare") == true
-                let required = compares ? ["--martlet", "m", "--etcd", "e"] : []
+                let required = arguments[path.joined(separator: " ")] ?? []
                 #expect(throws: Never.self) { try Martletctl.parseAsRoot(path + required) }
             }
-            for subcommand in subcommands {
-                let name = try #require(subcommand.configuration.commandName)
-                try visit(subcommand, path + [name])
-            }
+            for subcommand in subcommands { try visit(subcommand, path + [subcommand._commandName]) }
         }
         try visit(Martletctl.self, [])
     }
