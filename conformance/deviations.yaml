@@ -36,6 +36,10 @@ etcd-3.5.1:
 martlet-in-etcd-tests:
   - case: TestAuthority
     reason: The test reads the debug output of Go's HTTP/2 library (GODEBUG=http2debug=2) in the server's log.
+  - case: TestGrpcProxyAutoSync
+    reason: The test starts the binary as `grpc-proxy`, which Martlet does not have (docs/discovery.md).
+  - case: TestGrpcProxyTLSVersions
+    reason: The test starts the binary as `grpc-proxy`, which Martlet does not have (docs/discovery.md).
   - case: TestNoMetricsMissing
     reason: The test demands the metrics of Go's runtime, of bbolt, of the v2 store and of the gRPC proxy. docs/metrics.md lists all that are absent.
   - case: TestBreakConsistentIndexNewerThanSnapshot
