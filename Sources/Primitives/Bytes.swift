@@ -3,7 +3,7 @@ public import Glibc
 /// An immutable, contiguous sequence of bytes: a key, a record or a log payload. Copies share storage.
 ///
 /// Bytes are ordered like keys in etcd: as unsigned numbers, and a prefix comes before a longer sequence.
-@frozen
+@frozen @usableFromInline
 package struct Bytes: Sendable, Hashable, Comparable {
     @usableFromInline var storage: [UInt8]
 
@@ -54,7 +54,7 @@ package struct Bytes: Sendable, Hashable, Comparable {
 
 extension Bytes: CustomStringConvertible {
     /// Printable ASCII as text, and other bytes as `\xNN`.
-    package var description: String {
+    @usableFromInline package var description: String {
         var text = ""
         for byte in storage {
             if byte >= 0x20, byte < 0x7f, byte != 0x5c {
@@ -68,7 +68,7 @@ extension Bytes: CustomStringConvertible {
 }
 
 extension Bytes: ExpressibleByStringLiteral {
-    package init(stringLiteral value: String) { self.init(utf8: value) }
+    @usableFromInline package init(stringLiteral value: String) { self.init(utf8: value) }
 }
 
 /// Compares unsigned bytes, and then the lengths. Returns a negative number if `a` comes first, and 0 if both are

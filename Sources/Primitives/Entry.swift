@@ -1,5 +1,5 @@
 /// The kind of a log entry. Raw values are those of `raftpb.EntryType`.
-@frozen
+@frozen @usableFromInline
 package enum EntryKind: UInt8, Sendable, Hashable {
     /// A request for the state machine. The first entry of a new leader has an empty payload.
     case normal = 0
@@ -13,12 +13,12 @@ package enum EntryKind: UInt8, Sendable, Hashable {
 }
 
 /// One entry of the replicated log. Source: Raft paper, section 5.3; `raftpb.Entry`.
-@frozen
+@frozen @usableFromInline
 package struct Entry: Sendable, Hashable {
-    package var term: Term
-    package var index: LogIndex
-    package var kind: EntryKind
-    package var payload: Bytes
+    @usableFromInline package var term: Term
+    @usableFromInline package var index: LogIndex
+    @usableFromInline package var kind: EntryKind
+    @usableFromInline package var payload: Bytes
 
     @inlinable package init(term: Term, index: LogIndex, kind: EntryKind = .normal, payload: Bytes = Bytes()) {
         self.term = term
@@ -36,10 +36,10 @@ package struct Entry: Sendable, Hashable {
 }
 
 /// The term and the index of a log entry. Two logs that share an entry ID are equal up to that entry.
-@frozen
+@frozen @usableFromInline
 package struct EntryID: Sendable, Hashable {
-    package var term: Term
-    package var index: LogIndex
+    @usableFromInline package var term: Term
+    @usableFromInline package var index: LogIndex
 
     @inlinable package init(term: Term, index: LogIndex) {
         self.term = term
