@@ -10,6 +10,8 @@ package struct LessorConfiguration: Sendable {
     package var revokesPerSecondMax = 1000
     /// The maximum number of leases that are offered for revocation and not yet revoked. Others wait.
     package var revokesPendingMax = 16
+    /// The number of deleted keys that one call removes from the tables; about 4 ms of work.
+    package var detachedKeysMax = 4096
     /// The time after which a lease that was offered for revocation, but was not revoked, is offered again.
     package var revokeRetryNanoseconds: UInt64 = 3_000_000_000
     /// The interval at which the remaining time of a long lease is saved through the log; 0 turns checkpoints off.

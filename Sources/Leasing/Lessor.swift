@@ -72,6 +72,16 @@ package final class Lessor: Sendable {
         state.withLock { $0.detach(key: key) }
     }
 
+    /// Detaches the keys of one deletion, which must ascend. For more than `detachedKeysMax` keys this takes constant time.
+    package func detach(ascending keys: [Bytes]) {
+        state.withLock { $0.detach(ascending: keys) }
+    }
+
+    /// Frees the memory of up to `detachedKeysMax` detached keys. No answer changes. Call it at every tick, on any thread.
+    package func sweep() {
+        state.withLock { $0.sweep(keysMax: $0.configuration.detachedKeysMax) }
+    }
+
     /// Replaces all leases by stored ones, after a restart or a received snapshot. The lessor is then not primary and
     /// no key is attached. The caller attaches every existing key that has a lease.
     ///
@@ -167,12 +177,12 @@ package final class Lessor: Sendable {
 
     /// The keys attached to a lease, in ascending order; empty for an unknown lease.
     package func keys(of id: LeaseID) -> [Bytes] {
-        state.withLock { $0.keys(of: id) }
+        KeyOrder.sorted(state.withLock { $0.keys(of: id) })
     }
 
     /// The lease that a key is attached to, or `.none`.
     package func lease(of key: Bytes) -> LeaseID {
-        state.withLock { $0.leaseOfKey[key] ?? .none }
+        state.withLock { $0.lease(of: key) }
     }
 
     /// The stored record of a lease, or nil if the lease does not exist.

@@ -161,10 +161,10 @@ extension LessorState {
         var keys = 0
         for (id, lease) in leases {
             keys += lease.keys.count
-            for key in lease.keys { invariant(leaseOfKey[key] == id, "key \(key) is on two leases") }
+            for key in lease.keys { invariant(attachments[key]?.lease == id, "key \(key) is on two leases") }
             invariant((lease.deadline != nil) == isPrimary, "lease \(id) has a deadline, or none, against the role")
         }
-        invariant(keys == leaseOfKey.count, "a key hangs on a lease that is gone")
+        invariant(keys == attachments.count, "a key hangs on a lease that is gone")
         let isTimed = !(expiries.isEmpty && checkpoints.isEmpty && offered.isEmpty && cancellations.isEmpty)
         invariant(isPrimary || !isTimed, "a lessor that is not primary has timed entries")
         var entries: [LeaseID: Int] = [:]

@@ -46,7 +46,10 @@ struct TimedEntry: Comparable {
 struct LessorState {
     let configuration: LessorConfiguration
     var leases: [LeaseID: Lease] = [:]
-    var leaseOfKey: [Bytes: LeaseID] = [:]
+    var attachments: [Bytes: Attachment] = [:]
+    /// The large deletions that are not swept yet, and the number of all large deletions.
+    var deletions: [PendingDeletion] = []
+    var deletionCount: UInt64 = 0
     var isPrimary = false
     var nextSerial: UInt64 = 0
 
@@ -74,7 +77,7 @@ struct LessorState {
     var counters: LessorCounters {
         var counters = totals
         counters.leases = leases.count
-        counters.attachedKeys = leaseOfKey.count
+        counters.attachedKeys = attachments.count
         return counters
     }
 
@@ -94,12 +97,13 @@ struct LessorState {
     }
 
     mutating func revoke(id: LeaseID) throws(LeaseError) -> Set<Bytes> {
+        let keys = keys(of: id)
         guard let lease = leases.removeValue(forKey: id) else { throw .notFound }
-        for key in lease.keys { leaseOfKey.removeValue(forKey: key) }
+        for key in lease.keys { attachments.removeValue(forKey: key) }
         if lease.isOffered { offered.removeAll { $0.id == id } }
         totals.revoked += 1
         dropStaleEntries()
-        return lease.keys
+        return keys
     }
 
     mutating func checkpoint(id: LeaseID, remainingSeconds: Int64) -> LeaseRecord? {
@@ -113,22 +117,6 @@ struct LessorState {
         return lease.record(id: id)
     }
 
-    mutating func attach(key: Bytes, to id: LeaseID) throws(LeaseError) {
-        guard leases[id] != nil else { throw .notFound }
-        guard let previous = leaseOfKey.updateValue(id, forKey: key) else {
-            leases[id]?.keys.insert(key)
-            return
-        }
-        if previous == id { return }
-        leases[previous]?.keys.remove(key)
-        leases[id]?.keys.insert(key)
-    }
-
-    mutating func detach(key: Bytes) {
-        guard let id = leaseOfKey.removeValue(forKey: key) else { return }
-        leases[id]?.keys.remove(key)
-    }
-
     mutating func restore(_ records: [Bytes]) throws(LeaseError) {
         var restored: [LeaseID: Lease] = [:]
         for bytes in records {
@@ -140,7 +128,8 @@ struct LessorState {
         }
         demote()
         leases = restored
-        leaseOfKey = [:]
+        attachments = [:]
+        deletions = []
     }
 
     // MARK: Reading
@@ -155,8 +144,6 @@ struct LessorState {
     func orderedIDs() -> [LeaseID] {
         leases.map { TimedEntry(time: $1.deadline ?? 0, id: $0, serial: 0) }.sorted().map(\.id)
     }
-
-    func keys(of id: LeaseID) -> [Bytes] { leases[id].map { KeyOrder.sorted($0.keys) } ?? [] }
 
     func records() -> [LeaseRecord] {
         leases.map { $1.record(id: $0) }.sorted { $0.id < $1.id }

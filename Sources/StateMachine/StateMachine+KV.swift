@@ -97,7 +97,7 @@ extension StateMachine {
         let result = try storing { () throws(StoreError) in
             try transaction.deleteRange(key: request.key, end: request.rangeEnd)
         }
-        for key in result.leased { lessor.detach(key: key) }
+        if !result.leased.isEmpty { lessor.detach(ascending: result.leased) }
         return (Int64(result.deleted), result.deleted == 0 ? nil : previous)
     }
 

@@ -1,3 +1,4 @@
+import Glibc
 import MVCC
 import Primitives
 import Wire
@@ -42,17 +43,24 @@ struct EventBatch {
 /// The encoded events of a large response. All streams that send them share this object until their clients have read
 /// them. Owner: the hub's event loop.
 package final class EncodedEvents {
-    private let memory: UnsafeMutableRawBufferPointer
+    private var memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     /// The number of streams that still have to send a part of the events. The transport keeps it.
     package var holderCount = 0
 
     /// Makes `count` bytes. `fill` writes all of them.
     init(count: Int, fill: (UnsafeMutableRawBufferPointer) -> Void) {
-        memory = .allocate(byteCount: count, alignment: 8)
-        fill(memory)
+        append(count: count, fill: fill)
     }
 
-    deinit { memory.deallocate() }
+    deinit { free(memory.baseAddress) }
+
+    /// Adds `count` bytes, before any stream has the object. `realloc` moves large blocks without copying them.
+    fileprivate func append(count: Int, fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        let start = memory.count
+        guard let base = realloc(memory.baseAddress, max(1, start + count)) else { invariantFailed("out of memory") }
+        memory = UnsafeMutableRawBufferPointer(start: base, count: start + count)
+        fill(UnsafeMutableRawBufferPointer(rebasing: memory[start...]))
+    }
 
     package var count: Int { memory.count }
     package var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(memory) }
@@ -81,14 +89,14 @@ final class EventPayload {
 
     deinit { memory.deallocate() }
 
-    var count: Int { selected.count }
-    var isLarge: Bool { isLarge(0..<selected.count) }
+    var count: Int { offsets.count - 1 }
+    var isLarge: Bool { isLarge(0..<count) }
     func isLarge(_ range: Range<Int>) -> Bool { size(range) >= memory.count }
 
     /// Selects those events of `pending`, a list of indexes into `batch`, that `options` do not exclude.
     func select(_ pending: [Int], _ options: EventOptions, from batch: borrowing EventBatch) {
         selected.removeAll(keepingCapacity: true)
-        offsets.removeAll(keepingCapacity: true)
+        offsets.removeAll(keepingCapacity: offsets.count <= 4096)
         offsets.append(0)
         isEncoded = false
         shared = nil
@@ -138,6 +146,20 @@ final class EventPayload {
         } else {
             writeAll(into: UnsafeMutableRawBufferPointer(rebasing: memory[..<size]), from: batch)
         }
+    }
+
+    /// Encodes all selected events as the next part of a response.
+    func append(to response: LargeRevision.Response, from batch: borrowing EventBatch) {
+        let start = response.events.count
+        response.offsets += offsets.dropFirst().map { start + $0 }
+        response.events.append(count: offsets[count]) { writeAll(into: $0, from: batch) }
+    }
+
+    /// Takes a complete response in place of `select` and `encode`.
+    func adopt(_ response: LargeRevision.Response) {
+        offsets = response.offsets
+        shared = isLarge ? sharedPayloads.unify(response.events) : response.events
+        isEncoded = true
     }
 
     private func writeAll(into buffer: UnsafeMutableRawBufferPointer, from batch: borrowing EventBatch) {

@@ -30,10 +30,18 @@ package final class StoreWatchSource: WatchSource {
     }
 
     package func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, wantPrevious: Bool
+        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         try reader.historyEvents(
-            after: after, maxRevisions: maxRevisions, maxBytes: maxBytes, wantPrevious: wantPrevious)
+            after: after, maxRevisions: maxRevisions, maxBytes: maxBytes, maxEvents: maxEvents,
+            wantPrevious: wantPrevious)
+    }
+
+    package func slice(of main: Int64, from sub: UInt32, maxEvents: Int) throws(StoreError) -> EventSlice? {
+        if let recent = store.tailEvents(after: main - 1, through: main, maxBytes: 1)?.first {
+            return recent.slice(from: sub, maxEvents: maxEvents)
+        }
+        return try reader.historySlice(of: main, from: sub, maxEvents: maxEvents)
     }
 
     package func record(of key: UnsafeRawBufferPointer, at revision: Int64) throws(StoreError) -> Bytes? {

@@ -5,6 +5,10 @@ package import Primitives
 package struct WatchConfiguration: Sendable {
     /// Bytes of events read from the store at once. A larger revision is read whole.
     package var batchBytesMax = 256 << 10
+    /// Events of one revision that one turn handles. The watchers of a larger revision lag while it is encoded in slices.
+    package var revisionEventsMax = 16_384
+    /// Events in one such slice.
+    package var sliceEventsMax = 2048
     /// Revisions read from history at once.
     package var historyRevisionsMax = 1000
     /// Reads for lagging watchers in one turn.
@@ -125,8 +129,13 @@ package protocol WatchSource: AnyObject {
     func record(of key: UnsafeRawBufferPointer, at revision: Int64) throws(StoreError) -> Bytes?
 
     /// Returns events like `tailEvents`, but from the store's file. `through` is the last revision that was examined.
-    /// `through` is at least `after + 1` if that revision is published and no longer in memory.
+    /// `through` is at least `after + 1` if that revision is published and no longer in memory. A revision of which more
+    /// than `maxEvents` events are returned may be incomplete.
     func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, wantPrevious: Bool
+        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64)
+
+    /// Returns up to `maxEvents` events of a published revision, from a sub revision on; nil if the revision has been
+    /// compacted.
+    func slice(of main: Int64, from sub: UInt32, maxEvents: Int) throws(StoreError) -> EventSlice?
 }

@@ -10,8 +10,9 @@ import Primitives
 /// write.
 extension WatchHub {
     func catchUp(_ budget: inout TurnBudget) throws(StoreError) {
+        if let large = largeRevision.take() { largeRevision = try advance(large, &budget) }
         var scans = configuration.turnScansMax
-        while scans > 0, budget.remains, let first = firstServable() {
+        while largeRevision == nil, scans > 0, budget.remains, let first = firstServable() {
             scans -= 1
             guard try scan(from: first.next, &budget) else { return }
         }
@@ -41,15 +42,25 @@ extension WatchHub {
     /// Reads the revisions from `first` on and serves the watchers that need them. Returns false if nothing could be
     /// read now.
     private func scan(from first: Int64, _ budget: inout TurnBudget) throws(StoreError) -> Bool {
-        guard let (revisions, through) = try read(from: first) else { return true }
+        guard case (let revisions, var through)? = try read(from: first) else { return true }
         guard through >= first else { return false }
-        let (participants, lookedAt) = chooseParticipants(first...through)
+        if let large = revisions.first(where: isLarge), large.main <= through {
+            guard large.main > first else {
+                // All watchers take part, because the pass is too expensive to repeat.
+                beginLargeRevision(
+                    first, for: chooseParticipants(first...first, among: .max, atMost: .max).participants)
+                return true
+            }
+            through = large.main - 1
+        }
+        let (participants, lookedAt) = chooseParticipants(
+            first...through, among: configuration.laggingExaminedMax, atMost: configuration.turnResponsesMax)
         batch.fill(revisions, through: through)
         match { $0.hasParticipants }
         do throws(StoreError) {
             try completePrevious()
         } catch {
-            abandon(participants)
+            release(participants)
             throw error
         }
         encodeHeader(revision: position)
@@ -72,7 +83,7 @@ extension WatchHub {
         do throws(StoreError) {
             let (revisions, through) = try source.historyEvents(
                 after: first - 1, maxRevisions: configuration.historyRevisionsMax, maxBytes: bytesMax,
-                wantPrevious: laggingWantsPreviousCount > 0)
+                maxEvents: configuration.revisionEventsMax, wantPrevious: laggingWantsPreviousCount > 0)
             return (revisions, min(through, position))
         } catch .compacted(let revision) {
             noteCompaction(to: max(revision, first + 1))
@@ -82,14 +93,14 @@ extension WatchHub {
         }
     }
 
-    /// Chooses the watchers whose next revision is in `scanned` and whose stream has room, in the order of the queue,
-    /// and no more than one turn can serve. `lookedAt` is the number of watchers examined from the front of the queue.
-    private func chooseParticipants(_ scanned: ClosedRange<Int64>) -> (participants: [Watcher], lookedAt: Int) {
+    /// Chooses the watchers whose next revision is in `scanned` and whose stream has room, in the order of the queue.
+    /// `lookedAt` is the number of watchers examined from the front of the queue.
+    private func chooseParticipants(
+        _ scanned: ClosedRange<Int64>, among examinedMax: Int, atMost countMax: Int
+    ) -> (participants: [Watcher], lookedAt: Int) {
         var participants: [Watcher] = []
         var lookedAt = 0
-        while lookedAt < min(lagging.count, configuration.laggingExaminedMax),
-            participants.count < configuration.turnResponsesMax
-        {
+        while lookedAt < min(lagging.count, examinedMax), participants.count < countMax {
             let watcher = lagging[lookedAt]
             lookedAt += 1
             guard watcher.state == .queued, scanned.contains(watcher.next), watcher.stream.isWritable else { continue }
@@ -101,7 +112,7 @@ extension WatchHub {
     }
 
     /// Reads the previous values that are missing in the events of participants, unless they have been compacted.
-    private func completePrevious() throws(StoreError) {
+    func completePrevious() throws(StoreError) {
         for group in touchedGroups where group.participantsWantPrevious {
             for index in group.pending where batch.lacksPrevious(index) {
                 let before = batch.mains[index] - 1
@@ -114,7 +125,8 @@ extension WatchHub {
         }
     }
 
-    private func abandon(_ participants: [Watcher]) {
+    /// Ends a scan without serving its participants any further.
+    func release(_ participants: [Watcher]) {
         for watcher in participants {
             watcher.variant.participants.removeAll()
             watcher.variant.group.hasParticipants = false
@@ -147,7 +159,7 @@ extension WatchHub {
 
     /// Moves watchers that were served to the synced ones or to the end of the queue. All others keep their places,
     /// including participants that the turn's budget did not cover.
-    private func moveServed(among lookedAt: Int, through: Int64) {
+    func moveServed(among lookedAt: Int, through: Int64) {
         var served: [Watcher] = []
         var kept: [Watcher] = []
         for watcher in lagging.prefix(lookedAt) where watcher.state == .queued {

@@ -16,8 +16,8 @@ import Wire
 // and the hub remembers only the next revision it needs, not its events. A lagging watcher whose stream has no room is
 // *parked*. The others wait in a queue and are served in turns until they reach the position; watchers at similar
 // revisions share one read. A watcher begins to lag when it starts at an old revision, when its stream has no room for
-// an event, when a turn's limits are reached before its event is sent, or when the tail no longer holds the revisions
-// after the position.
+// an event, when a turn's limits are reached before its event is sent, when the tail no longer holds the revisions
+// after the position, or when a revision has too many events for one turn.
 //
 // Invariants:
 //  - A watcher is sent the events of its keys in ascending revisions, each once, from its start revision on.
@@ -48,6 +48,8 @@ package final class WatchHub {
     /// The queue of lagging watchers whose stream had room when they were added. Entries whose state has changed since
     /// are skipped.
     var lagging = Deque<Watcher>()
+    /// The large revision that lagging watchers are waiting for.
+    var largeRevision: LargeRevision?
     private var streams: [WatchStream] = []
     /// Streams with an unanswered progress request.
     private var progressWaiters: [WatchStream] = []
@@ -176,7 +178,7 @@ package final class WatchHub {
             guard budget.remains else { return }
             let events = source.tailEvents(
                 after: position, through: target, maxBytes: configuration.batchBytesMax)
-            guard let events else { return leaveTail() }
+            guard let events, !events.contains(where: isLarge) else { return leaveTail() }
             guard let last = events.last else {
                 position = target
                 return
@@ -186,7 +188,7 @@ package final class WatchHub {
         }
     }
 
-    /// Makes all synced watchers lag, because the revisions after `position` are no longer in memory.
+    /// Makes all synced watchers lag, because the revisions after `position` are no longer in memory or too large.
     private func leaveTail() {
         for stream in streams {
             for watcher in stream.watchers where watcher.state == .synced {

@@ -22,7 +22,9 @@ let seeds: [UInt64] = Array(1...12)
 
     @Test(arguments: seeds) func agreesWithModel(seed: UInt64) throws {
         var random = PRNG(seed: seed)
-        let lessor = Lessor()
+        var configuration = LessorConfiguration()
+        configuration.detachedKeysMax = 2
+        let lessor = Lessor(configuration: configuration)
         var model = Model()
         var now: UInt64 = 5
         if random.chance(oneIn: 2) { lessor.promote(now: now, extend: second) }
@@ -34,6 +36,11 @@ let seeds: [UInt64] = Array(1...12)
             case 0, 1: grant(lessor, &model, id, &random, now)
             case 2: revoke(lessor, &model, id)
             case 3, 4, 5: attach(lessor, &model, key, id)
+            case 6 where random.chance(oneIn: 3):
+                let keys = (0..<40).map { Bytes(utf8: "k\($0)") }.filter { $0 >= key }.sorted()
+                lessor.detach(ascending: keys)
+                for key in keys { model.leaseOfKey[key] = nil }
+            case 11 where random.chance(oneIn: 2): lessor.sweep()
             case 6:
                 lessor.detach(key: key)
                 model.leaseOfKey[key] = nil
@@ -48,6 +55,7 @@ let seeds: [UInt64] = Array(1...12)
         }
         #expect(lessor.records() == model.records)
         #expect(Set(lessor.leases().map(\.rawValue)) == Set(model.ttl.keys))
+        for _ in 0..<1000 { lessor.sweep() }
         #expect(lessor.counters.attachedKeys == model.leaseOfKey.count)
     }
 

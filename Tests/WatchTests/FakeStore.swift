@@ -131,7 +131,7 @@ final class FakeStore: TestStore, WatchSource {
     }
 
     func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, wantPrevious: Bool
+        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         historyReads += 1
         if let historyError { throw historyError }
@@ -144,6 +144,10 @@ final class FakeStore: TestStore, WatchSource {
             }
         }
         return (taken, taken.last?.main ?? after)
+    }
+
+    func slice(of main: Int64, from sub: UInt32, maxEvents: Int) -> EventSlice? {
+        main < compactRevision ? nil : revisions[Int(main) - 2].slice(from: sub, maxEvents: maxEvents)
     }
 
     private func take(after: Int64, through: Int64, maxRevisions: Int, maxBytes: Int) -> [RevisionEvents] {

@@ -36,6 +36,29 @@ import Wire
         #expect(progress > 0)
     }
 
+    @Test("a revision with many events takes many turns, and arrives in one response", arguments: [false, true])
+    func largeRevision(leavesTail: Bool) throws {
+        var configuration = WatchConfiguration()
+        (configuration.revisionEventsMax, configuration.sliceEventsMax) = (20, 10)
+        let keys = (100..<200).map { Bytes(utf8: "k\($0)") }
+        store.write(keys.map { Change(key: $0, value: $0) })
+        let test = TestHub(store, configuration)
+        let (all, one, closed) = (TestStream(test.hub), TestStream(test.hub), TestStream(test.hub))
+        all.create("k", end: "l") { $0.prevKv = true }
+        one.create("k150")
+        closed.create("k1", end: "k2")
+        store.write(keys.map { Change(key: $0, value: nil) })
+        if leavesTail { store.shortenTail() }
+        test.hub.newRevisions(upTo: store.currentRevision)
+        for _ in 0..<8 { try test.turn() }
+        #expect(all.readEvents().isEmpty)
+        closed.stream.close()
+        try test.settle()
+        #expect(all.read().map { $0.events.map(\.previousValue) } == [keys])
+        #expect(one.readEvents().map(\.key) == ["k150"])
+        #expect(test.hub.counters.slowWatchers == 0)
+    }
+
     @Test("etcd#15271: a watch does not go back when the store is replaced by a snapshot") func issue15271() throws {
         let test = TestHub(store)
         let stream = TestStream(test.hub)

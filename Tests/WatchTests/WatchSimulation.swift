@@ -79,6 +79,10 @@ struct WatchSimulation {
         configuration.turnBytesMax = random.next(in: 1..<8000)
         configuration.fragmentBytesMax = random.next(in: 100..<600)
         configuration.progressIntervalNanoseconds = 50
+        if random.chance(oneIn: 2) {
+            configuration.revisionEventsMax = random.next(in: 1..<5)
+            configuration.sliceEventsMax = random.next(in: 1..<4)
+        }
         self.configuration = configuration
         self.store = store
         test = TestHub(store.source, configuration, seed: seed)

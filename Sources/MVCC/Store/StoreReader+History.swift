@@ -3,7 +3,8 @@ import Wire
 
 extension StoreReader {
     /// Reads the events after revision `after` from the backend, in order, for a watcher that is behind the tail. Stops
-    /// after `maxRevisions` revisions or `maxBytes` bytes, but returns at least one revision.
+    /// after `maxRevisions` revisions or `maxBytes` bytes, but returns at least one revision. Also stops inside a revision
+    /// when it has read more than `maxEvents` of its events: read that one with `historySlice`.
     ///
     /// No event is missing up to the returned revision `through`. It can be higher than that of the last event, because
     /// compaction leaves gaps. If it equals the persisted revision, continue in the tail.
@@ -11,7 +12,7 @@ extension StoreReader {
     /// With `wantPrevious`, each event includes the previous record of its key, unless that was compacted. Throws
     /// `.compacted` if `after + 1` is below the compact revision.
     package func historyEvents(
-        after: Int64, maxRevisions: Int, maxBytes: Int, wantPrevious: Bool
+        after: Int64, maxRevisions: Int, maxBytes: Int, maxEvents: Int = .max, wantPrevious: Bool
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         threadOwner.check("a store reader")
         let persisted = store.withState { $0.persisted }
@@ -21,13 +22,30 @@ extension StoreReader {
         // from the image.
         let compact = store.withState { $0.compact }
         if after + 1 < compact { throw .compacted(compactRevision: compact) }
-        var found = try readHistory(after: after, through: persisted, maxRevisions, maxBytes)
+        var found = try readHistory(after: after, through: persisted, maxRevisions, maxBytes, maxEvents)
         if wantPrevious { try addPrevious(&found.events, compact: compact) }
         return found
     }
 
+    /// Reads up to `maxEvents` events of a persisted revision, from a sub revision on, without previous records. Returns
+    /// nil if the revision has been compacted.
+    package func historySlice(of main: Int64, from sub: UInt32, maxEvents: Int) throws(StoreError) -> EventSlice? {
+        threadOwner.check("a store reader")
+        try disk.begin()
+        defer { disk.end() }
+        guard main >= store.withState({ $0.compact }) else { return nil }
+        var events: [Event] = []
+        var stored = try disk.seek(Revision(main: main, sub: sub))
+        while let record = stored, record.revision.main == main {
+            if events.count == maxEvents { return (events, record.revision.sub) }
+            do throws(StoreError) { events.append(try Event(record)) } catch { throw error.located(store.backend.path) }
+            stored = try disk.next()
+        }
+        return (events, nil)
+    }
+
     private func readHistory(
-        after: Int64, through persisted: Int64, _ maxRevisions: Int, _ maxBytes: Int
+        after: Int64, through persisted: Int64, _ maxRevisions: Int, _ maxBytes: Int, _ maxEvents: Int
     ) throws(StoreError) -> (events: [RevisionEvents], through: Int64) {
         var result: [RevisionEvents] = []
         var bytes = 0
@@ -44,6 +62,7 @@ extension StoreReader {
                 result.append(RevisionEvents(main: record.revision.main, events: [event]))
             } else {
                 result[result.count - 1].events.append(event)
+                if result[result.count - 1].events.count > maxEvents { return (result, record.revision.main) }
             }
             stored = try disk.next()
         }

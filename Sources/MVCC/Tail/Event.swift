@@ -155,4 +155,13 @@ package struct RevisionEvents: Sendable, Equatable {
         self.main = main
         self.events = events
     }
+
+    /// Up to `maxEvents` events from a sub revision on.
+    package func slice(from sub: UInt32, maxEvents: Int) -> EventSlice {
+        let part = events[Int(sub)...].prefix(maxEvents)
+        return (Array(part), part.endIndex < events.count ? UInt32(part.endIndex) : nil)
+    }
 }
+
+/// Consecutive events of one revision, and the sub revision of the event after them if there is one.
+package typealias EventSlice = (events: [Event], nextSub: UInt32?)

@@ -109,6 +109,7 @@ package struct ReplicaTurn {
         }
         if replica.isLeader { leaveLeadership(now: now, view, into: &actions) }
         replica.handle(.tick)
+        lessor.sweep()
         if replica.isLeader { lead(now: now, view, into: &actions) }
         // Ticks lost in a stall are not made up for: no other member could have been heard in that time.
         nextTick = now + options.tickNanoseconds

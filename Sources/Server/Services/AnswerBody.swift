@@ -6,17 +6,17 @@ import Transport
 import Wire
 
 extension RPCCall {
-    /// For so long the loop may measure one answer before it does other work.
+    /// The time for which the loop may measure one answer before it does other work.
     private static let measuringTime = TimeAmount.milliseconds(2)
 
     /// Ends a unary call with an answer whose rows are still to be read.
-    func reply(_ answer: AnswerReading, _ pinned: PinnedAnswers, _ failStop: FailStop) {
+    func reply(_ answer: AnswerReading, _ pinned: PinnedAnswers, _ work: LongWork, _ failStop: FailStop) {
         let end = NIODeadline.now() + Self.measuringTime
         do throws(StoreError) {
             while try answer.measureNext() {
                 guard NIODeadline.now() > end else { continue }
                 guard isLive else { return }
-                return eventLoop.assumeIsolated().execute { [self] in reply(answer, pinned, failStop) }
+                return work.add { [self] in reply(answer, pinned, work, failStop) }
             }
         } catch {
             failStop.reading(error)

@@ -70,7 +70,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         var stallTimeout = TimeAmount.seconds(60)
         /// The time for the whole snapshot is this ...
         var totalTime = TimeAmount.minutes(10)
-        /// ... and one second for each so many bytes that the store has in use.
+        /// ... and one second for this number of bytes that the store has in use.
         var bytesPerSecondMin = 4 << 20
     }
 

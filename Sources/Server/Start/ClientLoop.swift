@@ -60,6 +60,7 @@ final class ClientLoop {
         let authorization = Authorization(
             auth: stateMachine.auth, tokens: tokens, acceptsCertificates: configuration.clientCertificateAuth,
             applied: applied)
+        let work = LongWork(eventLoop: inbox.eventLoop)
         self.inbox = inbox
         self.store = store
         requests = LoopRequests(
@@ -69,8 +70,8 @@ final class ClientLoop {
             backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: status.writes.waitingBytes),
             path: ReplicaPath(store: store, raft: raft, inboxes: inboxes), reader: reader,
             authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger, failStop: failStop,
-            pinned: pinned)
-        watches = try Self.makeWatches(inbox, configuration, stateMachine, status, failStop, random)
+            pinned: pinned, work: work)
+        watches = try Self.makeWatches(inbox, work, configuration, stateMachine, status, failStop, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
         leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
         sweeps = SweepWaiters(store: store, inboxes: inboxes)
@@ -124,7 +125,8 @@ final class ClientLoop {
     }
 
     private static func makeWatches(
-        _ inbox: LoopInbox, _ configuration: ServerConfiguration, _ stateMachine: StateMachine, _ status: MemberStatus,
+        _ inbox: LoopInbox, _ work: LongWork, _ configuration: ServerConfiguration, _ stateMachine: StateMachine,
+        _ status: MemberStatus,
         _ failStop: FailStop, _ random: PRNG
     ) throws(StoreError) -> LoopWatches {
         var options = WatchConfiguration()
@@ -137,7 +139,7 @@ final class ClientLoop {
                 raftTerm: raft.term.load(ordering: .relaxed))
         }
         return LoopWatches(
-            inbox: inbox, store: store, source: source, configuration: options, applied: status.applied,
+            inbox: inbox, work: work, store: store, source: source, configuration: options, applied: status.applied,
             failStop: failStop, random: random)
     }
 

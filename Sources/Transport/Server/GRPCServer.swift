@@ -97,6 +97,10 @@ package final class GRPCServer: Sendable {
 
     /// TCP_USER_TIMEOUT, in milliseconds (tcp(7)). Glibc's Swift module does not have the constant.
     private static let userTimeout = NIOBSDSocket.Option(rawValue: 18)
+    /// TCP_NOTSENT_LOWAT, and its value in bytes. Without it the kernel takes 4 MB for each client that does not read.
+    /// That memory is outside `clientBytesMax`, and copying it for 200 clients stops a loop for most of a second.
+    private static let unsentLimit = NIOBSDSocket.Option(rawValue: 25)
+    private static let unsentBytesMax: SocketOptionValue = 256 << 10
     private static let reusePort = NIOBSDSocket.Option(rawValue: SO_REUSEPORT)
 
     private struct State {
@@ -180,6 +184,7 @@ package final class GRPCServer: Sendable {
                     value: configuration.reusesPort ? 1 : 0
                 )
                 .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+                .childChannelOption(.tcpOption(Self.unsentLimit), value: Self.unsentBytesMax)
                 // Close the connection if the peer has vanished without acknowledging bytes, however few they are.
                 .childChannelOption(
                     ChannelOptions.Types.SocketOption(level: .tcp, name: Self.userTimeout),

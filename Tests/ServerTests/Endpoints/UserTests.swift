@@ -9,7 +9,7 @@ import Testing
 import Transport
 
 extension ServerTests {
-    /// How users prove who they are.
+    /// Tests for the authentication of users.
     @Suite("users") struct Users {
         private static func prepare(_ client: EtcdClient) async throws {
             _ = try await client.userAdd(.with { ($0.name, $0.password) = ("root", "pw") })

@@ -34,6 +34,7 @@ final class LoopRequests {
     private let logger: Logger
     private let failStop: FailStop
     private let pinned: PinnedAnswers
+    private let work: LongWork
     private var pending: PendingRequests<Waiter>
     private var watchesBacklog = false
 
@@ -43,7 +44,7 @@ final class LoopRequests {
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
         path: ReplicaPath, reader: StoreReader, authorization: Authorization, slowReads: Counter, logger: Logger,
-        failStop: FailStop, pinned: PinnedAnswers
+        failStop: FailStop, pinned: PinnedAnswers, work: LongWork
     ) {
         self.eventLoop = eventLoop
         self.path = path
@@ -53,6 +54,7 @@ final class LoopRequests {
         self.logger = logger
         self.failStop = failStop
         self.pinned = pinned
+        self.work = work
         pending = PendingRequests(identities: identities, limits: limits, backlog: backlog)
     }
 
@@ -153,7 +155,7 @@ final class LoopRequests {
         case .deferred(let answer):
             guard let waiter = pending.end(applied.requestID) else { return }
             guard case .call(let call) = waiter else { invariantFailed("an answer with rows that goes to no call") }
-            call.reply(AnswerReading(answer, with: reader), pinned, failStop)
+            call.reply(AnswerReading(answer, with: reader), pinned, work, failStop)
         case .refused(let error): end(applied.requestID, .failure(error))
         case .nothing: break
         }

@@ -1,6 +1,5 @@
 import IOInterfaces
 import MVCC
-import NIOCore
 import Primitives
 import StateMachine
 import Synchronization
@@ -9,7 +8,6 @@ import Watch
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {
-    private let eventLoop: any EventLoop
     private let inbox: LoopInbox
     private let store: Store
     private let applied: AppliedStatus
@@ -21,24 +19,17 @@ final class LoopWatches {
 
     /// - Parameter source: reads the history for the hub.
     init(
-        inbox: LoopInbox, store: Store, source: StoreWatchSource, configuration: WatchConfiguration,
+        inbox: LoopInbox, work: LongWork, store: Store, source: StoreWatchSource, configuration: WatchConfiguration,
         applied: AppliedStatus, failStop: FailStop, random: PRNG
     ) {
-        eventLoop = inbox.eventLoop
         self.inbox = inbox
         self.store = store
         self.applied = applied
         self.failStop = failStop
         hub = WatchHub(source: source, configuration: configuration, random: random) { [unowned self] in
-            self.eventLoop.execute(self.turnTask)
+            work.add(turn)
         }
     }
-
-    /// Runs one turn of the hub. Made once, so that scheduling it allocates nothing.
-    private lazy var turnTask: @Sendable () -> Void = {
-        let bound = NIOLoopBound(self, eventLoop: eventLoop)
-        return { bound.value.turn() }
-    }()
 
     private func turn() {
         do throws(StoreError) { try hub.turn() } catch { failStop("reading history: \(error)") }

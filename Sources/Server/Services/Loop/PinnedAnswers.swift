@@ -33,7 +33,7 @@ final class PinnedAnswers {
 
     /// The time that every client has.
     static let time = TimeAmount.minutes(2)
-    /// A client has one second more for each so many bytes of the answer.
+    /// A client has one second more for this number of bytes of the answer.
     static let bytesPerSecondMin = 1 << 20
 
     private var entries: [Entry] = []
