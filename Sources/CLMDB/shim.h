@@ -23,21 +23,4 @@ static inline int martlet_punch_hole(int fd, int64_t offset, int64_t length) {
     return result == 0 ? 0 : -errno;
 }
 
-/// Where the file next takes space, at `offset` or behind it: INT64_MAX for nowhere, `offset` where the file system
-/// cannot tell. Moves the descriptor's position.
-static inline int64_t martlet_next_data(int fd, int64_t offset) {
-    // SEEK_DATA
-    off_t found = lseek(fd, (off_t)offset, 3);
-    if (found >= 0) return (int64_t)found;
-    return errno == ENXIO ? INT64_MAX : offset;
-}
-
-/// Where the file next takes no space, at `offset` or behind it; INT64_MAX where the file system cannot tell. Moves the
-/// descriptor's position.
-static inline int64_t martlet_next_hole(int fd, int64_t offset) {
-    // SEEK_HOLE
-    off_t found = lseek(fd, (off_t)offset, 4);
-    return found >= 0 ? (int64_t)found : INT64_MAX;
-}
-
 #endif

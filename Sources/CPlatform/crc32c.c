@@ -12,7 +12,7 @@
 #define SHORT_RUN 256
 
 static uint32_t table[256];
-// What a run of zeros makes of a checksum, by the checksum's bytes.
+// The effect of a run of zeros on a checksum, for each byte of the checksum.
 static uint32_t after_long_run[4][256];
 static uint32_t after_short_run[4][256];
 

@@ -83,7 +83,7 @@ static void handle_bus_error(int number, siginfo_t *info, void *context) {
         for (;;) pause();
     }
     name_file((uintptr_t)info->si_addr);
-    // No file's: the fault comes again, and ends the process as ever.
+    // The address is in no mapped file. The fault repeats with the default handler, which ends the process.
     signal(number, SIG_DFL);
 }
 

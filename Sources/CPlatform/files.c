@@ -123,6 +123,17 @@ int martlet_truncate(int fd, int64_t size) {
     return result == 0 ? 0 : -errno;
 }
 
+int64_t martlet_next_data(int fd, int64_t offset) {
+    off_t found = lseek(fd, (off_t)offset, SEEK_DATA);
+    if (found >= 0) return (int64_t)found;
+    return errno == ENXIO ? INT64_MAX : offset;
+}
+
+int64_t martlet_next_hole(int fd, int64_t offset) {
+    off_t found = lseek(fd, (off_t)offset, SEEK_HOLE);
+    return found >= 0 ? (int64_t)found : INT64_MAX;
+}
+
 int64_t martlet_descriptor_size(int fd) {
     struct stat about;
     return fstat(fd, &about) == 0 ? (int64_t)about.st_size : -(int64_t)errno;

@@ -1,4 +1,4 @@
-// Threads: what the C library declares for GNU programs only or has no function for, and Swift therefore lacks.
+// Calls for threads that Swift's Glibc module lacks.
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif

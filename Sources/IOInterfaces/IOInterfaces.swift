@@ -70,6 +70,8 @@ package protocol File: AnyObject {
     func syncData() throws(IOError)
     /// The length in bytes.
     func size() throws(IOError) -> Int
+    /// An offset from which on the file was never written, and reads as zeros; `Int.max` if none is known.
+    var writtenEnd: Int { get }
     func close() throws(IOError)
 }
 

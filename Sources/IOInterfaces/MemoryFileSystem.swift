@@ -40,7 +40,7 @@ package struct MemoryFault: Sendable {
 /// - No file is open and no lock is held. A file object from before the crash fails with EBADF.
 ///
 /// A failed write leaves a random first part of its bytes. A failed sync writes some of the sectors to the disk and
-/// loses the others for good. As on Linux, reads still show the lost bytes until a crash, and a later sync succeeds.
+/// loses the others permanently. As on Linux, reads still show the lost bytes until a crash, and a later sync succeeds.
 ///
 /// `@unchecked Sendable`: `mutex` protects `state`.
 package final class MemoryFileSystem: FileSystem, @unchecked Sendable {
@@ -288,6 +288,8 @@ private final class MemoryFile: File {
             node.apply(.write(offset, [UInt8](bytes)))
         }
     }
+
+    var writtenEnd: Int { .max }
 
     func preallocate(_ size: Int) throws(IOError) {
         try run(.preallocate, growingTo: size) { (node) throws(ErrorNumber) in

@@ -64,7 +64,7 @@ struct MemoryState {
 
     var usedBytes: Int { live.files.values.reduce(0) { $0 + nodes[$1]!.bytes.count } }
 
-    /// Writes some of the sectors that are not synced to the disk, and loses the others for good.
+    /// Writes some of the sectors that are not synced to the disk, and loses the others permanently.
     mutating func tear(_ node: Int) {
         // In two of five cases, keep nothing or everything, because these cases are common. Otherwise keep a random
         // part.

@@ -145,6 +145,15 @@ private final class SystemFile: File {
         return Int(size)
     }
 
+    var writtenEnd: Int {
+        var end: Int64 = 0
+        while end < .max, case let data = martlet_next_data(descriptor, end), data < .max {
+            let hole = martlet_next_hole(descriptor, data)
+            end = hole > end ? hole : .max
+        }
+        return Int(end)
+    }
+
     func close() throws(IOError) {
         guard descriptor >= 0 else { return }
         let result = martlet_close(descriptor)

@@ -1,12 +1,14 @@
 import Logging
 import NIOCore
+import Synchronization
 import Transport
 import TransportSecurity
 
 /// TLS between members, for both sides of a connection. Changed certificate files are reloaded. Used by any thread.
 final class PeerSecurity: Sendable {
     private let server: TLSContextSource?
-    private let client: TLSContextSource
+    /// Without TLS settings, nil until an https URL is dialled: loading the system's CAs takes about 50 ms.
+    private let client: Mutex<TLSContextSource?>
     private let tls: PeerTLS
     /// True if clients must present a certificate.
     private let verifiesClients: Bool
@@ -24,10 +26,12 @@ final class PeerSecurity: Sendable {
             }
         }
         let tls = tls ?? PeerTLS()
+        let dialling: TLSContextSource?
         do throws(TLSError) {
             server = if let server = tls.server { try TLSContextSource(server, report: report) } else { nil }
-            client = try TLSContextSource(tls.client, report: report)
+            dialling = if tls != PeerTLS() { try TLSContextSource(tls.client, report: report) } else { nil }
         } catch { throw PeerError(.configuration, "peer TLS: \(error.message)") }
+        client = Mutex(dialling)
         self.tls = tls
         verifiesClients = server?.configuration.verification == .requireClientCertificate
     }
@@ -60,7 +64,15 @@ final class PeerSecurity: Sendable {
     /// connection's event loop with each error, even after the handshake: only then does the server refuse a client's
     /// certificate (RFC 8446, section 4.4.2).
     func dialling(host: String?, failed: @escaping @Sendable (TLSError) -> Void) -> PipelineSecurity {
-        .client(client, serverName: tls.serverName ?? host, failed: failed)
+        client.withLock { client in
+            do {
+                let source = try client ?? TLSContextSource(tls.client)
+                client = source
+                return .client(source, serverName: tls.serverName ?? host, failed: failed)
+            } catch {
+                return PipelineSecurity(install: { _ in throw error }, inspect: { _ in nil })
+            }
+        }
     }
 
     private static let inspect: @Sendable (Any) -> ConnectionSecurity? = { event in

@@ -10,12 +10,15 @@ struct TailExamination {
     private let isRecycled: Bool
     /// The end of the bytes that an interrupted append may have left.
     private var end: Int
+    /// The search ends here. Reading the unwritten rest of a new segment would take most of a member's start.
+    private let writtenEnd: Int
 
     init(_ reader: SegmentReader, at start: Int, isRecycled: Bool) {
         self.reader = reader
         self.start = start
         self.isRecycled = isRecycled
         end = start
+        writtenEnd = min(reader.file.writtenEnd, reader.size)
     }
 
     /// Returns the length of the torn tail in bytes, or 0 if there is none. Throws `.corrupt` if synced records are
@@ -73,7 +76,7 @@ struct TailExamination {
     /// none.
     private func record(from place: inout Int) throws(IOError) -> (header: RecordHeader, isValid: Bool)? {
         let step = 64 << 10
-        while place + RecordHeader.bytes <= reader.size {
+        while place < writtenEnd, place + RecordHeader.bytes <= reader.size {
             let count = min(step, reader.size - place)
             guard let bytes = try reader.bytes(at: place, count: count) else { return nil }
             var candidate: Int?
@@ -104,7 +107,7 @@ struct TailExamination {
     private func lastNonzero() throws(IOError) -> Int {
         var result = start
         var place = start
-        while place < reader.size {
+        while place < writtenEnd {
             let count = min(64 << 10, reader.size - place)
             guard let bytes = try reader.bytes(at: place, count: count) else { break }
             var last = count

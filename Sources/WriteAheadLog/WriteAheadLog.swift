@@ -9,7 +9,7 @@ package import Primitives
 // does I/O only through `FileSystem`.
 //
 // Invariants: records appended before a successful `sync()` survive a crash, in order. Nothing appears in the log that
-// was not appended. A failed write or sync stops the log for good (`failure`). A batch lies in one segment. A segment
+// was not appended. A failed write or sync stops the log permanently (`failure`). A batch lies in one segment. A segment
 // is complete and synced before the next one gets its name.
 //
 // FILE FORMAT, version 1. All numbers are little-endian, checksums are CRC-32C. The log is a directory of segments

@@ -107,6 +107,21 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
         lock.release()
     }
 
+    @Test("Recovery on the real disk finds torn bytes behind an unwritten part", arguments: [false, true])
+    func tornBytesBehindHole(isSynced: Bool) throws {
+        let directory = try TemporaryDirectory()
+        defer { directory.remove() }
+        let (fileSystem, wal, place) = (SystemFileSystem(), "\(directory.path)/wal", 3 << 20)
+        try WriteAheadLog.create(in: wal, fileSystem, metadata: testMetadata, salt: 3).close()
+        let name = try #require(try fileSystem.list(wal).first { $0.hasSuffix(".wal") })
+        let segment = try fileSystem.open("\(wal)/\(name)", .readWrite)
+        try write(segment, [7], at: place)
+        if isSynced { try segment.syncData() }
+        #expect(segment.writtenEnd > place)
+        #expect(try WriteAheadLog.open(in: wal, fileSystem, after: .zero).recovered.tornBytes > place - 4096)
+        #expect(try bytes(segment, 1, at: place) == [0])
+    }
+
     @Test("A log on the real disk")
     func systemLog() throws {
         let directory = try TemporaryDirectory()

@@ -1,4 +1,4 @@
-// What Swift cannot spell or cannot do fast: CRC32C with the processor's instruction, and a few system calls whose
+// Functions that Swift lacks or runs slowly: CRC32C with the processor's instruction, and a few system calls whose
 // names differ between C libraries.
 #ifndef MARTLET_CSYSTEM_H
 #define MARTLET_CSYSTEM_H
@@ -47,6 +47,11 @@ int martlet_begin_writeback(int fd);
 int martlet_preallocate(int fd, int64_t size);
 int martlet_truncate(int fd, int64_t size);
 int64_t martlet_descriptor_size(int fd);
+/// The first offset from `offset` on that is not in a hole: INT64_MAX if there is none, `offset` if the file system cannot
+/// tell. Moves the descriptor's position.
+int64_t martlet_next_data(int fd, int64_t offset);
+/// The first offset from `offset` on that is in a hole; INT64_MAX if the file system cannot tell. Moves the position too.
+int64_t martlet_next_hole(int fd, int64_t offset);
 int64_t martlet_path_size(const char *path);
 /// Mode 0700; a directory that exists is no error.
 int martlet_create_directory(const char *path);

@@ -1,4 +1,5 @@
 import CLMDB
+import CPlatform
 import Primitives
 import Synchronization
 
