@@ -19,7 +19,6 @@ let concurrencyHelpers: Target.Dependency = .product(name: "NIOConcurrencyHelper
 let protobuf: Target.Dependency = .product(name: "SwiftProtobuf", package: "swift-protobuf")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
-let yams: Target.Dependency = .product(name: "Yams", package: "Yams")
 let collections: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 
@@ -70,7 +69,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.0"),
     ],
     targets: [
         // System libraries.
@@ -114,6 +112,7 @@ let package = Package(
         executable("martlet-simulate", ["Simulator", "IOInterfaces", "Primitives", arguments]),
 
         // The shell: sockets, threads, configuration.
+        library("YAML", ["CLibYAML"]),
         library("TransportSecurity", ["Primitives", "COpenSSL", "CPlatform", nio, posix, concurrencyHelpers]),
         library(
             "Transport",
@@ -147,19 +146,19 @@ let package = Package(
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
                 "DataTransfer", "CCurl", "CZlib",
-                "Peers", "CLibYAML", "COpenSSL", "CPlatform", nio, posix, logging, collections,
+                "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections,
             ]),
         executable("martlet", ["Server", "IOInterfaces"]),
 
         // Libraries and tools for clients.
         library(
             "ResourceStore",
-            ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", nio, posix, yams]),
+            ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", "YAML", nio, posix]),
         library(
             "EmbeddedStore",
             ["IOInterfaces", "ResourceStore", "Server", "Client", "Transport", nio, posix, logging]),
         library("ServerProcesses", ["IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix]),
-        library("ToolSupport", ["Primitives", "ResourceStore", arguments]),
+        library("ToolSupport", ["Primitives", "ResourceStore", "Transport", "YAML", arguments]),
         executable(
             "martletctl",
             [
@@ -180,7 +179,7 @@ let package = Package(
             "Conformance",
             [
                 "ServerProcesses", "Client", "EtcdAPI", "Wire", "Primitives", "IOInterfaces", "Transport",
-                "TransportSecurity", nio, posix, protobuf, yams,
+                "TransportSecurity", "YAML", nio, posix, protobuf,
             ],
             path: "conformance/Sources/Conformance"),
         executable(

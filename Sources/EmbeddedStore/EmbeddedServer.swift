@@ -1,5 +1,5 @@
 import Client
-import Foundation
+import FoundationEssentials
 import IOInterfaces
 import Logging
 import NIOCore

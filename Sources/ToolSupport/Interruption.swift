@@ -1,5 +1,6 @@
 import Glibc
 import Synchronization
+import Transport
 
 /// The signal that was received; 0 for none. Outside of the type, because a signal handler can use only such variables.
 private let signalNumber = Atomic<Int32>(0)
@@ -24,7 +25,7 @@ package enum Interruption {
 
     /// Waits for a signal, or for the task's cancellation.
     package static func wait() async {
-        while !isRaised, !Task.isCancelled { try? await Task.sleep(for: .milliseconds(20)) }
+        while !isRaised, !Task.isCancelled { try? await Task.pause(for: .milliseconds(20)) }
     }
 
     /// Ends the process by the signal that it received, if any: its parent then knows that the run is not complete.

@@ -1,5 +1,6 @@
-import Foundation
+import FoundationEssentials
 package import ResourceStore
+import YAML
 
 /// An object of a manifest, with its position in the file.
 package struct ManifestObject: Sendable {
@@ -75,13 +76,15 @@ package enum Manifests {
         _ path: String, _ standardInput: () -> [UInt8]
     ) throws(CommandError) -> [(name: String, bytes: [UInt8])] {
         if path == "-" { return [("standard input", standardInput())] }
-        var isFolder: ObjCBool = false
+        var isFolder = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isFolder) else {
             throw CommandError(.io, "\(path): no such file or folder")
         }
-        guard isFolder.boolValue else { return [(path, try contents(path))] }
+        guard isFolder else { return [(path, try contents(path))] }
         var result: [(name: String, bytes: [UInt8])] = []
-        let names = FileManager.default.enumerator(atPath: path)?.compactMap { $0 as? String } ?? []
+        guard let names = try? FileManager.default.subpathsOfDirectory(atPath: path) else {
+            throw CommandError(.io, "\(path): cannot be read")
+        }
         for name in names.sorted() where extensions.contains(URL(fileURLWithPath: name).pathExtension) {
             let file = path.hasSuffix("/") ? path + name : "\(path)/\(name)"
             result.append((file, try contents(file)))

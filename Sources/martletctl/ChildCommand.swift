@@ -1,15 +1,35 @@
-import Foundation
+import FoundationEssentials
+import Glibc
+import ToolSupport
 
 /// A command that the tool runs for its user.
 enum ChildCommand {
-    /// Runs a command of `PATH` with additional environment variables, and returns its exit status.
-    static func run(_ command: [String], variables: [String: String]) throws -> Int32 {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = command
-        process.environment = ProcessInfo.processInfo.environment.merging(variables) { _, new in new }
-        try process.run()
-        process.waitUntilExit()
-        return process.terminationStatus
+    /// Runs a command of `PATH` with additional environment variables. Returns its exit status, or 128 plus the number
+    /// of the signal that ended it.
+    static func run(_ command: [String], variables: [String: String]) throws(CommandError) -> Int32 {
+        let environment = ProcessInfo.processInfo.environment.merging(variables) { _, new in new }
+        let words = command.map { strdup($0) }
+        let assignments = environment.map { strdup("\($0)=\($1)") }
+        defer { for text in words + assignments { free(text) } }
+
+        // The child must not inherit the signals that this process ignores or blocks.
+        var attributes = posix_spawnattr_t()
+        posix_spawnattr_init(&attributes)
+        defer { posix_spawnattr_destroy(&attributes) }
+        var signals = sigset_t()
+        posix_spawnattr_setsigmask(&attributes, &signals)
+        for number in [SIGPIPE, SIGINT, SIGTERM] { sigaddset(&signals, number) }
+        posix_spawnattr_setsigdefault(&attributes, &signals)
+        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
+
+        var child: pid_t = 0
+        let error = posix_spawnp(&child, command[0], nil, &attributes, words + [nil], assignments + [nil])
+        guard error == 0 else {
+            throw .failure("exec: \(GoText.quoted(command[0])): \(String(cString: strerror(error)))")
+        }
+        var status: Int32 = 0
+        while waitpid(child, &status, 0) < 0, errno == EINTR {}
+        let signal = status & 0x7f
+        return signal == 0 ? status >> 8 & 0xff : 128 + signal
     }
 }

@@ -6,7 +6,7 @@ import Testing
 
 /// Checks the documents of the repository: links have targets, and commands are valid.
 @Suite struct DocumentTests {
-    private static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+    static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .deletingLastPathComponent().deletingLastPathComponent()
 
     /// Path and text of each document.
@@ -52,7 +52,7 @@ import Testing
         for (path, text) in try Self.documents() {
             for line in text.replacing(/\\\n/, with: " ").split(separator: "\n") {
                 guard let match = line.firstMatch(of: /^\s*([A-Z_]+=\S+ )*(\S*\/)?martletctl (.*)/) else { continue }
-                let command = match.3.prefix { !"#|>".contains($0) }
+                let command = match.3.prefix { !"#|>&".contains($0) }
                 let words = command.split(separator: " ").map(String.init).filter { !["$new", "$old"].contains($0) }
                 count += 1
                 #expect(throws: Never.self, "\(path): \(line)") {

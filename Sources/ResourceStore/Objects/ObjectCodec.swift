@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// Encodes objects for the store, and decodes them.
 public protocol ObjectCodec<Object>: Sendable {

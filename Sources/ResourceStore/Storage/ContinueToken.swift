@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// The start of the next page of a list: the list's version, and the first key of the page.
 ///

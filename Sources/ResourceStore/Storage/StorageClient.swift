@@ -1,6 +1,6 @@
 package import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import Transport
 
 /// The requests that the store sends. They have the same form as those of the Kubernetes API server. Source:

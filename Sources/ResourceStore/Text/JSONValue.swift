@@ -15,8 +15,13 @@ public enum JSONValue: Sendable, Hashable {
 extension JSONValue {
     /// Parses one JSON document. Throws an `invalid` error that names line and column.
     public init(parsing text: some Sequence<UInt8>) throws(ObjectStoreError) {
-        var reader = JSONReader(Array(text))
-        self = try reader.document()
+        var json = JSONScanner(Array(text))
+        do throws(JSONError) {
+            self = try json.value()
+            if json.peek() != nil { throw json.failure("unexpected text after the document") }
+        } catch {
+            throw .invalid(error.description)
+        }
     }
 
     /// The value without blanks and with sorted keys, so that equal values have equal bytes.
@@ -76,6 +81,34 @@ extension JSONValue {
     public var object: [String: JSONValue]? {
         if case .object(let value) = self { return value }
         return nil
+    }
+}
+
+extension JSONScanner {
+    /// Reads the next value with all its members and elements.
+    fileprivate mutating func value() throws(JSONError) -> JSONValue {
+        switch peek() {
+        case UInt8(ascii: "{"):
+            var members: [String: JSONValue] = [:]
+            try object { (json, name) throws(JSONError) in
+                let earlier = members.updateValue(try json.value(), forKey: name)
+                if case .some = earlier { throw json.failure("\"\(name)\" is given twice") }
+            }
+            return .object(members)
+        case UInt8(ascii: "["):
+            var elements: [JSONValue] = []
+            try array { (json) throws(JSONError) in elements.append(try json.value()) }
+            return .array(elements)
+        case UInt8(ascii: "\""): return .string(try string())
+        case UInt8(ascii: "t"), UInt8(ascii: "f"): return .bool(try bool())
+        case UInt8(ascii: "n"):
+            try null()
+            return .null
+        case nil: throw failure("the document ends too early")
+        default:
+            let text = try number()
+            return Int64(text).map { .integer($0) } ?? .number(Double(text) ?? .nan)
+        }
     }
 }
 

@@ -1,15 +1,11 @@
-import Yams
+package import YAML
 
 /// A document of a YAML text, with the line and column of every field. JSON texts can be read, too.
 ///
 /// Scalars have the types that Kubernetes' tools give them: `yes` and `on` are true, `0644` is octal, `22:22` and dates
-/// are strings. The parser drops a byte-order mark at the beginning of a scalar.
+/// are strings.
 package struct YAMLDocument: Sendable {
-    /// A position in the text. Lines and columns begin at 1.
-    package struct Position: Sendable, Hashable {
-        package let line: Int
-        package let column: Int
-    }
+    package typealias Position = YAMLNode.Position
 
     /// The reason why a text is not valid YAML, or has no JSON form.
     package struct Failure: Error, Sendable, Hashable, CustomStringConvertible {
@@ -35,33 +31,29 @@ package struct YAMLDocument: Sendable {
             guard let end = path.lastIndex(where: { $0 == "." || $0 == "[" }) else { break }
             path = path[..<end]
         }
-        return positions[""] ?? Position(line: 1, column: 1)
+        return positions[""] ?? .start
     }
 
     /// All documents of a text, without those that are empty.
     package static func documents(in text: String) throws(Failure) -> [YAMLDocument] {
-        do {
-            var documents: [YAMLDocument] = []
-            var sequence = try compose_all(yaml: text, .basic)
-            while let node = sequence.next() {
-                var builder = Builder()
-                let value = try builder.value(of: node, path: "")
-                if case .null = value { continue }
-                documents.append(YAMLDocument(value: value, positions: builder.positions))
-            }
-            if let error = sequence.error { throw error }
-            // A JSON text is parsed as JSON, because the YAML parser changes some rare characters.
-            if documents.count == 1, text.first(where: { !$0.isWhitespace }) == "{",
-                let value = try? JSONValue(parsing: text.utf8)
-            {
-                documents[0].value = value
-            }
-            return documents
-        } catch let failure as Failure {
-            throw failure
-        } catch {
-            throw Failure(error)
+        let nodes: [YAMLNode]
+        do { nodes = try YAMLNode.documents(in: text) } catch {
+            throw Failure(position: error.position, field: "", message: error.message)
         }
+        var documents: [YAMLDocument] = []
+        for node in nodes {
+            var builder = Builder()
+            let value = try builder.value(of: node, path: "")
+            if case .null = value { continue }
+            documents.append(YAMLDocument(value: value, positions: builder.positions))
+        }
+        // A JSON text is parsed as JSON, because the YAML parser changes some rare characters.
+        if documents.count == 1, text.first(where: { !$0.isWhitespace }) == "{",
+            let value = try? JSONValue(parsing: text.utf8)
+        {
+            documents[0].value = value
+        }
+        return documents
     }
 
     /// The one document of a text.
@@ -69,7 +61,7 @@ package struct YAMLDocument: Sendable {
         let documents = try documents(in: text)
         guard let first = documents.first, documents.count == 1 else {
             throw Failure(
-                position: Position(line: 1, column: 1), field: "",
+                position: .start, field: "",
                 message: "one document is expected, there are \(documents.count)")
         }
         return first
@@ -77,100 +69,52 @@ package struct YAMLDocument: Sendable {
 
     /// Converts nodes to values and records their positions.
     private struct Builder {
-        /// Limits the copies that aliases make, so that a small text cannot use unlimited memory.
-        private static let nodesMax = 250_000
-        private static let depthMax = 512
-
         var positions: [String: Position] = [:]
-        private var nodes = 0
-        private var depth = 0
 
-        mutating func value(of node: Node, path: String) throws(Failure) -> JSONValue {
-            nodes += 1
-            depth += 1
-            defer { depth -= 1 }
-            note(node.mark, path)
-            if nodes > Self.nodesMax { throw failure(node, path, "the document has too many fields") }
-            if depth > Self.depthMax { throw failure(node, path, "nested deeper than \(Self.depthMax)") }
-            switch node {
-            case .scalar(let scalar): return try self.scalar(scalar, node, path)
+        mutating func value(of node: YAMLNode, path: String) throws(Failure) -> JSONValue {
+            positions[path] = node.position
+            switch node.content {
+            case .string(let text): return .string(text)
+            case .plain(let text):
+                guard let value = PlainScalar.value(of: text) else {
+                    throw failure(node, path, "\(text) cannot be represented in JSON")
+                }
+                return value
             case .sequence(let sequence):
                 var elements: [JSONValue] = []
                 for (index, element) in sequence.enumerated() {
                     elements.append(try value(of: element, path: "\(path)[\(index)]"))
                 }
                 return .array(elements)
-            case .mapping(let mapping): return .object(try members(of: mapping, path: path))
-            case .alias: throw failure(node, path, "the alias refers to no anchor")
+            case .mapping(let entries): return .object(try members(of: entries, path: path))
             }
         }
 
         private mutating func members(
-            of mapping: Node.Mapping, path: String
+            of entries: [YAMLNode.Entry], path: String
         ) throws(Failure) -> [String: JSONValue] {
             var members: [String: JSONValue] = [:]
             var merged: [String: JSONValue] = [:]
-            for (key, node) in mapping {
-                guard case .scalar(let scalar) = key else { throw failure(key, path, "a key must be a plain text") }
-                let name = scalar.string
-                if name == "<<", scalar.style == .plain {
-                    for source in node.sequence.map(Array.init) ?? [node] {
-                        guard let mapping = source.mapping else { throw failure(node, path, "<< takes a mapping") }
-                        merged.merge(try self.members(of: mapping, path: path)) { first, _ in first }
+            for (key, node) in entries {
+                guard let name = key.text else { throw failure(key, path, "a key must be a plain text") }
+                if case .plain("<<") = key.content {
+                    for source in node.elements ?? [node] {
+                        guard let entries = source.entries else { throw failure(node, path, "<< takes a mapping") }
+                        merged.merge(try self.members(of: entries, path: path)) { first, _ in first }
                     }
                     continue
                 }
                 let field = path.isEmpty ? name : "\(path).\(name)"
                 if members[name] != nil { throw failure(key, field, "is given twice") }
                 members[name] = try value(of: node, path: field)
-                note(key.mark, field)
+                positions[field] = key.position
             }
             return members.merging(merged) { own, _ in own }
         }
 
-        private func scalar(_ scalar: Node.Scalar, _ node: Node, _ path: String) throws(Failure) -> JSONValue {
-            let tag = "\(scalar.tag)"
-            switch tag {
-            case "tag:yaml.org,2002:str", "!": return .string(scalar.string)
-            case "tag:yaml.org,2002:binary": return .string(scalar.string)
-            default: break
-            }
-            guard scalar.style == .plain || scalar.style == .any else { return .string(scalar.string) }
-            guard let value = PlainScalar.value(of: scalar.string) else {
-                throw failure(node, path, "\(scalar.string) cannot be represented in JSON")
-            }
-            return value
+        private func failure(_ node: YAMLNode, _ path: String, _ message: String) -> Failure {
+            Failure(position: node.position, field: path, message: message)
         }
-
-        private mutating func note(_ mark: Mark?, _ path: String) {
-            if let mark { positions[path] = Position(line: mark.line, column: mark.column) }
-        }
-
-        private func failure(_ node: Node, _ path: String, _ message: String) -> Failure {
-            Failure(
-                position: Position(line: node.mark?.line ?? 1, column: node.mark?.column ?? 1), field: path,
-                message: message)
-        }
-    }
-}
-
-extension YAMLDocument.Failure {
-    /// The parser's error in one line.
-    fileprivate init(_ error: any Error) {
-        var mark: Mark?
-        switch error as? YamlError {
-        case .scanner(_, let problem, let place, _), .parser(_, let problem, let place, _),
-            .composer(_, let problem, let place, _):
-            mark = place
-            message = problem
-        case .duplicatedKeysInMapping(let duplicates, let context):
-            mark = context.mark
-            message = "given twice: " + duplicates.sorted().joined(separator: ", ")
-        case .reader(let problem, _, _, _): message = problem
-        default: message = "\(error)".split(whereSeparator: \.isNewline).joined(separator: " ")
-        }
-        position = .init(line: mark?.line ?? 1, column: mark?.column ?? 1)
-        field = ""
     }
 }
 

@@ -1,5 +1,6 @@
 import Glibc
 import Primitives
+import YAML
 
 /// The file that `--config-file` names. Source: docs/etcd-behaviour.md, section 6, last paragraph.
 enum ConfigurationFile {
@@ -41,9 +42,9 @@ enum ConfigurationFile {
     /// The settings in the file. Keys without a flag are included under their own names, and the caller handles them.
     static func read(_ path: String) throws(ConfigurationError) -> [(name: String, value: String)] {
         let text = try contents(of: path)
-        let root: YAMLDocument.Node?
-        do { root = try YAMLDocument(text).root } catch { throw ConfigurationError("\(path): \(error)") }
-        guard let root else { return [] }
+        let root: YAMLNode?
+        do { root = try YAMLNode.documents(in: text).first } catch { throw ConfigurationError("\(path): \(error)") }
+        guard let root, !root.isNull else { return [] }
         guard let entries = root.entries else {
             throw ConfigurationError("\(path): the file is not a mapping of flags")
         }
@@ -73,7 +74,7 @@ enum ConfigurationFile {
     }
 
     private static func scalar(
-        _ node: YAMLDocument.Node, _ name: String, _ path: String
+        _ node: YAMLNode, _ name: String, _ path: String
     ) throws(ConfigurationError) -> String {
         if node.isNull { return "" }
         if let elements = node.elements { return elements.compactMap(\.text).joined(separator: ",") }

@@ -1,4 +1,5 @@
 import Primitives
+import ToolSupport
 
 /// The figures of all rounds of a comparison, and their medians and ratios.
 struct CompareReport: Sendable {
@@ -52,13 +53,13 @@ struct CompareReport: Sendable {
     func cells(_ row: Row) -> [String] {
         [
             row.workload, row.metric.name, row.metric.unit, Self.figure(median(row.martlet)),
-            Self.figure(median(row.etcd)), row.ratio.map { BenchReport.decimal($0, 2) } ?? "-",
+            Self.figure(median(row.etcd)), row.ratio.map { fixedPoint($0, 2) } ?? "-",
         ]
     }
 
     private static func figure(_ value: Double?) -> String {
         guard let value else { return "-" }
-        return BenchReport.decimal(value, abs(value) >= 1000 ? 0 : abs(value) >= 10 ? 1 : 3)
+        return fixedPoint(value, abs(value) >= 1000 ? 0 : abs(value) >= 10 ? 1 : 3)
     }
 }
 

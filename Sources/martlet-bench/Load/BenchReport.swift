@@ -69,16 +69,16 @@ struct BenchReport: Sendable {
         let parameterText = parameters.map { "\($0.name)=\($0.value)" }.joined(separator: " ")
         lines.append("\(workload): \(parameterText)")
         lines.append("")
-        lines.append("  calls       \(result.calls) in \(Self.decimal(seconds, 3)) s")
-        lines.append("  throughput  \(Self.decimal(throughput, 1)) calls/s")
+        lines.append("  calls       \(result.calls) in \(fixedPoint(seconds, 3)) s")
+        lines.append("  throughput  \(fixedPoint(throughput, 1)) calls/s")
         if result.errors > 0 {
             lines.append("  errors      \(result.errors): \(result.errorTexts.joined(separator: "; "))")
         }
-        for figure in figures { lines.append("  \(figure.name)  \(Self.decimal(figure.value, 2))") }
+        for figure in figures { lines.append("  \(figure.name)  \(fixedPoint(figure.value, 2))") }
         if let server {
             if let perCall = cpuMicrosecondsPerCall {
-                let total = Self.decimal(server.cpuMicroseconds / 1e6, 2)
-                lines.append("  server CPU  \(Self.decimal(perCall, 2)) us per call (\(total) s)")
+                let total = fixedPoint(server.cpuMicroseconds / 1e6, 2)
+                lines.append("  server CPU  \(fixedPoint(perCall, 2)) us per call (\(total) s)")
             }
             let (before, after) = (server.before, server.after)
             let resident = Self.memory(before.residentBytes, after.residentBytes, server.residentPeakBytes)
@@ -93,7 +93,7 @@ struct BenchReport: Sendable {
     }
 
     private static func memory(_ before: Int, _ after: Int, _ peak: Int) -> String {
-        func megabytes(_ bytes: Int) -> String { decimal(Double(bytes) / 1e6, 1) }
+        func megabytes(_ bytes: Int) -> String { fixedPoint(Double(bytes) / 1e6, 1) }
         return "\(megabytes(before)) MB before, \(megabytes(after)) MB after, \(megabytes(peak)) MB at most"
     }
 
@@ -102,7 +102,7 @@ struct BenchReport: Sendable {
         for (name, histogram) in zip(operations, result.histograms) where histogram.count > 0 {
             let percentiles = [0.5, 0.9, 0.99, 0.999].map { histogram.percentile($0) }
             let figures = [histogram.minimum] + percentiles + [histogram.maximum]
-            let cells = ["\(histogram.count)"] + figures.map { Self.decimal(Double($0) / 1e6, 3) }
+            let cells = ["\(histogram.count)"] + figures.map { fixedPoint(Double($0) / 1e6, 3) }
             lines.append("  " + Self.padded(name, 12, isLeft: true) + " " + Self.row(cells))
         }
         return lines
@@ -130,18 +130,6 @@ struct BenchReport: Sendable {
     static func padded(_ text: String, _ width: Int, isLeft: Bool = false) -> String {
         let blanks = String(repeating: " ", count: max(0, width - text.count))
         return isLeft ? text + blanks : blanks + text
-    }
-
-    /// `value` with a fixed number of decimals.
-    static func decimal(_ value: Double, _ decimals: Int) -> String {
-        guard value.isFinite, abs(value) < 1e15 else { return "-" }
-        var scale = 1.0
-        for _ in 0..<decimals { scale *= 10 }
-        let scaled = Int64((abs(value) * scale).rounded())
-        let whole = "\(value < 0 && scaled != 0 ? "-" : "")\(scaled / Int64(scale))"
-        if decimals == 0 { return whole }
-        let fraction = "\(scaled % Int64(scale))"
-        return whole + "." + String(repeating: "0", count: decimals - fraction.count) + fraction
     }
 
     // MARK: JSON

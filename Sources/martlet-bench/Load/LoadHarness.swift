@@ -47,7 +47,7 @@ final class LoadHarness: Sendable {
 
     /// The parameters that every workload has, for the report.
     func parameters(_ settings: LoadSettings) -> [(name: String, value: String)] {
-        let rate = settings.rate > 0 ? [("rate", BenchReport.decimal(settings.rate, 0))] : []
+        let rate = settings.rate > 0 ? [("rate", fixedPoint(settings.rate, 0))] : []
         return [
             ("conns", "\(target.connections)"), ("clients", "\(settings.clients)"), ("loops", "\(target.loops)"),
         ] + rate

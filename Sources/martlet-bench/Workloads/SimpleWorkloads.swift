@@ -102,7 +102,7 @@ enum SimpleWorkloads {
             return try await measure(
                 harness, settings, workload: "txn-mixed", operations: ["txn-range", "txn-put"],
                 parameters: settings.keyParameters + [
-                    ("rw-ratio", BenchReport.decimal(readsPerWrite, 3)), ("limit", "\(limit)"),
+                    ("rw-ratio", fixedPoint(readsPerWrite, 3)), ("limit", "\(limit)"),
                     settings.consistencyParameter,
                 ]
             ) { loop in

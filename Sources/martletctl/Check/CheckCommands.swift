@@ -81,7 +81,7 @@ struct CheckDatascaleCommand: AsyncParsableCommand {
         }
         CheckLoad.print(errors)
         guard errors.isEmpty else { throw CommandError.failure("") }
-        CheckLoad.print(["PASS: Approximate system memory used : \(GoText.fixed(bytes / 1_048_576, digits: 2)) MB."])
+        CheckLoad.print(["PASS: Approximate system memory used : \(fixedPoint(bytes / 1_048_576, 2)) MB."])
     }
 
     private func residentBytes(_ client: EtcdClient.Configuration) async throws -> Double {

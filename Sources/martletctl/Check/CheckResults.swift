@@ -40,5 +40,5 @@ struct CheckResults: Sendable {
         return errorLines + lines + [errors.isEmpty && findings.allSatisfy(\.0) ? "PASS" : "FAIL"]
     }
 
-    private static func text(_ seconds: Double) -> String { GoText.fixed(seconds, digits: 6) + "s" }
+    private static func text(_ seconds: Double) -> String { fixedPoint(seconds, 6) + "s" }
 }

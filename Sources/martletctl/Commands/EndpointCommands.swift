@@ -1,7 +1,7 @@
 import ArgumentParser
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import NIOCore
 import Primitives
 import ToolSupport

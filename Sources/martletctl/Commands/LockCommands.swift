@@ -1,10 +1,11 @@
 import ArgumentParser
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import Glibc
 import Synchronization
 import ToolSupport
+import Transport
 
 struct LockCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -182,7 +183,7 @@ private final class HeldLease: Sendable {
     func holdUntilInterrupted() async -> Bool {
         while !Interruption.isRaised {
             if isGone.load(ordering: .relaxed) { return false }
-            try? await Task.sleep(for: .milliseconds(20))
+            try? await Task.pause(for: .milliseconds(20))
         }
         return true
     }
@@ -200,11 +201,11 @@ private final class HeldLease: Sendable {
                         isGone.store(true, ordering: .relaxed)
                         return stream.cancel()
                     }
-                    try? await Task.sleep(for: interval)
+                    try? await Task.pause(for: interval)
                     try? await stream.send(request)
                 }
             }
-            try? await Task.sleep(for: .milliseconds(200))
+            try? await Task.pause(for: .milliseconds(200))
         }
     }
 

@@ -2,7 +2,7 @@ import ArgumentParser
 import Client
 import DataTransfer
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import Glibc
 import ToolSupport
 

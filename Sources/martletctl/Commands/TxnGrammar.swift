@@ -1,6 +1,6 @@
 import ArgumentParser
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import ToolSupport
 
 /// The grammar of `txn`: three blocks of lines (compares, requests on success, requests on failure), each ended by an

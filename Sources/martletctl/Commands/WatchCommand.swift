@@ -1,7 +1,7 @@
 import ArgumentParser
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import Glibc
 import ToolSupport
 import Transport
@@ -249,7 +249,7 @@ private enum EventCommand {
             let status = try ChildCommand.run(command, variables: variables)
             failure = status == 0 ? nil : "exit status \(status)"
         } catch {
-            failure = error.localizedDescription
+            failure = error.message
         }
         if let failure {
             Output.error("command \(GoText.quoted(command.joined(separator: " "))) error (\(failure))")

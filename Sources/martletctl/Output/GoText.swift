@@ -78,13 +78,6 @@ enum GoText {
         lease < 0 ? "-" + lease.magnitude.hex(width: 15) : lease.hex(width: 16)
     }
 
-    /// Formats a finite number with one or more `digits` after the point, like `%.2f`.
-    static func fixed(_ value: Double, digits: Int) -> String {
-        let scale = (0..<digits).reduce(1) { scale, _ in scale * 10 }
-        let units = Int((abs(value) * Double(scale)).rounded())
-        return (value < 0 ? "-" : "") + "\(units / scale).\(String(scale + units % scale).dropFirst())"
-    }
-
     private static func escape(_ byte: UInt8) -> String {
         "\\x" + byte.hex(width: 2)
     }

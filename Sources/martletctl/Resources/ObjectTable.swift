@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import ResourceStore
 
 /// A table in kubectl's form: cells aligned to the left with three blanks between columns.

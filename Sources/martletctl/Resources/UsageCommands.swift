@@ -1,7 +1,7 @@
 import ArgumentParser
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import Primitives
 import ResourceStore
 import ToolSupport
@@ -240,7 +240,7 @@ struct UsageTable {
     }
 
     private func cells(_ prefix: String, _ row: Row, bytes: Int, isEstimate: Bool) -> [String] {
-        let rate = seconds > 0 ? String(format: "%.1f", Double(row.writes) / seconds) : "-"
+        let rate = seconds > 0 ? fixedPoint(Double(row.writes) / seconds, 1) : "-"
         return [prefix, "\(row.keys)", (isEstimate ? "~" : "") + "\(bytes)", "\(row.versions)", rate]
     }
 }

@@ -1,5 +1,6 @@
 import EtcdAPI
 import Primitives
+import ToolSupport
 
 /// Formats samples of a cluster as the screen of `top`.
 package struct TopView: Sendable {
@@ -101,7 +102,7 @@ package struct TopView: Sendable {
         else { return "-" }
         let seconds = Double(sample.time - old.time) / 1e9
         let rate = Double(status.header.revision - oldStatus.header.revision) / seconds
-        return rate > 0 && rate < 10 ? GoText.fixed(rate, digits: 1) : "\(Int(rate.rounded()))"
+        return rate > 0 && rate < 10 ? fixedPoint(rate, 1) : "\(Int(rate.rounded()))"
     }
 
     private func syncs(_ sample: MemberSample) -> String {
@@ -132,6 +133,6 @@ package struct TopView: Sendable {
     /// `0.42ms`, `12.5ms`, `1280ms`: three digits or more.
     static func milliseconds(_ value: Double) -> String {
         if value >= 100 { return "\(Int(value.rounded()))ms" }
-        return GoText.fixed(value, digits: value >= 10 ? 1 : 2) + "ms"
+        return fixedPoint(value, value >= 10 ? 1 : 2) + "ms"
     }
 }

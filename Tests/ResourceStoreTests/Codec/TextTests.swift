@@ -1,5 +1,6 @@
 import Foundation
 import Testing
+import YAML
 
 @testable import ResourceStore
 
@@ -149,8 +150,9 @@ extension ResourceStoreTests {
         @Test(
             "invalid YAML is refused with its position",
             arguments: [
-                ("a: 1\nb: [", 3, ""), ("a: 1\na: 2", 2, ""), ("a:\n  b: .inf", 2, "a.b"), ("a: 1\n b: 2", 2, ""),
+                ("a: 1\nb: [", 3, ""), ("a: 1\na: 2", 2, "a"), ("a:\n  b: .inf", 2, "a.b"), ("a: 1\n b: 2", 2, ""),
                 ("? {x: 1}\n: y", 1, ""), ("a: *none", 1, ""), ("\t- a", 1, ""), ("a: \"x", 2, ""),
+                ("a: &a {<<: *a}", 1, ""), (String(repeating: "- ", count: 600), 1, ""),
             ])
         func badYAML(_ text: String, line: Int, field: String) {
             let error = #expect(throws: YAMLDocument.Failure.self) { try YAMLDocument.documents(in: text) }

@@ -1,6 +1,6 @@
 import Foundation
 import Primitives
-import Yams
+import YAML
 
 /// A tree of values from a case file or a response.
 package indirect enum Value: Sendable, Equatable {
@@ -61,22 +61,24 @@ package indirect enum Value: Sendable, Equatable {
 extension Value {
     /// Reads one YAML document. Throws `SuiteError` with the file's name.
     package init(yaml text: String, file: String) throws {
-        do {
-            guard let node = try Yams.compose(yaml: text) else { throw SuiteError("\(file): the file is empty") }
-            self.init(node)
-        } catch let error as YamlError {
-            throw SuiteError("\(file): \(error)")
-        }
+        let documents: [YAMLNode]
+        do { documents = try YAMLNode.documents(in: text) } catch { throw SuiteError("\(file): \(error)") }
+        guard let node = documents.first else { throw SuiteError("\(file): the file is empty") }
+        guard documents.count == 1 else { throw SuiteError("\(file): the file has several documents") }
+        try self.init(node, file: file)
     }
 
-    init(_ node: Node) {
-        switch node {
-        case .scalar(let scalar):
-            self = scalar.style == .plain ? Value(plain: scalar.string) : .text(scalar.string)
-        case .sequence(let items): self = .list(items.map { Value($0) })
-        case .mapping(let pairs):
-            self = .map(pairs.map { Field(name: $0.key.string ?? "", value: Value($0.value)) })
-        case .alias: self = .null
+    private init(_ node: YAMLNode, file: String) throws {
+        switch node.content {
+        case .plain(let text): self.init(plain: text)
+        case .string(let text): self = .text(text)
+        case .sequence(let items): self = .list(try items.map { try Value($0, file: file) })
+        case .mapping(let entries):
+            let fields = try entries.map { Field(name: $0.key.text ?? "", value: try Value($0.value, file: file)) }
+            guard Set(fields.map(\.name)).count == fields.count else {
+                throw SuiteError("\(file): line \(node.position.line): a key is given twice")
+            }
+            self = .map(fields)
         }
     }
 

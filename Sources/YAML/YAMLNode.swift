@@ -1,0 +1,60 @@
+/// A value of a YAML text, with its position. The system's libyaml parses the text.
+///
+/// Scalars stay text, because configuration files, manifests and conformance cases type them by different rules. An alias
+/// shares the memory of its anchor.
+package struct YAMLNode: Sendable {
+    /// A position in the text. Lines and columns begin at 1.
+    package struct Position: Sendable, Hashable {
+        package let line: Int
+        package let column: Int
+
+        package static let start = Position(line: 1, column: 1)
+    }
+
+    /// The reason why a text cannot be read.
+    package struct SyntaxError: Error, CustomStringConvertible {
+        package let position: Position
+        package let message: String
+
+        package var description: String { "yaml: line \(position.line): \(message)" }
+    }
+
+    package typealias Entry = (key: YAMLNode, value: YAMLNode)
+
+    package enum Content: Sendable {
+        /// A scalar that is text by its quotes, block style or tag.
+        case string(String)
+        /// Any other scalar. The reader decides whether it is a number, a boolean, null or text.
+        case plain(String)
+        case sequence([YAMLNode])
+        /// The entries are in the order of the text. A key can occur twice.
+        case mapping([Entry])
+    }
+
+    package let content: Content
+    package let position: Position
+
+    /// Reads all documents of a text. A document has at most 500,000 nodes in 512 levels, with its aliases expanded.
+    package static func documents(in text: String) throws(SyntaxError) -> [YAMLNode] {
+        try YAMLParser(text).documents()
+    }
+
+    /// The text of a scalar.
+    package var text: String? {
+        switch content {
+        case .string(let text), .plain(let text): text
+        case .sequence, .mapping: nil
+        }
+    }
+
+    /// True for a plain scalar that stands for no value.
+    package var isNull: Bool {
+        if case .plain(let text) = content { ["", "null", "~"].contains(text.lowercased()) } else { false }
+    }
+
+    /// The elements of a sequence.
+    package var elements: [YAMLNode]? { if case .sequence(let elements) = content { elements } else { nil } }
+
+    /// The entries of a mapping.
+    package var entries: [Entry]? { if case .mapping(let entries) = content { entries } else { nil } }
+}

@@ -1,0 +1,110 @@
+import CLibYAML
+
+/// Builds nodes from libyaml's events. libyaml's own documents cannot tell `!!str 5` from `5`, and allow cycles.
+final class YAMLParser {
+    /// The limits count aliases as expanded, so that a small text cannot exhaust a reader's memory or stack.
+    private static let nodesMax = 500_000
+    private static let levelsMax = 512
+    private static let stringTags = ["!", "tag:yaml.org,2002:str", "tag:yaml.org,2002:binary"]
+
+    /// A node with its expanded size.
+    private struct Tree {
+        var root: YAMLNode
+        var nodes = 1
+        var levels = 1
+    }
+
+    // libyaml keeps the addresses of both.
+    private let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
+    private let input: UnsafeMutableBufferPointer<UInt8>
+    private var anchors: [String: Tree] = [:]
+
+    init(_ text: String) {
+        input = .allocate(capacity: text.utf8.count + 1)
+        let count = input.initialize(fromContentsOf: text.utf8)
+        precondition(yaml_parser_initialize(parser) == 1, "out of memory")
+        yaml_parser_set_input_string(parser, input.baseAddress, count)
+    }
+
+    deinit {
+        yaml_parser_delete(parser)
+        parser.deallocate()
+        input.deallocate()
+    }
+
+    func documents() throws(YAMLNode.SyntaxError) -> [YAMLNode] {
+        var documents: [YAMLNode] = []
+        while let tree = try next(level: 1) {
+            documents.append(tree.root)
+            anchors = [:]
+        }
+        return documents
+    }
+
+    /// Reads the next node. Returns nil at the end of a collection or of the text.
+    private func next(level: Int) throws(YAMLNode.SyntaxError) -> Tree? {
+        var event = yaml_event_t()
+        guard yaml_parser_parse(parser, &event) == 1 else {
+            let problem = parser.pointee.problem.map { String(cString: $0) } ?? "not YAML"
+            throw .init(position: Self.position(parser.pointee.problem_mark), message: problem)
+        }
+        defer { yaml_event_delete(&event) }
+        let position = Self.position(event.start_mark)
+        switch event.type {
+        case YAML_STREAM_START_EVENT, YAML_DOCUMENT_START_EVENT, YAML_DOCUMENT_END_EVENT:
+            return try next(level: level)
+        case YAML_ALIAS_EVENT:
+            guard let tree = anchors[String(cString: event.data.alias.anchor)] else {
+                throw .init(position: position, message: "the alias refers to no anchor")
+            }
+            return tree
+        case YAML_SCALAR_EVENT:
+            let scalar = event.data.scalar
+            let text = String(decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length), as: UTF8.self)
+            let hasStringTag = scalar.tag.map { Self.stringTags.contains(String(cString: $0)) } ?? false
+            let isPlain = scalar.style == YAML_PLAIN_SCALAR_STYLE && !hasStringTag
+            let node = YAMLNode(content: isPlain ? .plain(text) : .string(text), position: position)
+            return remember(Tree(root: node), as: scalar.anchor)
+        case YAML_SEQUENCE_START_EVENT:
+            let tree = try collection(at: position, level: level) { .sequence($0) }
+            return remember(tree, as: event.data.sequence_start.anchor)
+        case YAML_MAPPING_START_EVENT:
+            let tree = try collection(at: position, level: level) { children in
+                .mapping(stride(from: 0, to: children.count, by: 2).map { (children[$0], children[$0 + 1]) })
+            }
+            return remember(tree, as: event.data.mapping_start.anchor)
+        default:
+            return nil
+        }
+    }
+
+    /// Reads the children of a sequence or mapping.
+    private func collection(
+        at position: YAMLNode.Position, level: Int, _ content: ([YAMLNode]) -> YAMLNode.Content
+    ) throws(YAMLNode.SyntaxError) -> Tree {
+        var children: [YAMLNode] = []
+        var nodes = 1
+        var levelsBelow = 0
+        while true {
+            if level + levelsBelow > Self.levelsMax {
+                throw .init(position: position, message: "nested deeper than \(Self.levelsMax)")
+            }
+            if nodes > Self.nodesMax { throw .init(position: position, message: "the document has too many fields") }
+            guard let child = try next(level: level + 1) else { break }
+            children.append(child.root)
+            nodes += child.nodes
+            levelsBelow = max(levelsBelow, child.levels)
+        }
+        let node = YAMLNode(content: content(children), position: position)
+        return Tree(root: node, nodes: nodes, levels: levelsBelow + 1)
+    }
+
+    private func remember(_ tree: Tree, as anchor: UnsafeMutablePointer<yaml_char_t>?) -> Tree {
+        if let anchor { anchors[String(cString: anchor)] = tree }
+        return tree
+    }
+
+    private static func position(_ mark: yaml_mark_t) -> YAMLNode.Position {
+        YAMLNode.Position(line: mark.line + 1, column: mark.column + 1)
+    }
+}
