@@ -8,7 +8,7 @@ import Wire
 /// different versions can communicate. A change in the meaning of a field requires a new `version`.
 enum PeerProtocol {
     /// The version of the protocol. A member refuses calls of any other version.
-    static let version = "1"
+    static let version = "2"
 
     enum Method: Int, CaseIterable {
         case messages, snapshot, probe, members, call, lend

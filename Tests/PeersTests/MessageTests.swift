@@ -295,7 +295,7 @@ import Transport
             PeerProtocol.messagesPath, PeerProtocol.snapshotPath, PeerProtocol.probePath, PeerProtocol.callPath,
         ] {
             let expected = RPCStatus(
-                .failedPrecondition, "peer protocol version 9 is not known; this member speaks 1")
+                .failedPrecondition, "peer protocol version 9 is not known; this member speaks 2")
             await #expect(throws: expected) { try await connection.channel.unary(path, [], metadata: metadata) }
             await #expect(throws: RPCStatus(.invalidArgument, "not a call of a member")) {
                 try await connection.channel.unary(path, [])
