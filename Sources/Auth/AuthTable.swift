@@ -196,7 +196,7 @@ package struct AuthTable: Sendable {
         commit([.role(changed.number, changed.value)])
     }
 
-    /// Notes what has changed, at the next revision.
+    /// Records a change at the next revision.
     private mutating func commit(_ records: [Record]) {
         revision += 1
         changes += records

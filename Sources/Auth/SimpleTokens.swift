@@ -21,7 +21,7 @@ package final class SimpleTokens: Sendable {
 
     /// The shortest time between two removals of expired tokens.
     private static let sweepNanoseconds: UInt64 = 1_000_000_000
-    /// Beyond so many tokens, the half that would run out first is forgotten. Its clients authenticate again.
+    /// Beyond this many tokens, the half that would run out first is forgotten. Its clients authenticate again.
     private static let countMax = 1 << 20
 
     /// `--auth-token-ttl`, in nanoseconds.
@@ -46,7 +46,7 @@ package final class SimpleTokens: Sendable {
         }
     }
 
-    /// The user that a token was given to, and the token's time begins anew. Nil for a token that is unknown or has run out.
+    /// Returns the user of a token, and renews the token. Returns nil for an unknown or expired token.
     package func user(of token: Bytes, now: UInt64) -> Bytes? {
         let deadline = now &+ timeToLive.load(ordering: .relaxed)
         return state.withLock { state in

@@ -43,7 +43,7 @@ package enum Founding: Sendable {
 
     package var isNew: Bool { if case .new = self { true } else { false } }
 
-    /// Where every founder's log begins.
+    /// The position at which the log of a founding member begins.
     static let position = EntryID(term: Term(1), index: LogIndex(1))
 }
 
@@ -61,7 +61,7 @@ package struct MemberOptions: Sendable {
     /// `--initial-election-tick-advance`: the first election may come all but one heartbeat of the election timeout
     /// earlier.
     package var advancesFirstElection = true
-    /// `--force-new-cluster`: the other members are removed, and this one leads what it has.
+    /// `--force-new-cluster`: the other members are removed, and this one continues with its own data.
     package var forceNewCluster = false
     /// The first campaign of a process that starts on an existing log raises the term by a random number from 1 to this
     /// one (`RaftConfiguration.firstTermStep`).
@@ -106,7 +106,7 @@ package struct MemberParts {
         package var replayedEntries: Int
         /// Bytes of a torn tail that were cut off.
         package var tornBytes: Int
-        /// The log was begun anew behind an image that another member had sent.
+        /// The log was begun again behind an image that another member had sent.
         package var hasInstalledImage: Bool
         /// Members that `forceNewCluster` removes with entries of the log.
         package var membersForcedOut: [MemberID]

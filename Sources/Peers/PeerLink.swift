@@ -59,7 +59,7 @@ final class PeerLink: @unchecked Sendable {
     private var snapshot: SnapshotSending?
     /// Unused connections that the member has lent.
     private var borrowed: [PeerConnection] = []
-    /// The connections lent to the member, by number. The value is nil while a connection is being opened, and for good
+    /// The connections lent to the member, by number. The value is nil while a connection is being opened, and permanently
     /// when the member does not support lent connections.
     private var lendings: [Int: Lending?] = [:]
     private var lendingsBegun = 0
@@ -292,7 +292,7 @@ final class PeerLink: @unchecked Sendable {
         }
     }
 
-    /// Stops the link for good. Must be called on the event loop.
+    /// Stops the link permanently. Must be called on the event loop.
     func stop() {
         eventLoop.preconditionInEventLoop()
         let last = phase

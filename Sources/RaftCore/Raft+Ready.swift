@@ -85,7 +85,7 @@ extension Raft {
     /// As `evict(through:)`, from the front, until at most `bytesMax` bytes of entries are in memory or no more may go.
     package mutating func evict(keepingBytes bytesMax: Int) { log.evict(keepingBytes: bytesMax) }
 
-    /// Drops entries through `index`, or of as many as are applied, for good: members that need them get a snapshot.
+    /// Drops entries through `index`, or of as many as are applied, permanently: members that need them get a snapshot.
     /// Returns false when nothing was dropped (also when log storage could not tell the term at `index`; try again).
     @discardableResult
     package mutating func compactLog(through index: LogIndex) -> Bool {
@@ -118,7 +118,7 @@ extension Raft {
     }
 }
 
-/// Empties an array and gives what was in it.
+/// Empties an array and returns its elements.
 private func take<Element>(_ array: inout [Element]) -> [Element] {
     if array.isEmpty { return [] }
     let taken = array

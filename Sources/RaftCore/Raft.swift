@@ -52,7 +52,7 @@ package struct Raft: ~Copyable {
     var termStep: UInt64
     var electionElapsedTicks = 0
     var heartbeatElapsedTicks = 0
-    /// In `electionTicks ..< 2 * electionTicks`; drawn anew at each change of role or term.
+    /// In `electionTicks ..< 2 * electionTicks`; drawn again at each change of role or term.
     var randomizedElectionTicks = 0
 
     // Volatile on leaders.

@@ -33,7 +33,7 @@ package enum RaftError: Error, Sendable, Hashable {
     /// durable state. This member must not follow.
     case contradictsCommitted(LogIndex)
     /// The leader knows this member to have stored entries through `commit`, and it has not: durable state was lost
-    /// *here*. The member must be removed and added anew.
+    /// *here*. The member must be removed and added again.
     case lostDurableEntries(commit: LogIndex, last: LogIndex)
     /// The sender's state began with another founding of the cluster than this member's: one of the two was founded
     /// again with the same members, after disks were lost.

@@ -31,7 +31,7 @@ extension StateMachine {
 
     private func authorize(_ request: PutRequestView, by caller: Caller) throws(ApplyFailure) {
         try permitting { () throws(AuthError) in try authorizer.checkWrite(caller, key: request.key) }
-        // Who may not end a lease may not hang a key on it either.
+        // Attaching a key to a lease needs the same permission as revoking the lease.
         if request.lease != 0 { try authorizeKeys(of: LeaseID(request.lease), by: caller) }
         if request.prevKv {
             try permitting { () throws(AuthError) in try authorizer.checkRead(caller, key: request.key) }

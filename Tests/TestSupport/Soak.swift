@@ -1,10 +1,10 @@
 package import Testing
 
-/// What `make soak` runs and `make test` does not: long random runs, and tests whose result depends on the machine's pace.
+/// Tests that only `make soak` runs: long random runs, and tests whose result depends on the machine's pace.
 package enum Soak {
     package static var isOn: Bool { Binaries.environment("MARTLET_SOAK") == "1" }
 
-    /// How long a test goes on that has no end of its own: `MARTLET_SOAK_MINUTES`, four hours by default.
+    /// The duration of a test without an end of its own: `MARTLET_SOAK_MINUTES`, four hours by default.
     package static var duration: Duration {
         .seconds(60 * (Binaries.environment("MARTLET_SOAK_MINUTES").flatMap { Int($0) } ?? 240))
     }

@@ -29,7 +29,7 @@ package enum DataDirectoryRestore {
         /// image was taken is given out again. 0 adds nothing.
         package var revisionBump: Int64
         /// Everything below the new revision counts as compacted: clients that watch or read at an older one are told
-        /// so, and list anew.
+        /// so, and list again.
         package var marksCompacted: Bool
         /// Any random number, for the log.
         package var salt: UInt64
@@ -107,7 +107,7 @@ package enum DataDirectoryRestore {
         let path = "\(store)/\(SnapshotInstall.storeFileName)"
         try fillStore(at: path, plan, image, result, restart, fill)
         try orStop { () throws(IOError) in
-            // LMDB's lock file; a server makes it anew.
+            // LMDB's lock file; a server makes it again.
             if try fileSystem.exists(path + "-lock") { try fileSystem.remove(path + "-lock") }
             try fileSystem.syncDirectory(store)
         }
@@ -120,7 +120,7 @@ package enum DataDirectoryRestore {
         return result
     }
 
-    /// Where the data directory is made before it gets its name.
+    /// The temporary path of the data directory, until it is complete.
     package static func partDirectory(_ plan: Plan) -> String { plan.dataDirectory + ".part" }
 
     // MARK: Checks
@@ -193,7 +193,7 @@ package enum DataDirectoryRestore {
                 restart.apply(to: &meta)
             }
         }
-        // What a member would find at its start, found now: every record is read and checked.
+        // Opening the store verifies every record, so damage shows now and not at the member's start.
         let store = try orStop { () throws(StoreError) in try Store.open(backend: backend) }
         guard store.appliedIndex == restart.appliedIndex, store.currentRevision == restart.currentRevision else {
             throw StartError("\(path): the restored store is not at the revision it should be")

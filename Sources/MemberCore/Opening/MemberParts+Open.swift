@@ -194,7 +194,7 @@ struct Opening {
 
     // MARK: The log behind an installed image
 
-    /// Begins the log anew where the store stands, if an image was installed that the log does not lead to: see
+    /// Begins the log again where the store stands, if an image was installed that the log does not lead to: see
     /// `SnapshotInstall`. Returns whether it did.
     private func finishInstall(
         _ store: Store, _ log: WriteAheadLog, _ recovered: inout WALRecovered

@@ -61,7 +61,7 @@ extension Opening {
         do { table = try StateMachine.members(in: store) } catch { throw StartError("\(backend.path): \(error)") }
         for entry in entries where entry.kind == .configurationChangeV2 {
             guard let request = entry.payload.withUnsafeBytes({ MemberChange(decoding: $0) }) else { continue }
-            // What is refused now will be refused when it is applied.
+            // A change that the table refuses here is also refused when it is applied.
             try? table.apply(request.change)
         }
         return table

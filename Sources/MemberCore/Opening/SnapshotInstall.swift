@@ -15,7 +15,7 @@ import StateMachine
 ///    not persisted are in the log.
 /// 3. `publish` renames the file over `store/data.mdb`.
 /// 4. The member is opened again. `MemberParts.open` finds that the log does not lead to the store's applied index, and
-///    the mark, and begins the log anew after that index.
+///    the mark, and begins the log again after that index.
 ///
 /// A crash before step 3 leaves the old store and its log. A crash after step 3 leaves the new store with the old log,
 /// and the next start does step 4. Step 4 writes one record, so a crash leaves the log as it was or as it should be.

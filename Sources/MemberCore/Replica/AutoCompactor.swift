@@ -43,9 +43,9 @@ extension HistorySpace {
 package struct AutoCompactor {
     package enum Policy: Sendable, Equatable {
         case off
-        /// Keep the history of the last so many seconds.
+        /// Keep the history of this number of seconds.
         case periodic(seconds: Double)
-        /// Keep the last so many revisions; looked at every five minutes.
+        /// Keep this number of revisions; checked every five minutes.
         case revisions(Int64)
     }
 

@@ -44,7 +44,7 @@ package struct RaftView: Equatable, Sendable {
 package enum ReplicaNote: Sendable {
     /// Another leader is known, or none, or this member has another role.
     case roleChanged(SoftState, term: Term)
-    /// The leader's heartbeats to so many members were late by more than one interval.
+    /// The leader's heartbeats to this many members were late by more than one interval.
     case lateHeartbeats(members: Int, nanoseconds: UInt64)
     /// Leadership goes to another member because the process stops.
     case handsOverToStop(to: MemberID)

@@ -113,13 +113,13 @@ package struct ReplicaOptions: Sendable {
     package var heldBytesMax = 16 << 20
     /// Bytes of proposals that are on their way to the leader; more are dropped with `.uncommittedBytesExceeded`.
     package var forwardedBytesMax = 64 << 20
-    /// After so many ticks without an answer a follower sends its first proposals again.
+    /// After this many ticks without an answer a follower sends its first proposals again.
     package var forwardRetryTicks = 5
-    /// After so many ticks proposals and reads that wait are dropped.
+    /// After this many ticks proposals and reads that wait are dropped.
     package var heldTicksMax = 70
     /// Reads that wait for their index; more are refused.
     package var waitingReadsMax = 1 << 16
-    /// After so many ticks without an answer a follower asks the leader for the read index again.
+    /// After this many ticks without an answer a follower asks the leader for the read index again.
     package var readRetryTicks = 5
     /// Payload bytes of one `LogRead`.
     package var logReadBytesMax = 4 << 20

@@ -3,7 +3,7 @@ import RaftCore
 /// Notes that the leader's log and this member's cannot both be right. Only a confirmed message proves it, because anybody
 /// can write an unconfirmed one (`PeerNonces`).
 struct Suspicion {
-    /// An unconfirmed message is doubted for so many ticks.
+    /// An unconfirmed message is doubted for this many ticks.
     private static let ticksMax: UInt64 = 20
 
     private var lastTick: UInt64?

@@ -15,9 +15,9 @@ struct CommitPacing {
     static let restFactor = 3.0
     /// The longest rest.
     static let restMax: UInt64 = 500_000_000
-    /// Up to so many waiting bytes the rest has its full length.
+    /// Up to this many waiting bytes the rest has its full length.
     static let relaxedBytes = 8 << 20
-    /// From so many waiting bytes on there is no rest.
+    /// From this many waiting bytes on there is no rest.
     static let urgentBytes = 32 << 20
 
     /// The longest wait of few bytes, as far as the rests allow. With the tail's limit it bounds the replay after a

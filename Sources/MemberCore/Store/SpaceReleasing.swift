@@ -79,7 +79,7 @@ struct SpaceReleasing {
     /// Returns whether `look` wants the file's sizes.
     func mustLook(now: UInt64) -> Bool { isIdle && now >= nextLook }
 
-    /// Starts a pass without a call when the file has free pages that are better given back.
+    /// Starts a pass automatically when enough of the file's pages are free.
     ///
     /// - Parameter isFull: the disk is full.
     mutating func look(_ sizes: BackendSizes, isFull: Bool, now: UInt64) {

@@ -27,7 +27,7 @@ package struct ConfigurationState: Sendable, Hashable {
     package var isJoint: Bool { !votersOutgoing.isEmpty }
 }
 
-/// Where a snapshot stands: the last entry it contains and the membership as of that entry. Source:
+/// The position of a snapshot: the last entry it contains and the membership as of that entry. Source:
 /// `raftpb.SnapshotMetadata`.
 package struct SnapshotMetadata: Sendable, Hashable {
     package var configurationState: ConfigurationState

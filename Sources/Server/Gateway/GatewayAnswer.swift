@@ -62,7 +62,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
         if isStream ? isLast : !isLast { send() }
     }
 
-    /// Hands over what has been written.
+    /// Hands over the bytes written so far.
     private func send() {
         let body = ByteBuffer(bytes: text)
         text.removeAll(keepingCapacity: true)

@@ -5,7 +5,7 @@ final class ClientEndpoints: HTTPResponder {
     private let access: HTTPAccess
     /// Nil if `--enable-grpc-gateway` is false.
     private let gateway: Gateway?
-    /// Answers what is not the gateway's.
+    /// Answers requests for paths outside the gateway.
     private let endpoints: HTTPEndpoints
 
     init(configuration: ServerConfiguration, dispatcher: any RPCDispatcher, endpoints: HTTPEndpoints) {

@@ -34,7 +34,7 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
     ///
     /// - Parameters:
     ///   - wakesOwner: false for news that may wait until the owner wakes for another reason.
-    ///   - isOwed: the item answers what the owner has asked for, so there are only so many of them, and losing one
+    ///   - isOwed: the item answers what the owner has asked for, so there are only a few of them, and losing one
     ///     would stop the member: as many as the bound may go in beyond it.
     @discardableResult
     package func push(_ item: Item, wakesOwner: Bool = true, isOwed: Bool = false) -> Bool {

@@ -198,7 +198,7 @@ package final class LocalCall {
         return part
     }
 
-    /// Has the service produce what it left for the caller's pace.
+    /// Lets the service produce the responses that waited for the caller to read.
     private func produce() {
         if let body {
             var slice = ByteBuffer()

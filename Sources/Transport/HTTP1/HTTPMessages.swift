@@ -129,7 +129,7 @@ package final class HTTPReply: @unchecked Sendable {
         }
     }
 
-    /// True if the client takes what is written. After it was false, the producer's `writable()` follows.
+    /// True if the client accepts more bytes. The producer's `writable()` is called when this becomes true again.
     package var isWritable: Bool {
         switch target {
         case .http1(let handler, _): handler.isWritable

@@ -8,7 +8,7 @@ package struct JSONMessageWriter {
     /// A message that is open.
     private struct Frame {
         let type: APISchema.MessageType
-        /// Where it ends, counted from the first byte of the outermost message.
+        /// The end, counted from the first byte of the outermost message.
         let end: Int
         var hasMembers = false
         /// The number of the repeated field whose list is open; 0 for none.
@@ -24,7 +24,7 @@ package struct JSONMessageWriter {
 
     package init(_ type: APISchema.MessageType) { frames = [Frame(type: type, end: .max)] }
 
-    /// Appends what the message's next bytes say.
+    /// Appends the JSON for the next bytes of the message.
     ///
     /// - Parameter isLast: the message ends with these bytes.
     package mutating func write(

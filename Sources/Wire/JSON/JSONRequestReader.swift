@@ -3,7 +3,7 @@ package import Primitives
 /// Reads messages from JSON as grpc-gateway does: both spellings of names, 64-bit integers as text or numbers, bytes in
 /// either base64, enums by name or number. Unknown fields and null are skipped.
 package struct JSONRequestReader: Sendable {
-    /// The length of an embedded message has so many bytes, whatever its value, because it is known only afterwards.
+    /// The length of an embedded message has this many bytes, whatever its value, because it is known only afterwards.
     private static let lengthBytes = 4
 
     private var json: JSONScanner
