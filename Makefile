@@ -17,7 +17,10 @@ export SWIFT_DETERMINISTIC_HASHING := 1
 .PHONY: run build install package image cluster test lint bench bench-program bench-cluster conformance soak fuzz reference clean
 
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
-BUILD := swift build -c release --static-swift-stdlib --product
+# SMALL lets the linker drop unused functions and symbols. Line tables suffice for backtraces and profiles.
+SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables-only -function-sections -internalize-at-link)) \
+    $(addprefix -Xlinker ,--no-export-dynamic --build-id=sha1 -z pack-relative-relocs)
+BUILD := swift build -c release --static-swift-stdlib $(SMALL) --product
 
 run:
 	@./scripts/dependencies $(PACKAGES)
@@ -33,16 +36,14 @@ PREFIX := /usr/local
 install: build
 	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(RELEASE)/martlet $(RELEASE)/martletctl
 
-# A Debian package, a tarball and an image in .build/packages. CHECK=1 tries them in a clean Debian without Swift.
+# A Debian package, a tarball and an image in .build/packages.
 package: build
-	@./scripts/dependencies debhelper help2man $(if $(CHECK),mmdebstrap)
+	@./scripts/dependencies build-essential debhelper help2man python3
 	@./scripts/package .build/packages
-	$(if $(CHECK),@./scripts/check-package .build/packages)
 
 image: build
-	@./scripts/dependencies umoci skopeo $(if $(CHECK),curl iproute2 openssl python3-yaml)
+	@./scripts/dependencies umoci skopeo
 	@./scripts/image .build/packages
-	$(if $(CHECK),@./scripts/check-image .build/packages)
 
 # Three members with TLS on loopback. CHECK=1 writes and reads once and stops.
 cluster: build

@@ -1,5 +1,5 @@
 # The static pod that kubeadm writes to /etc/kubernetes/manifests/etcd.yaml, with Martlet in etcd's place: the same
-# flags, certificates, ports and probes. Replace NODE_NAME and NODE_IP on each control plane node, and the image.
+# flags, certificates, ports and probes. Replace NODE_NAME and NODE_IP on each control plane node.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -19,7 +19,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: etcd
-    image: registry.example.com/martlet:0.1.0
+    image: martlet:0.2.0
     imagePullPolicy: IfNotPresent
     command:
     - martlet

@@ -85,7 +85,7 @@ spec:
                 app: martlet
       containers:
       - name: martlet
-        image: registry.example.com/martlet:0.1.0
+        image: martlet:0.2.0
         env:
         - name: POD_NAME
           valueFrom:

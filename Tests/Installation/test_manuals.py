@@ -1,0 +1,59 @@
+"""The commands of README.md and manifests/README.md that need no installed package."""
+from pathlib import Path
+
+from support import ROOT, Case, blocks, eventually, needs_kubernetes, run, sections
+
+READY = "ready to serve client requests"
+
+
+class Manuals(Case):
+    def test_every_section_with_commands_has_a_test(self):
+        tests = "".join(path.read_text() for path in Path(__file__).parent.glob("test_*.py"))
+        guides = [f"docs/{name}.md" for name in ["backups", "certificates", "full-store", "sizing", "upgrade"]]
+        untested = [(path, heading) for path in ["README.md", "manifests/README.md", *guides]
+                    for heading, commands in sections(path).items()
+                    if commands and f'blocks("{path}", "{heading}")' not in tests]
+        self.assertEqual(untested, [])
+
+    def test_first_commands(self):
+        make, write = blocks("README.md", "Try it")
+        [deploy] = blocks("README.md", "Deploy it")
+        first, *others = [line.split("#")[0].strip() for line in (make + deploy).splitlines()]
+        # `make test` runs this test, after `make package` and `make image`.
+        self.assertEqual(others, ["make test", "make package", "make image"])
+        self.start(f"ETCD_DATA_DIR={self.folder}/data {first}", ready="Try in another terminal", cwd=ROOT)
+        self.assertEqual(run(write).split(), ["OK", "/registry/hello", "world"])
+
+    def test_objects(self):
+        self.start("exec martlet", ready=READY)
+        [commands] = blocks("manifests/README.md", "Objects from the command line")
+        for command in commands.splitlines():
+            if "--watch" in command:
+                self.stop(self.start(command, ready="bolt"))
+            elif " top " in command:
+                self.stop(self.start(command, ready="deployments"))
+            else:
+                run(command, cwd=ROOT / "manifests")
+        self.assertNotIn("bolt", run("martletctl resource get widgets -n shop"))
+
+    @needs_kubernetes
+    def test_api_server(self):
+        store, api_server = blocks("README.md", "Use it with Kubernetes")
+        [deploy] = blocks("manifests/README.md", "Three members in a cluster")
+        self.run_here(f"{ROOT}/scripts/certificates . 10.0.0.5")
+        self.start("exec " + store.replace("/var/lib/martlet", "data"), ready=READY)
+        others = ("--tls-cert-file=server.crt --tls-private-key-file=server.key --client-ca-file=ca.crt "
+                  "--service-account-issuer=test --service-account-key-file=peer.crt "
+                  "--service-account-signing-key-file=peer.key --service-cluster-ip-range=10.96.0.0/16")
+        self.start("exec " + api_server.replace("...", others), ready="Serving securely")
+        kubectl = """kubectl() {
+            HOME=$PWD KUBECONFIG= command kubectl --server=https://10.0.0.5:6443 --certificate-authority=ca.crt \
+                --client-certificate=client.crt --client-key=client.key "$@"
+        }
+        """
+        eventually(self.run_here, kubectl + "kubectl get --raw /readyz")
+        (self.folder / "deploy").symlink_to(ROOT / "manifests/deploy")
+        self.assertIn("0/3", self.run_here(kubectl + deploy))
+        stored = self.run_here("martletctl --endpoints https://10.0.0.5:2379 --cacert ca.crt --cert client.crt "
+                               "--key client.key get --keys-only --prefix /registry/statefulsets/")
+        self.assertEqual(stored, "/registry/statefulsets/martlet/martlet")
