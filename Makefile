@@ -1,20 +1,21 @@
 # The commands of the project. README.md and CONTRIBUTING.md describe them.
 
 PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev
-TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip
+TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3-yaml curl iproute2 procps mmdebstrap \
+    systemd-container
 ETCD_VERSION   := 3.5.1
 OLD_VERSION    := 3.4.23
 REFERENCE      := .build/reference
 OLD_REFERENCE  := .build/reference-$(OLD_VERSION)
 RELEASE        := .build/release
-# The folder of the programs that the tests start.
-TESTED         := .build/debug
+# Links to the programs that the tests start. The server and martletctl are those of the package.
+TESTED         := .build/tested
 
 # SwiftPM passes the defines of package traits in the order of a set. Without this every second build compiles
 # swift-protobuf, and all that imports it, again.
 export SWIFT_DETERMINISTIC_HASHING := 1
 
-.PHONY: run build install package image cluster test lint bench bench-program bench-cluster conformance soak fuzz reference clean
+.PHONY: run build install package image cluster test test-programs downloads lint bench bench-program bench-cluster conformance soak fuzz reference clean
 
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
 # SMALL lets the linker drop unused functions and symbols. Line tables suffice for backtraces and profiles.
@@ -36,13 +37,13 @@ PREFIX := /usr/local
 install: build
 	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(RELEASE)/martlet $(RELEASE)/martletctl
 
-# A Debian package, a tarball and an image in .build/packages.
+# A Debian package, a tarball and an image in .build/packages. S3=1 adds libcurl to the image, for backups to S3.
 package: build
 	@./scripts/dependencies build-essential debhelper help2man python3
 	@./scripts/package .build/packages
 
 image: build
-	@./scripts/dependencies umoci skopeo
+	@./scripts/dependencies umoci skopeo $(if $(S3),libcurl4 ca-certificates)
 	@./scripts/image .build/packages
 
 # Three members with TLS on loopback. CHECK=1 writes and reads once and stops.
@@ -52,9 +53,7 @@ cluster: build
 
 # The S3 server for the test of backups comes from conda-forge. Without micromamba, that test is skipped.
 MINIO := $(if $(shell command -v micromamba),$(CURDIR)/.build/minio/bin/minio)
-test: $(MINIO)
 $(CURDIR)/.build/minio/bin/minio:
-	@./scripts/dependencies curl
 	micromamba create --quiet -y -p $(CURDIR)/.build/minio -c conda-forge minio-server
 
 # Groups run one after another, so that tests that compute for minutes do not slow down those that wait for sockets,
@@ -63,7 +62,8 @@ NETWORK := TransportTests|TransportSecurityTests|PeersTests|ClientTests|BenchTes
 SUITES  := ConformanceTests|ResourceStoreTests|EmbeddedStoreTests
 SERVERS := ServerTests|ClusterTests
 # Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
-PROGRAMS = for product in martletPackageTests martlet martletctl martlet-bench martlet-simulate; do swift build --product $$product || exit; done
+PROGRAMS = for product in martletPackageTests martlet-bench martlet-simulate; do \
+    swift build -debug-info-format none -Xswiftc -use-ld=lld --product $$product || exit; done
 TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
 
 # The core's random tests compute: see Package.swift.
@@ -71,11 +71,21 @@ test soak: export MARTLET_OPTIMISE := 1
 test: lint reference
 	@./scripts/dependencies $(PACKAGES) $(TEST_PACKAGES)
 	@./scripts/clients .build/clients
-	$(PROGRAMS)
+	@$(MAKE) --no-print-directory --jobs 2 test-programs downloads
+	@$(MAKE) --no-print-directory package image
 	$(TEST) computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
 	$(TEST) network --no-parallel --filter '^($(NETWORK))\.'
 	$(TEST) suites --filter '^($(SUITES))\.'
 	$(TEST) servers --filter '^($(SERVERS))\.'
+	./scripts/test-installation
+
+test-programs: build
+	$(PROGRAMS)
+	@mkdir -p $(TESTED)
+	@ln -sfr $(RELEASE)/martlet $(RELEASE)/martletctl .build/debug/martlet-bench $(TESTED)
+
+downloads: $(MINIO)
+	@./scripts/test-installation --prepare
 
 lint:
 	swift format lint --strict --parallel --recursive Package.swift \

@@ -1,3 +1,5 @@
+import ToolSupport
+
 /// The latencies and errors of a check's writes.
 struct CheckResults: Sendable {
     /// The length of the run.
