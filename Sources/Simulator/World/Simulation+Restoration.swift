@@ -16,12 +16,13 @@ extension Simulation {
 
     func runRestoration() throws(Violation) {
         let members = finalMembers
-        guard members.count >= 3 else { return }
+        let voters = members.filter { configuration.voters.contains($0.id) }
+        guard voters.count >= 3 else { return }
         beginPhase(.restoration)
         let common = machines.compactMap { $0.driver?.core.replica.lastIndex }.max() ?? .zero
         stopAll()
-        let first = restorationRandom.next(in: 0..<members.count)
-        let restored = (0...members.count / 2).map { members[(first + $0) % members.count] }
+        let first = restorationRandom.next(in: 0..<voters.count)
+        let restored = (0...voters.count / 2).map { voters[(first + $0) % voters.count] }
         let copies = restored.map { ($0.fileSystem.copy(seed: restorationRandom.next()), $0.backend.copy()) }
         for machine in members { try bringBack(machine) }
         let lostTerm = try write(count: restorationRandom.next(in: 1..<40))
@@ -34,18 +35,27 @@ extension Simulation {
         let term = try write(count: restorationRandom.next(in: 1..<40))
         // Random terms are rarely the same, yet not never.
         if term == lostTerm, options.bug == nil { return }
-        var faithful: [Machine] = []
-        for machine in members where machine.isLeftOut {
-            try bringBack(machine)
-            // Nothing on the disk may say that the last entries are committed.
-            if let commit = machine.driver?.core.replica.commit, commit > common { faithful.append(machine) }
+        let intact = members.filter(\.isLeftOut)
+        for machine in intact { try bringBack(machine) }
+        try meet(restored, intact, after: common)
+    }
+
+    /// Lets both histories meet. Either side can win an election. The members that have committed other entries than the
+    /// winner must stop, even if no quorum is left then.
+    private func meet(_ restored: [Machine], _ intact: [Machine], after common: LogIndex) throws(Violation) {
+        // A member's disk need not say that its last entries are committed.
+        let sides = [restored, intact].map { $0.filter { $0.driver?.core.replica.commit ?? .zero > common } }
+        do {
+            // The winner's log grows longer than that of a member which does not notice anything.
+            _ = try write(count: 45)
+            try settle()
+        } catch {
+            guard error.checker == "liveness", restored.contains(where: \.isLeftOut) else { throw error }
         }
-        // So much that the others' logs grow longer than that of a member which does not notice anything.
-        _ = try write(count: 45)
-        try settle()
-        if let machine = faithful.first(where: \.isUp) {
+        if let one = sides[0].first(where: \.isUp), let other = sides[1].first(where: \.isUp) {
             throw Violation(
-                "divergence", "member \(machine.id.rawValue) follows members that lack what it has committed")
+                "divergence",
+                "members \(one.id.rawValue) and \(other.id.rawValue) go on with different committed entries")
         }
         try DivergenceChecker.check(
             running.map { machine, driver in
