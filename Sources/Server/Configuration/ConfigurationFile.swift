@@ -59,7 +59,7 @@ enum ConfigurationFile {
 
     /// The setting of a key, or all settings of a section.
     private static func settings(
-        _ node: YAMLDocument.Node, _ name: String, _ path: String
+        _ node: YAMLNode, _ name: String, _ path: String
     ) throws(ConfigurationError) -> [(name: String, value: String)] {
         guard let section = nested[name] else { return [(name, try scalar(node, name, path))] }
         guard let entries = node.isNull ? [] : node.entries else {
