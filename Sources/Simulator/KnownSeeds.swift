@@ -29,4 +29,13 @@ package let knownSeeds: [KnownSeed] = [
     KnownSeed(
         seed: 2_209_291, steps: 12_000, members: nil, generation: 2,
         what: "the term of a torn append was forgotten after its entries had been applied, and the next start crashed"),
+    KnownSeed(
+        seed: 159, steps: 12_000, members: nil, generation: 5,
+        what: "the simulator counted a learner when it restored a majority, and waited for a leader in vain"),
+    KnownSeed(
+        seed: 2241, steps: 12_000, members: nil, generation: 5,
+        what: "an intact member won the election and the restored majority stopped; the simulator expected a leader"),
+    KnownSeed(
+        seed: 44, steps: 12_000, members: nil, generation: 6,
+        what: "the simulated operator deleted keys without a user while authentication was on"),
 ]

@@ -79,6 +79,7 @@ final class WatchFront {
     let hub: WatchHub
     private let store: Store
     private let state: State
+    private var streams: [WatchStream] = []
 
     private final class State {
         var wantsTurn = false
@@ -102,6 +103,9 @@ final class WatchFront {
         ) { state.wantsTurn = true }
     }
 
+    // An open stream and the hub keep each other alive, and the store with them.
+    deinit { for stream in streams { stream.close() } }
+
     /// True if the event loop has something to do for watchers.
     var hasWork: Bool { state.wantsTurn || hub.currentPosition < store.currentRevision }
 
@@ -120,6 +124,7 @@ final class WatchFront {
         _ range: KeyRange, from start: Int64, wantsPrevious: Bool, sink: SimulatedSink
     ) -> WatchStream {
         let stream = hub.openStream(sink: sink)
+        streams.append(stream)
         range.key.withUnsafeBytes { key in
             range.end.withUnsafeBytes { end in
                 var request = WatchCreateRequestView()

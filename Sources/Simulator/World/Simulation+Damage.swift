@@ -1,3 +1,4 @@
+import Auth
 import IOInterfaces
 import MVCC
 import MemberCore
@@ -283,10 +284,13 @@ extension Simulation {
         ask(.alarm(StateMachine.AlarmAction.deactivate, alarm.member, alarm.kind), at: machine)
     }
 
+    /// The sender of the requests that the simulated operator makes.
+    var operatorCaller: Caller { options.changesUsers ? .cluster : .anonymous }
+
     /// Proposes a request without waiting for its answer.
     private func ask(_ request: Request, at machine: Machine) {
         nextRequestID += 1
-        let payload = request.payload(id: nextRequestID)
+        let payload = request.payload(id: nextRequestID, by: operatorCaller)
         history.propose(nextRequestID, request, payload: payload)
         hand(machine, .propose(Proposal(id: nextRequestID, payload: payload)))
     }

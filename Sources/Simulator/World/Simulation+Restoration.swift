@@ -1,4 +1,3 @@
-import Auth
 import IOInterfaces
 import MVCC
 import MemberCore
@@ -101,7 +100,7 @@ extension Simulation {
             let value = Bytes(utf8: "\(nextRequestID)")
             let put = Request.single(.put(key: Client.key(0), value: value, lease: 0, wantsPrevious: false))
             let revision = leader.core.store.currentRevision
-            let payload = put.payload(id: nextRequestID, by: options.changesUsers ? .cluster : .anonymous)
+            let payload = put.payload(id: nextRequestID, by: operatorCaller)
             hand(machine, .propose(Proposal(id: nextRequestID, payload: payload)))
             // Another leader may have been elected in the meantime; then the write may be lost with the old one.
             try wait("a write") { leader.core.store.currentRevision > revision || !leader.isLeader }
