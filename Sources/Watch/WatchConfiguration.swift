@@ -9,6 +9,8 @@ package struct WatchConfiguration: Sendable {
     package var revisionEventsMax = 16_384
     /// Events in one such slice.
     package var sliceEventsMax = 2048
+    /// Bytes of the unfinished responses for such a revision, without the largest one. Further watchers get another pass.
+    package var unfinishedBytesMax = 16 << 20
     /// Revisions read from history at once.
     package var historyRevisionsMax = 1000
     /// Reads for lagging watchers in one turn.

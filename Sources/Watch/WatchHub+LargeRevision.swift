@@ -18,6 +18,24 @@ struct LargeRevision {
     let groups: [WatcherGroup]
     /// The responses by variant.
     var responses: [ObjectIdentifier: Response] = [:]
+
+    /// Limits the size of all responses except the largest. The watchers of a dropped response wait for another pass.
+    mutating func dropResponses(above bytesMax: Int) {
+        let sizes = responses.values.map(\.events.count)
+        guard let largest = sizes.max(), sizes.reduce(0, +) - largest > bytesMax else { return }
+        var (unseen, bytesLeft, hasLargest) = (responses, bytesMax, false)
+        for variant in participants.map(\.variant) {
+            guard let size = unseen.removeValue(forKey: ObjectIdentifier(variant))?.events.count else { continue }
+            if size == largest, !hasLargest {
+                hasLargest = true
+            } else if size <= bytesLeft {
+                bytesLeft -= size
+            } else {
+                responses[ObjectIdentifier(variant)] = nil
+                variant.participants.removeAll()
+            }
+        }
+    }
 }
 
 /// Encodes a large revision in slices, one in each turn. One request can delete a million keys, and the loop's other
@@ -40,15 +58,22 @@ extension WatchHub {
         batch.fill([RevisionEvents(main: large.main, events: slice.events)], through: large.main)
         match { $0.hasParticipants }
         try completePrevious()
+        var uncheckedBytes = 0
         for group in touchedGroups {
             for variant in group.variants where !variant.participants.isEmpty {
                 let response = large.responses[ObjectIdentifier(variant)] ?? LargeRevision.Response()
                 large.responses[ObjectIdentifier(variant)] = response
                 payload.select(group.pending, variant.options, from: batch)
                 payload.append(to: response, from: batch)
+                uncheckedBytes += payload.size(0..<payload.count)
+                if uncheckedBytes > configuration.unfinishedBytesMax {
+                    large.dropResponses(above: configuration.unfinishedBytesMax)
+                    uncheckedBytes = 0
+                }
             }
             group.pending.removeAll(keepingCapacity: true)
         }
+        large.dropResponses(above: configuration.unfinishedBytesMax)
         endDistribution()
         guard let next = slice.nextSub else {
             finish(large, &budget)

@@ -59,6 +59,21 @@ import Wire
         #expect(test.hub.counters.slowWatchers == 0)
     }
 
+    @Test("the responses for a large revision are not all in memory at once") func largeResponses() throws {
+        var configuration = WatchConfiguration()
+        (configuration.revisionEventsMax, configuration.unfinishedBytesMax) = (20, 100)
+        let test = TestHub(store, configuration)
+        let stream = TestStream(test.hub)
+        for end: Bytes in ["l", "m", "n"] { stream.create("k", end: end) }
+        store.write((100..<200).map { Change(key: Bytes(utf8: "k\($0)"), value: "v") })
+        test.hub.newRevisions(upTo: store.currentRevision)
+        let counts = try (0..<20).map { _ in
+            try test.turn()
+            return stream.readEvents().count
+        }
+        #expect(counts.filter { $0 > 0 } == [100, 100, 100])
+    }
+
     @Test("etcd#15271: a watch does not go back when the store is replaced by a snapshot") func issue15271() throws {
         let test = TestHub(store)
         let stream = TestStream(test.hub)

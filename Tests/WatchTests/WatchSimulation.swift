@@ -82,6 +82,7 @@ struct WatchSimulation {
         if random.chance(oneIn: 2) {
             configuration.revisionEventsMax = random.next(in: 1..<5)
             configuration.sliceEventsMax = random.next(in: 1..<4)
+            configuration.unfinishedBytesMax = random.next(in: 0..<1000)
         }
         self.configuration = configuration
         self.store = store
