@@ -52,6 +52,11 @@ package struct DirectorySwitch {
         logDirectory.isEmpty ? work + (direction == .fromEtcd ? "/wal" : "/member/wal") : logWork + "/new"
     }
 
+    /// Writes the file `member` into a directory of Martlet, unless it exists. On a full disk the next start tries again.
+    package static func keepEtcdOut(of directory: String) {
+        try? SystemFileSystem().create(directory + "/member", notice)
+    }
+
     /// Undoes or completes an interrupted switch. Returns the direction of a switch that it has completed.
     @discardableResult
     package static func recover(directory: String, logDirectory: String) throws -> Direction? {

@@ -31,7 +31,7 @@ package struct EtcdImport {
     /// Reads etcd's files, and keeps etcd from opening them. Returns nil while an etcd runs on them.
     package init?(directory: String, logDirectory: String, options: EtcdDirectory.Options) throws {
         if !logDirectory.isEmpty, Self.resolved(logDirectory).hasPrefix(Self.resolved(directory + "/member") + "/") {
-            throw TransferError("--wal-dir is inside \(directory)/member: move the log to member/wal and omit the flag")
+            throw TransferError("--wal-dir is inside \(directory)/member: omit the flag, with the log in member/wal")
         }
         let (snap, log) = (directory + "/member/snap", logDirectory.isEmpty ? directory + "/member/wal" : logDirectory)
         guard let lock = try EtcdLock(store: snap + "/db", logDirectory: log) else { return nil }

@@ -68,11 +68,16 @@ package struct SavedSnapshot {
     /// Creates the data directory of a new member. Leaves no files behind if it fails.
     package func restore(_ plan: DataDirectoryRestore.Plan) throws -> DataDirectoryRestore.Result {
         let files = SystemFileSystem()
-        let created = [DataDirectoryRestore.partDirectory(plan), plan.walDirectory].filter {
+        let directory = plan.dataDirectory
+        let part = DataDirectoryRestore.partDirectory(in: directory)
+        let created = [directory + "/wal", plan.walDirectory, part, directory].filter {
             !$0.isEmpty && (try? files.exists($0)) == false
         }
         do {
-            return try DataDirectoryRestore.run(plan, image: image, fileSystem: files, sha1: Digest.sha1, fill: copy)
+            let result = try DataDirectoryRestore.run(
+                plan, image: image, fileSystem: files, sha1: Digest.sha1, fill: copy)
+            DirectorySwitch.keepEtcdOut(of: directory)
+            return result
         } catch {
             for path in created { files.removeTree(path) }
             throw error

@@ -40,7 +40,9 @@ struct EtcdLog {
         self.fileSystem = fileSystem
         names = try fileSystem.exists(directory) ? fileSystem.list(directory).filter { $0.hasSuffix(".wal") } : []
         guard !names.isEmpty else {
-            throw EtcdFormatError("\(directory) holds no log of etcd: --wal-dir must be the same as for etcd")
+            throw EtcdFormatError(
+                "\(directory) holds no log of etcd: --wal-dir must be the same as for etcd. "
+                    + "If etcd never completed its first start, remove the directory member")
         }
         let log = self
         try log.forEachRecord { kind, data in

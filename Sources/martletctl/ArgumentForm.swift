@@ -23,6 +23,9 @@ extension GlobalOptions {
         "dest-insecure-transport", "auto-compact", "auto-defrag",
     ]
 
+    /// Flags that the parser itself answers.
+    private static let parserNames: Set<String> = ["help", "version", "generate-completion-script", "-completion"]
+
     /// Flags with a negative form: `--flag=false` differs from a missing flag.
     private static let invertedNames: Set<String> = [
         "insecure-transport", "insecure-discovery", "mark-compacted", "interactive", "dest-insecure-transport",
@@ -37,6 +40,7 @@ extension GlobalOptions {
         var own: [String] = []
         var global: [String] = []
         var given: Set<String> = []
+        var early: [String] = []
         var rest = head[...]
         while let argument = rest.popFirst() {
             guard argument.hasPrefix("-"), argument != "-" else {
@@ -57,7 +61,15 @@ extension GlobalOptions {
             } else if let name, switchNames.contains(name) || commandSwitchNames.contains(name) {
                 given.insert(name)
                 let target = switchForm(name, value)
-                if switchNames.contains(name) { global += target } else { own += target }
+                if switchNames.contains(name) {
+                    global += target
+                } else if CommandTree.isGroup(own) {
+                    early += target
+                } else {
+                    own += target
+                }
+            } else if let name, CommandTree.isGroup(own), !parserNames.contains(name) {
+                early += [argument] + (value == nil ? rest.popFirst().map { [$0] } ?? [] : [])
             } else if argument.hasPrefix("-l"), argument.count > 2 {
                 // The parser would read `-lapp=web` as a long option with a value.
                 own += ["-l", String(argument.dropFirst(2))]
@@ -70,8 +82,8 @@ extension GlobalOptions {
             guard let value = environment(variable), !value.isEmpty else { continue }
             global += switchNames.contains(name) ? switchForm(name, value) : valueForm(name, value)
         }
-        // etcdctl accepts the flag `--cluster` before the subcommand of `endpoint`.
-        if own.first == "endpoint", own.count > 2, own[1] == "--cluster" { own.append(own.remove(at: 1)) }
+        // etcdctl accepts the flags of a command before its name.
+        own += early
         return own + (CommandTree.asksForHelp(own) ? [] : global) + tail
     }
 

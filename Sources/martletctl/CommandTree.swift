@@ -24,6 +24,12 @@ enum CommandTree {
         return (command, path, Array(rest))
     }
 
+    /// True if the words name the tool itself or a group of commands, so that the name of a command must follow.
+    static func isGroup(_ words: [String]) -> Bool {
+        let (command, _, rest) = walk(words)
+        return rest.isEmpty && !command.configuration.subcommands.isEmpty
+    }
+
     /// True if the arguments (without global flags) ask for a help text or name a group of commands.
     static func asksForHelp(_ arguments: [String]) -> Bool {
         let words = arguments.filter { !$0.hasPrefix("-") }

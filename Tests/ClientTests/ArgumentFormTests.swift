@@ -28,6 +28,18 @@ struct ArgumentFormTests {
         #expect(arrange(line).joined(separator: " ") == expected)
     }
 
+    @Test(
+        "the flags of a command may come before its name",
+        arguments: [
+            ("--data-dir d snapshot restore f", "snapshot restore f --data-dir d"),
+            ("--prefix get a", "get a --prefix"),
+            ("snapshot --name=a --skip-hash-check restore f", "snapshot restore f --name=a --skip-hash-check"),
+            ("endpoint --cluster health", "endpoint health --cluster"), ("--version", "--version"),
+        ])
+    func earlyFlags(line: String, expected: String) {
+        #expect(arrange(line).joined(separator: " ") == expected)
+    }
+
     @Test("the value of a short flag may follow without a blank")
     func attachedValues() throws {
         let get = try ResourceGetCommand.parse(arrange("pods -oyaml -nkube-system -lapp=web -A"))

@@ -13,9 +13,8 @@ package import WriteAheadLog
 ///
 /// Keys, revisions, leases, users, roles and alarms come from the image. The members are those of the plan.
 ///
-/// Files: everything is written below `DATA-DIR.part`, which is renamed once it is complete and durable; a log
-/// directory of its own is made before that. An interrupted restore leaves `DATA-DIR.part` behind, and no data
-/// directory.
+/// Files: the data directory may be a mount point, so everything is written inside it. The store is named `restore.part`
+/// until it and the log are durable. A member does not start while that name exists.
 package enum DataDirectoryRestore {
     /// The new member's name, cluster and directories.
     package struct Plan: Sendable {
@@ -82,7 +81,7 @@ package enum DataDirectoryRestore {
     /// The meta entries of the image, to be changed before they are committed.
     package typealias Adjustment = (inout [MetaChange]) -> Void
 
-    /// Makes the directory. On an error nothing of it is there but `DATA-DIR.part` or the log's directory: remove them.
+    /// Makes the directory. After an error, the caller removes `partDirectory` and the log.
     ///
     /// - Parameters:
     ///   - image: of the stream that `fill` restores.
@@ -97,13 +96,8 @@ package enum DataDirectoryRestore {
         let result = Result(
             clusterID: clusterID(plan, image, restart, sha1), currentRevision: restart.currentRevision,
             compactRevision: restart.compactRevision)
-        let part = partDirectory(plan)
-        let store = part + "/store"
-        try orStop { () throws(IOError) in
-            try makeDirectories(parentDirectory(of: part), fileSystem)
-            try fileSystem.createDirectory(part)
-            try fileSystem.createDirectory(store)
-        }
+        let store = partDirectory(in: plan.dataDirectory)
+        try orStop { () throws(IOError) in try makeDirectories(store, fileSystem) }
         let path = "\(store)/\(SnapshotInstall.storeFileName)"
         try fillStore(at: path, plan, image, result, restart, fill)
         try orStop { () throws(IOError) in
@@ -113,15 +107,21 @@ package enum DataDirectoryRestore {
         }
         try createLog(plan, result, fileSystem)
         try orStop { () throws(IOError) in
-            try fileSystem.syncDirectory(part)
-            try fileSystem.rename(part, to: plan.dataDirectory)
-            try fileSystem.syncDirectory(parentDirectory(of: plan.dataDirectory))
+            try fileSystem.rename(store, to: plan.dataDirectory + "/store")
+            try fileSystem.syncDirectory(plan.dataDirectory)
         }
         return result
     }
 
-    /// The temporary path of the data directory, until it is complete.
-    package static func partDirectory(_ plan: Plan) -> String { plan.dataDirectory + ".part" }
+    /// The path of the store until the restore is complete.
+    package static func partDirectory(in dataDirectory: String) -> String { dataDirectory + "/restore.part" }
+
+    /// Throws if a restore into the directory has begun and not ended.
+    package static func checkFinished(in dataDirectory: String, _ fileSystem: any FileSystem) throws(StartError) {
+        let part = partDirectory(in: dataDirectory)
+        guard (try? fileSystem.exists(part)) == true else { return }
+        throw StartError("\(part) is left of an interrupted restore: empty the data directory and restore again")
+    }
 
     // MARK: Checks
 
@@ -129,21 +129,20 @@ package enum DataDirectoryRestore {
         guard plan.members.contains(where: { $0.id == plan.memberID }) else {
             throw StartError("the member is not one of the cluster's")
         }
+        try checkFinished(in: plan.dataDirectory, fileSystem)
         if !isEmpty(plan.dataDirectory, fileSystem) {
             throw StartError("data-dir \"\(plan.dataDirectory)\" not empty or could not be read")
         }
         if !plan.walDirectory.isEmpty, !isEmpty(plan.walDirectory, fileSystem) {
             throw StartError("wal-dir \"\(plan.walDirectory)\" not empty or could not be read")
         }
-        let part = partDirectory(plan)
-        if !isEmpty(part, fileSystem) { throw StartError("\(part) is left of an interrupted restore: remove it") }
     }
 
     /// Returns whether the directory does not exist or holds nothing; false when that cannot be told.
     private static func isEmpty(_ path: String, _ fileSystem: any FileSystem) -> Bool {
         do throws(IOError) {
             guard try fileSystem.exists(path) else { return true }
-            return try fileSystem.list(path).isEmpty
+            return try fileSystem.list(path).allSatisfy { $0 == "lost+found" }
         } catch { return false }
     }
 
@@ -237,7 +236,7 @@ package enum DataDirectoryRestore {
     private static func createLog(
         _ plan: Plan, _ result: Result, _ fileSystem: any FileSystem
     ) throws(StartError) {
-        let directory = plan.walDirectory.isEmpty ? partDirectory(plan) + "/wal" : plan.walDirectory
+        let directory = plan.walDirectory.isEmpty ? plan.dataDirectory + "/wal" : plan.walDirectory
         let start = Founding.position
         try orStop { () throws(IOError) in try makeDirectories(parentDirectory(of: directory), fileSystem) }
         try orStop { () throws(WALError) in

@@ -189,7 +189,7 @@ extension ServerConfiguration {
             // Switching off a missing feature is allowed.
             if flag.form == .boolean, Flag.truth(of: setting.value) == false { return }
             notes.append("\(setting.source) has no effect: \(reason)")
-            if !flag.name.hasSuffix("password") { settingsWithoutEffect[flag.name] = setting.value }
+            settingsWithoutEffect[flag.name] = setting.value
         case .only(let values, let instead):
             guard values.contains(setting.value) else {
                 throw ConfigurationError("\(setting.source)=\(setting.value) is not supported: \(instead)")

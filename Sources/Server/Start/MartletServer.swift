@@ -7,6 +7,7 @@
 // A member that was added to a cluster has no store at first. It restarts when it has received a snapshot.
 
 import Auth
+import DataTransfer
 import Glibc
 package import IOInterfaces
 package import Logging
@@ -126,6 +127,7 @@ package final class MartletServer: Sendable {
         for note in directory.notes { logger.warning("\(note)") }
         let core = try MemberParts.open(
             options, fileSystem: SystemFileSystem(), backend: directory.backend, random: &random)
+        DirectorySwitch.keepEtcdOut(of: configuration.effectiveDataDirectory)
         report(core, configuration, logger)
 
         let stateMachine = core.stateMachine

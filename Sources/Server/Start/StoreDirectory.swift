@@ -64,6 +64,7 @@ struct StoreDirectory {
     static func open(_ configuration: ServerConfiguration) throws(StartError) -> StoreDirectory {
         let fileSystem = SystemFileSystem()
         let store = storePath(configuration)
+        try DataDirectoryRestore.checkFinished(in: configuration.effectiveDataDirectory, fileSystem)
         do {
             if let slash = configuration.walDirectory.lastIndex(of: "/") {
                 try fileSystem.createDirectoryAndParents(String(configuration.walDirectory[..<slash]))

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import EtcdAPI
+import IOInterfaces
 import ToolSupport
 
 struct AlarmCommand: AsyncParsableCommand {
@@ -65,15 +66,18 @@ struct DefragCommand: AsyncParsableCommand {
     @Flag(help: "Use the endpoints of all members.")
     var cluster = false
 
-    @Option(help: "Always refused, because Martlet's data directory needs no defragmentation.")
+    @Option(help: "A stopped member's directory. Nothing is done, because a member returns free space by itself.")
     var dataDir = ""
 
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
         guard dataDir.isEmpty else {
-            throw CommandError.failure(
-                "--data-dir: a Martlet's data directory needs no defragmentation; for an etcd's, use etcdutl defrag")
+            guard try SystemFileSystem().isDirectory(dataDir + "/store") else {
+                throw CommandError.failure(
+                    "\(dataDir) is not a data directory of Martlet; for etcd's, use etcd's etcdutl")
+            }
+            return Output.error("\(dataDir) needs no defragmentation")
         }
         var hasFailed = false
         for endpoint in try await selectedEndpoints(global, isCluster: cluster) {

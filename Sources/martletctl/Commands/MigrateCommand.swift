@@ -34,6 +34,6 @@ struct MigrateToEtcdCommand: ParsableCommand {
                 text += ".\nThe cluster has \(result.memberCount) members: convert all of them"
             }
         }
-        Output.write(Array((text + ".\n").utf8))
+        Output.write(Array((text + ".\nStart etcd with --data-dir \(dataDir)\n").utf8))
     }
 }

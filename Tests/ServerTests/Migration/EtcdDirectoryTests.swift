@@ -35,6 +35,35 @@ extension ServerTests {
             #expect(try await member.server.state() == state)
         }
 
+        @Test("a restore fills a directory in place, and etcd starts on no directory that Martlet has made")
+        func ownDirectories() async throws {
+            let member = try MovingMember()
+            func expectRefusal(by kind: TestServer.Kind) async throws {
+                member.kind = kind
+                try member.server.launch()
+                #expect(await member.server.waitForEnd(within: .seconds(60)) ?? 0 != 0)
+            }
+            let (files, snapshot, disk) = (FileManager.default, member.folder.path("s"), member.folder.path("disk"))
+            try await member.start(.martlet)
+            _ = try await member.server.asRoot { try await $0.put("a", "b") }
+            try await Tool.succeed(["snapshot", "save", snapshot, "--endpoints", member.server.endpoint])
+            try await member.crash()
+            try await expectRefusal(by: .etcd)
+
+            // A link, like a mount point, cannot be replaced by a directory.
+            member.removeData()
+            try files.createDirectory(atPath: disk + "/lost+found", withIntermediateDirectories: true)
+            try files.createSymbolicLink(atPath: member.dataDirectory, withDestinationPath: disk)
+            try await Tool.succeed(member.directoryFlags + ["snapshot", "restore", snapshot] + member.identityFlags)
+            try await Tool.succeed(["defrag"] + member.directoryFlags)
+            try await expectRefusal(by: .etcd)
+            try files.moveItem(atPath: disk + "/store", toPath: disk + "/restore.part")
+            try await expectRefusal(by: .martlet)
+            try files.moveItem(atPath: disk + "/restore.part", toPath: disk + "/store")
+            try await member.start(.martlet)
+            #expect(try await member.server.asRoot { try await $0.get("a") }.count == 1)
+        }
+
         @Test("a dry run, a refusal and a conversion leave etcd's files as they were")
         func unchanged() async throws {
             let member = try await filled()

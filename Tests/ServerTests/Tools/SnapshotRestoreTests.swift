@@ -266,14 +266,12 @@ extension ServerTests {
             let saved = try await save(into: folder)
             let directory = folder.path("data")
             try await Tool.succeed(["snapshot", "restore", saved.path, "--data-dir", directory])
-            // An interrupted restore leaves this directory and no data directory, so that no member starts without data
-            // by mistake.
-            let part = folder.path("x.part")
-            try FileManager.default.createDirectory(atPath: part + "/store", withIntermediateDirectories: true)
+            let part = folder.path("y/restore.part")
+            try FileManager.default.createDirectory(atPath: part, withIntermediateDirectories: true)
             let cases: [([String], Int32, String)] = [
                 (
-                    [saved.path, "--data-dir", folder.path("x/")], 1,
-                    "\(part) is left of an interrupted restore: remove it"
+                    [saved.path, "--data-dir", folder.path("y/")], 1,
+                    "\(part) is left of an interrupted restore: empty the data directory and restore again"
                 ),
                 ([saved.path, "--data-dir", directory], 1, "data-dir \"\(directory)\" not empty or could not be read"),
                 (
@@ -309,7 +307,7 @@ extension ServerTests {
                 #expect(result.exitStatus == status, "\(arguments)")
                 #expect(result.errors == "Error: \(text)\n")
             }
-            #expect(FileManager.default.fileExists(atPath: part + "/store"))
+            #expect(FileManager.default.fileExists(atPath: part))
         }
 
         @Test("a snapshot of etcd can be saved and inspected; a damaged one is refused with the reason")
