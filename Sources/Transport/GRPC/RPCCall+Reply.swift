@@ -185,6 +185,7 @@ extension RPCCall {
         dropParts()
         if isFinished || isPlainHTTP || bodyBytesLeft > 0 {
             // A complete response or a part of a message is waiting. Only a reset frees its memory.
+            self.status = status
             isFinished = true
             bodyBytesLeft = 0
             server.reset(streamID: streamID, code: .enhanceYourCalm)

@@ -166,7 +166,8 @@ final class ServerConnection: HTTP2Session {
 
     func socketWritable() {
         stalledSince = nil
-        flush()
+        // SwiftNIO calls this again and again while the client reads, and runs no task in between.
+        if loop.isReliefQueued { flushSoon() } else { flush() }
     }
 
     // MARK: Memory
