@@ -62,17 +62,16 @@ extension ClusterTests {
             }
         }
 
-        /// The new member listens on a wrong port, so its snapshot never arrives.
+        /// The cluster has no leader, so the snapshot never arrives.
         @Test("a member that waits for its snapshot is alive but not ready, and says why")
         func waitingForASnapshot() async throws {
             try await withCluster(3) { cluster in
                 let newcomer = try await cluster.newcomer()
                 try await cluster.add(newcomer, through: cluster[0])
+                for index in 1...2 { await cluster[index].server.killHard() }
+                try await eventually("no member leads") { await cluster[0].status()?.leader == 0 }
                 let port = try Ports.free()
-                try newcomer.server.launch([
-                    "--listen-peer-urls", "http://127.0.0.1:\(try Ports.free())",
-                    "--listen-metrics-urls", "http://127.0.0.1:\(port)",
-                ])
+                try newcomer.server.launch(["--listen-metrics-urls", "http://127.0.0.1:\(port)"])
                 try await eventually("it waits") {
                     newcomer.server.logText.contains("waiting for a snapshot from the cluster")
                 }

@@ -16,7 +16,7 @@ extension ResourceStoreTests {
                     let documents = try ManifestFiles.documents(name)
                     #expect(!documents.isEmpty, "\(name)")
                     for document in documents { #expect(document.object != nil, "\(name)") }
-                case "service", "env", "md": #expect(try !ManifestFiles.text(name).isEmpty)
+                case "service", "timer", "env", "md": #expect(try !ManifestFiles.text(name).isEmpty)
                 default: Issue.record("\(name): a file that no test looks at")
                 }
             }

@@ -141,7 +141,7 @@ extension ResourceStoreTests {
                 ("- a\n- b\n", ":1: a document must be an object"),
                 ("apiVersion: v1\nkind: List\nitems:\n- kind: X\n", ":4: items[0].apiVersion: must be given"),
                 ("apiVersion: v1\nkind: Node\nmetadata:\n  name: n\n  namespace: x\n", ":5: metadata.namespace: "),
-                ("apiVersion: v1\nkind: Pod\nmetadata:\n  name: n\nmetadata:\n  name: m\n", "given twice: metadata"),
+                ("apiVersion: v1\nkind: Pod\nmetadata:\n  name: n\nmetadata:\n  name: m\n", "metadata: is given twice"),
             ])
         func problems(_ text: String, _ problem: String) async throws {
             try await Tool.with { tool in
