@@ -180,11 +180,15 @@ package final class EtcdClient: Sendable {
             let timeout = min(configuration.dialTimeout, max(.nanoseconds(1), deadline - .now()))
             let connection = try await Connection.connect(
                 endpoint, tls: configuration.tls, timeout: timeout, transport: configuration.transport, group: group)
-            state.withLockedValue { state in
+            // Concurrent calls may have dialled too. They all use the first connection.
+            let shared = state.withLockedValue { state in
+                if let first = state.connections[index], first.isOpen { return first }
                 state.connections[index] = connection
                 state.preferred = index
+                return connection
             }
-            return connection
+            if shared !== connection { await connection.close() }
+            return shared
         } catch {
             configuration.onConnectionFailure(endpoint, error)
             throw error

@@ -286,6 +286,8 @@ extension ServerConnection {
         }
         call.noteHolding(self)
         call.inbound.append(bytes)
+        // A request that grows by another slice does not count as slow.
+        if call.inbound.count % limits.sliceBytes < bytes.count { call.holdsSince = loop.memory.age }
         inboundBufferedBytes += bytes.count
     }
 

@@ -18,6 +18,10 @@ extension ServerTests {
             }
             #expect(try await client.list("burst/", countOnly: true).count == Int64(count))
             await client.close()
+            try await eventually("the client has left no connection open") {
+                let page = try await HTTPProbe.get(port: server.clientPort, "/metrics").body
+                return page.contains("\nmartlet_client_connections 1\n")
+            }
             await server.discard()
         }
     }
