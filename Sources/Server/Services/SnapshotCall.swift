@@ -81,6 +81,9 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// Bytes of snapshot in one message.
     private static let blobBytesMax = 256 << 10
     private static let persistPoll = TimeAmount.milliseconds(5)
+    /// The pause between chunks while the store is written, and the time for which a write causes pauses.
+    private static let chunkPause = TimeAmount.milliseconds(2)
+    private static let pausingTime = TimeAmount.milliseconds(100)
     private static let watchInterval = TimeAmount.milliseconds(250)
 
     private let call: RPCCall
@@ -106,6 +109,9 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     private var sentBytes = 0
     /// Since when there has been something to read for the client.
     private var readySince = NIODeadline.now()
+    /// The store's revision after the last chunk, and the end of the pauses.
+    private var seenRevision: Int64 = 0
+    private var pausesUntil = NIODeadline.distantPast
     private var watch: RepeatedTask?
 
     init(
@@ -196,7 +202,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         if end == chunk.bytes.count {
             self.chunk = nil
             call.keptBytes = 0
-            produce()
+            produceAfterPause()
         }
         return true
     }
@@ -210,6 +216,14 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
             bytes.withUnsafeBytes { writer.bytes(3, UnsafeRawBufferPointer(rebasing: $0[range])) }
             writer.string(4, version)
         }
+    }
+
+    /// At full speed, a snapshot and its client take two cores, and writes wait for one.
+    private func produceAfterPause() {
+        let (now, revision) = (NIODeadline.now(), store.currentRevision)
+        if revision != seenRevision { (seenRevision, pausesUntil) = (revision, now + Self.pausingTime) }
+        guard now < pausesUntil else { return produce() }
+        call.eventLoop.assumeIsolated().scheduleTask(in: Self.chunkPause) { self.produce() }
     }
 
     /// Starts the production of the next chunk, unless it is under way or the chunk is already there.
@@ -231,7 +245,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         guard phase == .streaming else { return }
         switch result {
         case .failure(let status): end(status)
-        case .success(let chunk) where chunk.bytes.isEmpty: produce()
+        case .success(let chunk) where chunk.bytes.isEmpty: produceAfterPause()
         case .success(let chunk):
             self.chunk = chunk
             call.keptBytes = chunk.bytes.count
