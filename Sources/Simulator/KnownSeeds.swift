@@ -38,4 +38,7 @@ package let knownSeeds: [KnownSeed] = [
     KnownSeed(
         seed: 44, steps: 12_000, members: nil, generation: 6,
         what: "the simulated operator deleted keys without a user while authentication was on"),
+    KnownSeed(
+        seed: 14_533, steps: 12_000, members: nil, generation: 6,
+        what: "the checker did not allow an isolated member to campaign when a restart had made it the sole voter"),
 ]

@@ -294,6 +294,8 @@ extension Simulation {
     /// Marks a member that has been unreachable for so long that no message to it can be on its way. It must keep its
     /// term.
     private func noteLoneliness(_ machine: Machine, _ replica: Replica) {
+        // A restarted member is the sole voter again until it applies the addition of the second one.
+        if replica.isSoleVoter { election.setLonely(machine.id, term: nil) }
         guard let since = machine.deafSince, options.preVote, !replica.isSoleVoter, now > since + 6 * Duration.second
         else { return }
         machine.deafSince = nil
