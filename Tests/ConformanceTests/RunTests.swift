@@ -66,6 +66,18 @@ extension ConformanceTests {
             #expect(try await passed(program, "etcd-3.5.1", areas: areas, runs: 2) >= 200)
         }
 
+        @Test("a member without a leader names the members that have not started as the reason")
+        func unstartedMembers() async throws {
+            let launcher = try ServerLauncher(command: try ConformanceTests.program("martlet", in: "MARTLET_BIN"))
+            defer { launcher.discard() }
+            var options = RunOptions()
+            options.launcher = launcher
+            options.filters = ["not-enough-started-members"]
+            let report = try await Runner(try Suite.load(folder: ConformanceTests.casesFolder), options: options).run()
+            expectSuccess(report)
+            #expect(report.count("pass") == 1)
+        }
+
         @Test("cases that stop, suspend and change servers also run on three members")
         func members() async throws {
             let program = try ConformanceTests.program("martlet", in: "MARTLET_BIN")

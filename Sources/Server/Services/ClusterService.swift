@@ -16,10 +16,11 @@ final class ClusterService {
     private let stateMachine: StateMachine
     private let raft: RaftStatus
     private let replica: Mailbox<ReplicaEvent>
+    private let membership: MembershipChanges
 
     init(
         requests: LoopRequests, leader: LeaderRequests, leaderWaiters: LeaderWaiters, headers: ResponseHeaders,
-        stateMachine: StateMachine, raft: RaftStatus, replica: Mailbox<ReplicaEvent>
+        stateMachine: StateMachine, raft: RaftStatus, replica: Mailbox<ReplicaEvent>, membership: MembershipChanges
     ) {
         self.requests = requests
         self.leader = leader
@@ -28,6 +29,7 @@ final class ClusterService {
         self.stateMachine = stateMachine
         self.raft = raft
         self.replica = replica
+        self.membership = membership
     }
 
     private var own: MemberID { stateMachine.identity.memberID }
@@ -52,7 +54,12 @@ final class ClusterService {
     /// Adds, removes, updates or promotes a member. The leader checks whether the change is allowed.
     func change(_ call: RPCCall, _ request: LeaderRequest, _ message: UnsafeRawBufferPointer) {
         let isOwnEnd = request == .memberRemove && (try? MemberRequest.naming(decoding: message))?.id == own.rawValue
-        leader.send(request, Bytes(copying: message)) { [self] result in
+        let body = Bytes(copying: message)
+        // Members that never started can be the reason why there is no leader. A timeout would hide that.
+        if raft.leader.load(ordering: .relaxed) == 0, membership.lacksStartedMembers(for: request, body) {
+            return call.fail(RPCStatus(.membership(.notEnoughStarted)))
+        }
+        leader.send(request, body) { [self] result in
             // Answers after this member has applied the change, so that the client's next request sees it. The leader
             // has applied it already. A removed member does not wait.
             guard case .success = result, !isOwnEnd, !isLeader else { return call.end(result) }

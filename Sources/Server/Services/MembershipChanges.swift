@@ -78,6 +78,14 @@ final class MembershipChanges {
         }
     }
 
+    /// Returns whether this member's own list has too few started members for a change.
+    func lacksStartedMembers(for request: LeaderRequest, _ body: Bytes) -> Bool {
+        guard var proposal = try? MembershipProposal(request, decoding: body, addresses: addresses),
+            case .refuse(.membership(.notEnoughStarted)) = proposal.next(isLeader: true, situation())
+        else { return false }
+        return true
+    }
+
     private func goOn(_ proposal: MembershipProposal, then action: @escaping (Result<Bytes, RequestError>) -> Void) {
         var proposal = proposal
         switch proposal.next(isLeader: raft.leader.load(ordering: .relaxed) == own.rawValue, situation()) {

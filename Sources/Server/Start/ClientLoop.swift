@@ -99,7 +99,7 @@ final class ClientLoop {
                 headers: headers),
             cluster: ClusterService(
                 requests: requests, leader: leader, leaderWaiters: leaderWaiters, headers: headers,
-                stateMachine: stateMachine, raft: raft, replica: inboxes.replica),
+                stateMachine: stateMachine, raft: raft, replica: inboxes.replica, membership: membership),
             watch: WatchService(watches: watches, authorization: authorization),
             maintenance: MaintenanceService(
                 requests: requests, headers: headers, store: store, raft: raft, applied: applied, disks: disks,

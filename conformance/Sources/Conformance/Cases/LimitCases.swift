@@ -52,7 +52,8 @@ enum LimitCases {
 
     private static let alarm: @Sendable (CaseContext) async throws -> Void = { context in
         var refusal: RPCStatus?
-        for _ in 0..<100 where refusal == nil {
+        // etcd notices the size of its store only after a commit, every 100 ms.
+        for _ in 0..<5000 where refusal == nil {
             do throws(RPCStatus) { try await context.put("k", Data(count: 4096)) } catch { refusal = error }
         }
         try context.expectEqual(
