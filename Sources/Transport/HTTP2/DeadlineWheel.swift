@@ -20,14 +20,15 @@ package class DeadlineEntry {
 /// A hashed timing wheel. It handles thousands of deadlines a second without an allocation or a heap operation for
 /// each, because almost all of them are cancelled before they are due. Insertion and removal take O(1).
 ///
-/// Owner: one event loop. The wheel uses one NIO timer, for the next slot that has entries, and none while it is empty.
+/// Owner: one event loop. The wheel uses one NIO timer, for the earliest deadline, and none while it is empty.
 final class DeadlineWheel {
     static let tickNanoseconds: UInt64 = 8_000_000
     private static let slotCount = 1024
 
     private let loop: any EventLoop
     private var slots: [Unmanaged<DeadlineEntry>?]
-    private var occupied: [UInt64]
+    /// For each slot, a tick before which none of its entries is due; `UInt64.max` for an empty slot.
+    private var earliest: [UInt64]
     /// The last tick whose slot was checked.
     private var cursor: UInt64
     private var timer: Scheduled<Void>?
@@ -36,7 +37,7 @@ final class DeadlineWheel {
     init(loop: any EventLoop) {
         self.loop = loop
         slots = Array(repeating: nil, count: Self.slotCount)
-        occupied = Array(repeating: 0, count: Self.slotCount / 64)
+        earliest = Array(repeating: .max, count: Self.slotCount)
         cursor = loop.now.uptimeNanoseconds / Self.tickNanoseconds
     }
 
@@ -52,9 +53,8 @@ final class DeadlineWheel {
         entry.previousEntry = nil
         slots[slot]?._withUnsafeGuaranteedRef { $0.previousEntry = reference }
         slots[slot] = reference
-        occupied[slot >> 6] |= 1 << UInt64(slot & 63)
-        let firstVisit = min(tick, cursor + UInt64(Self.slotCount))
-        if firstVisit < timerTick { startTimer(at: firstVisit) }
+        earliest[slot] = min(earliest[slot], tick)
+        if tick < timerTick { startTimer(at: tick) }
     }
 
     /// Removes `entry` if it is in the wheel.
@@ -65,7 +65,7 @@ final class DeadlineWheel {
             previous._withUnsafeGuaranteedRef { $0.nextEntry = entry.nextEntry }
         } else {
             slots[slot] = entry.nextEntry
-            if entry.nextEntry == nil { occupied[slot >> 6] &= ~(1 << UInt64(slot & 63)) }
+            if entry.nextEntry == nil { earliest[slot] = .max }
         }
         entry.nextEntry?._withUnsafeGuaranteedRef { $0.previousEntry = entry.previousEntry }
         entry.nextEntry = nil
@@ -106,30 +106,27 @@ final class DeadlineWheel {
         if span > 0 {
             for tick in first...nowTick { visit(slot: Int(tick % UInt64(Self.slotCount)), now: now) }
         }
-        if timerTick == UInt64.max, let next = nextOccupiedTick() { startTimer(at: next) }
+        // An entry that was added meanwhile may have set the timer, and older entries may be due before it.
+        if let next = earliest.min(), next < timerTick { startTimer(at: next) }
     }
 
     /// Expires the entries of `slot` that are due. Removes all of them first, because an expiry can add and remove
     /// entries.
     private func visit(slot: Int, now: NIODeadline) {
-        guard occupied[slot >> 6] & (1 << UInt64(slot & 63)) != 0 else { return }
+        guard earliest[slot] <= cursor else { return }
+        earliest[slot] = .max
         var due: [DeadlineEntry] = []
         var position = slots[slot]
         while let current = position {
             let entry = current.takeUnretainedValue()
             position = entry.nextEntry
-            if entry.due <= now { due.append(entry) }
+            if entry.due <= now {
+                due.append(entry)
+            } else {
+                earliest[slot] = min(earliest[slot], Self.tick(atOrAfter: entry.due))
+            }
         }
         for entry in due { cancel(entry) }
         for entry in due { entry.expired(now: now) }
-    }
-
-    private func nextOccupiedTick() -> UInt64? {
-        for step in 1...UInt64(Self.slotCount) {
-            let slot = Int((cursor + step) % UInt64(Self.slotCount))
-            if occupied[slot >> 6] == 0, slot & 63 != 63 { continue }
-            if occupied[slot >> 6] & (1 << UInt64(slot & 63)) != 0 { return cursor + step }
-        }
-        return nil
     }
 }
