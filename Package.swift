@@ -80,6 +80,7 @@ let package = Package(
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         .target(name: "CPlatform", linkerSettings: [.linkedLibrary("crypt")]),
         .target(name: "CCurl"),
+        .target(name: "CConsolePage", exclude: ["Page"]),
 
         // The core: no I/O of its own, no clock, no threads.
         core("Primitives", ["CPlatform"]),
@@ -94,6 +95,7 @@ let package = Package(
         core("Auth", ["Primitives", "Wire"]),
         core("StateMachine", ["Primitives", "Wire", "RaftCore", "MVCC", "Leasing", "Auth"]),
         core("EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"]),
+        core("Diagnosis", ["Primitives", "Wire", "MVCC", collections]),
         // The decisions of a member: run by the server's threads and by the simulator alike.
         core(
             "MemberCore",
@@ -141,11 +143,14 @@ let package = Package(
                 "TransportSecurity", nio, posix, logging, concurrencyHelpers, collections,
             ]),
         library(
+            "Console",
+            ["Primitives", "MVCC", "Diagnosis", "Transport", "TransportSecurity", "CConsolePage", nio, collections]),
+        library(
             "Server",
             [
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
-                "DataTransfer", "CCurl", "CZlib",
+                "DataTransfer", "Console", "Diagnosis", "CCurl", "CZlib",
                 "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections,
             ]),
         executable("martlet", ["Server", "IOInterfaces"]),
@@ -164,8 +169,7 @@ let package = Package(
             [
                 "ToolSupport", "ResourceStore", "Client", "EtcdAPI", "Transport", "TransportSecurity", "MemberCore",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
-                posix,
-                concurrencyHelpers, protobuf,
+                "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
             ]),
         executable(
             "martlet-bench",
@@ -201,6 +205,7 @@ let package = Package(
             ]),
         tests("EtcdFormatsTests", ["EtcdFormats", "IOInterfaces", "Primitives", "StateMachine", "Wire"]),
         tests("DataTransferTests", ["DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
+        tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
         tests("LeasingTests", ["Leasing", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),
         tests(
@@ -235,7 +240,7 @@ let package = Package(
             "ClientTests",
             [
                 "martletctl", "ToolSupport", "Client", "ResourceStore", "Transport", "EtcdAPI", "Primitives",
-                "DataTransfer", arguments, protobuf,
+                "DataTransfer", "Diagnosis", arguments, protobuf,
             ]),
         tests(
             "BenchTests",

@@ -56,6 +56,12 @@ package struct Authorizer {
         if !access.isRoot, !access.readable.contains(key: key, end: end) { throw .permissionDenied }
     }
 
+    /// The disjoint ranges that `caller` may read, ascending; nil with the role `root`. An open range has no end.
+    package mutating func readableRanges(of caller: Caller) throws(AuthError) -> [(start: Bytes, end: Bytes?)]? {
+        let access = try access(of: caller)
+        return access.isRoot ? nil : access.readable.bounds
+    }
+
     /// Checks that `caller` may change all keys of a range, given as in requests.
     package mutating func checkWrite(
         _ caller: Caller, key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer = .empty

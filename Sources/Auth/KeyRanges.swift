@@ -11,6 +11,8 @@ struct KeyRanges: Sendable, Equatable {
 
     private var ranges: [Range] = []
 
+    var bounds: [(start: Bytes, end: Bytes?)] { ranges.map { ($0.start, $0.end) } }
+
     /// The union of the permissions' ranges. Ranges that touch become one: together they allow a request over both.
     init(_ permissions: some Sequence<AuthPermission>) {
         let all = permissions.map { permission in

@@ -125,6 +125,24 @@ package final class EtcdClient: Sendable {
         }
     }
 
+    /// Sends a plain HTTP request to the current endpoint, with the user's token.
+    package func send(
+        _ request: HTTPClient.Request, timeout: TimeAmount
+    ) async throws(ClientError) -> HTTPClient.Answer {
+        let deadline = NIODeadline.now() + configuration.requestTimeout
+        var (request, index, token) = (request, 0, configuration.token)
+        // A single endpoint need not speak gRPC.
+        if configuration.endpoints.count > 1 || configuration.credentials != nil {
+            let (connection, current) = try await connection(until: deadline)
+            (index, token) = (current, try await metadata(connection, until: deadline).first?.1)
+        }
+        if let token { request.headers.append(("Authorization", token)) }
+        let answer = try await HTTPClient.send(
+            request, to: configuration.endpoints[index], tls: configuration.tls, timeout: timeout, group: group)
+        if answer.status == 401 { state.withLockedValue { $0.token = nil } }
+        return answer
+    }
+
     /// Opens a stream of messages in both directions at the first endpoint that accepts it.
     ///
     /// - Parameter requiresLeader: the stream fails when its member loses the leader, instead of staying open and

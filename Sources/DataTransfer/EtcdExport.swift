@@ -12,7 +12,9 @@ package enum EtcdExport {
     /// Returns nil if the directory is etcd's already.
     ///
     /// - Parameter logDirectory: `--wal-dir`; empty if the log is in the data directory.
-    package static func run(directory: String, logDirectory: String) throws -> Conversion? {
+    package static func run(
+        directory: String, logDirectory: String, progress: TransferProgress = { _, _, _ in }
+    ) throws -> Conversion? {
         let files = SystemFileSystem()
         let storePath = "\(directory)/store/\(SnapshotInstall.storeFileName)"
         let noData = TransferError("\(directory) is not a data directory of Martlet")
@@ -29,12 +31,13 @@ package enum EtcdExport {
         let change = DirectorySwitch(.toEtcd, directory: directory, logDirectory: logDirectory)
         var result = Conversion()
         let kept = try change.run {
+            progress("opening the store", 0, nil)
             let backend = try LMDBBackend.open(path: storePath)
             defer { backend.close() }
             let member = try open(backend, logDirectory: logDirectory.isEmpty ? directory + "/wal" : logDirectory)
             try EtcdDirectory.write(
                 member.state, entries: member.undecided, hardState: member.hardState, snapDirectory: change.newStore,
-                logDirectory: change.newLog, files)
+                logDirectory: change.newLog, files, progress: { progress("writing", $0, $1) })
             for path in [parentDirectory(of: change.newStore), change.newLog] { try giveToOwner(of: storePath, path) }
             result.describe(member)
         }

@@ -24,14 +24,16 @@ package struct SavedSnapshot {
     private let file: any File
     private let content: Content
     private let checksHash: Bool
+    private let progress: TransferProgress
 
     package var hasEtcdFormat: Bool { if case .etcd = content { true } else { false } }
 
     /// - Parameter checksHash: False to accept a missing or wrong SHA-256. The format's own checks always run.
-    package init(path: String, checksHash: Bool) throws {
+    package init(path: String, checksHash: Bool, progress: @escaping TransferProgress = { _, _, _ in }) throws {
         let file = try Self.open(path, operation: "open")
         self.file = file
         self.checksHash = checksHash
+        self.progress = progress
         let head = try file.read(count: SnapshotFormat.headerBytes, at: 0)
         let isOwn = head.withUnsafeBytes(SnapshotFormat.isSnapshot)
         let isStore = head.array.dropFirst(16).starts(with: Self.storeMagic)
@@ -56,7 +58,7 @@ package struct SavedSnapshot {
             image = Self.image(try Self.writer(backend).header)
             guard image.appliedIndex > .zero else { throw TransferError("\(path) holds no data") }
         } else {
-            if checksHash { try forEachPiece(of: Self.pieces(file)) { _ in }.finish() }
+            if checksHash { try forEachPiece(of: Self.pieces(file, "verifying", progress)) { _ in }.finish() }
             let store = try EtcdStore(file)
             content = .etcd(store)
             image = DataDirectoryRestore.Image(
@@ -68,6 +70,7 @@ package struct SavedSnapshot {
     /// Creates the data directory of a new member. Leaves no files behind if it fails.
     package func restore(_ plan: DataDirectoryRestore.Plan) throws -> DataDirectoryRestore.Result {
         let files = SystemFileSystem()
+        progress("preparing", 0, nil)
         let directory = plan.dataDirectory
         let part = DataDirectoryRestore.partDirectory(in: directory)
         let created = [directory + "/wal", plan.walDirectory, part, directory].filter {
@@ -98,16 +101,24 @@ package struct SavedSnapshot {
     }
 
     private func copy(into backend: any Backend, adjusting adjust: DataDirectoryRestore.Adjustment) throws {
+        progress("copying", 0, nil)
+        defer { progress("opening the store", 0, nil) }
         try Self.naming(file.path) {
             switch content {
-            case .etcd(let store): try store.copy(into: backend, adjusting: adjust)
+            case .etcd(let store):
+                try store.copy(into: backend, progress: { progress("copying", $0, store.sizeBytes) }, adjusting: adjust)
             case .store(let source, _):
                 let (writer, restore) = (try Self.writer(source), try SnapshotRestore(into: backend))
-                while let chunk = try writer.nextChunk(compressing: false) { try restore.append(chunk) }
+                var doneBytes = 0
+                while let chunk = try writer.nextChunk(compressing: false) {
+                    try restore.append(chunk)
+                    doneBytes += chunk.count
+                    progress("copying", doneBytes, writer.remainingBytes.map { doneBytes + Int($0) })
+                }
                 _ = try restore.finish(adjusting: adjust)
             case .martlet:
                 let restore = try SnapshotRestore(into: backend)
-                let trailer = try forEachPiece(of: Self.pieces(file)) { try restore.append($0) }
+                let trailer = try forEachPiece(of: Self.pieces(file, "copying", progress)) { try restore.append($0) }
                 // The format's own checksums come first, because their errors name the place of the damage.
                 _ = try restore.finish(adjusting: adjust)
                 if checksHash { try trailer.finish() }
@@ -125,6 +136,16 @@ package struct SavedSnapshot {
     }
 
     static func pieces(_ file: any File) -> (Int) throws -> Bytes { { try file.read(count: pieceBytes, at: $0) } }
+
+    private static func pieces(
+        _ file: any File, _ step: String, _ progress: @escaping TransferProgress
+    ) throws -> (Int) throws -> Bytes {
+        let sizeBytes = try file.size()
+        return { offset in
+            progress(step, offset, sizeBytes)
+            return try pieces(file)(offset)
+        }
+    }
 
     /// Adds the path to errors of the stream.
     static func naming<R>(_ path: String, _ body: () throws -> R) throws -> R {

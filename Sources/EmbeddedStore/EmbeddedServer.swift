@@ -34,6 +34,7 @@ final class EmbeddedServer: Sendable {
             let temporary = try TemporaryDirectory(in: options.storage == .memory ? memoryFolder : nil)
             let folder = temporary.path
             var configuration = Server.ServerConfiguration()
+            configuration.servesConsole = false
             switch options.storage {
             case .memory:
                 configuration.dataDirectory = folder + "/data"

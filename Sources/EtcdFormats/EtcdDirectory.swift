@@ -98,7 +98,7 @@ package struct EtcdDirectory {
     ///   - entries: The rest of the log, in Martlet's encoding.
     package static func write(
         _ state: StateMachine, entries: [Entry], hardState: HardState, snapDirectory: String, logDirectory: String,
-        _ fileSystem: any FileSystem
+        _ fileSystem: any FileSystem, progress: (_ doneBytes: Int, _ totalBytes: Int?) -> Void = { _, _ in }
     ) throws {
         let entries = try entries.map(EtcdEntries.toEtcd)
         let hasAlarm = state.published.withLock { $0.alarms.contains { $0.kind != .diskFull } }
@@ -110,7 +110,13 @@ package struct EtcdDirectory {
         let members = try StateMachine.members(in: state.store)
         let applied = EntryID(term: state.store.appliedTerm, index: state.store.appliedIndex)
         let writer = try EtcdStoreWriter(reader: try state.store.makeImageReader(), storageVersion: nil)
-        try fileSystem.create(snapDirectory + "/db") { try writer.nextChunk() }
+        var doneBytes = 0
+        try fileSystem.create(snapDirectory + "/db") {
+            let chunk = try writer.nextChunk()
+            doneBytes += chunk?.count ?? 0
+            progress(doneBytes, writer.remainingBytes.map { doneBytes + Int($0) })
+            return chunk
+        }
         try EtcdMemberSnapshot(members: members).write(in: snapDirectory, at: applied, fileSystem)
         try EtcdLog.write(
             in: logDirectory, fileSystem, identity: state.identity, members: members, start: applied, entries: entries,

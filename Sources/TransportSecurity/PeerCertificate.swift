@@ -33,6 +33,13 @@ package struct PeerCertificate: Sendable, Equatable {
         return dnsNames.contains { HostName.matches(pattern: $0, host: host) }
     }
 
+    /// The `notAfter` of each certificate in a PEM file.
+    package static func ends(inFile path: String) throws(TLSError) -> [Int64] {
+        let certificates = try TLSContext.certificates(inFile: path)
+        defer { certificates.forEach { X509_free($0) } }
+        return certificates.compactMap { seconds(X509_get0_notAfter($0)) }
+    }
+
     /// Copies a certificate that OpenSSL owns. Throws `certificate` if its dates or its encoding cannot be read.
     init(_ certificate: OpaquePointer) throws(TLSError) {
         commonName = Self.commonName(of: certificate)

@@ -7,7 +7,7 @@ import Primitives
 /// New ranges are kept apart, and the array is rebuilt only when there are many of them. Creating and canceling a watch
 /// therefore takes amortized O(log groups).
 struct RangeMatcher {
-    private var groups: [WatchRange: WatcherGroup] = [:]
+    private(set) var groups: [WatchRange: WatcherGroup] = [:]
     private var singleKeys: [Bytes: WatcherGroup] = [:]
     private var tree = IntervalTree()
     private var recent: [WatcherGroup] = []

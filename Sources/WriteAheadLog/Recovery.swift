@@ -36,9 +36,8 @@ struct Recovery {
         self.options = options
     }
 
-    mutating func run(
-        expecting: WALMetadata?
-    ) throws(Failure) -> (log: WriteAheadLog, recovered: WALRecovered) {
+    /// Reads and checks all segments without changing them.
+    mutating func examine(expecting: WALMetadata?) throws(Failure) -> WALExamination {
         mark = try io { () throws(IOError) in try SyncMark.read(in: directory, fileSystem) }
         for name in try segmentNames() {
             let (segment, checksum) = try openSegment(name, expecting: expecting)
@@ -60,7 +59,17 @@ struct Recovery {
         var tail = TailExamination(reader, at: offset, isRecycled: last.header.isRecycled)
         let tornBytes = try tail.run(last)
         try checkResult(last)
-        try repair(last, tornBytes: tornBytes, reader)
+        return WALExamination(
+            metadata: last.header.metadata, lastIndex: map.last, term: map.term(at: after),
+            entryCount: entries.count, tornBytes: tornBytes)
+    }
+
+    mutating func run(
+        expecting: WALMetadata?
+    ) throws(Failure) -> (log: WriteAheadLog, recovered: WALRecovered) {
+        let tornBytes = try examine(expecting: expecting).tornBytes
+        let last = segments[segments.count - 1]
+        try repair(last, tornBytes: tornBytes, SegmentReader(last.file, size: last.size, salt: last.salt))
         let log = WriteAheadLog(
             fileSystem, directory, options, last.header, segments: segments, map: map, hardState: hardState,
             offset: offset, chain: chain)

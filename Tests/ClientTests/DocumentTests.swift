@@ -13,6 +13,7 @@ import Testing
     private static func documents() throws -> [(path: String, text: String)] {
         var paths = ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "manifests/README.md", "conformance/README.md"]
         paths += try FileManager.default.contentsOfDirectory(atPath: root.path + "/docs").sorted().map { "docs/" + $0 }
+            .filter { $0.hasSuffix(".md") }
         return try paths.map { ($0, try String(contentsOf: root.appending(path: $0), encoding: .utf8)) }
     }
 

@@ -1,3 +1,4 @@
+import Diagnosis
 import EtcdAPI
 import Primitives
 import Testing

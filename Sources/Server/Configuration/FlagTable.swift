@@ -52,6 +52,7 @@ enum FlagTable {
 
     private static let http: [Flag] = [
         .boolean("enable-grpc-gateway", "serve the API as JSON over HTTP", \.servesJSON),
+        .boolean("enable-console", "serve a read-only web page at /console", \.servesConsole),
         .names("cors", "ORIGIN,...", "origins of web pages that may use HTTP; * for all", \.allowedOrigins),
         .names(
             "host-whitelist", "NAME,...", "host names under which clients may use HTTP without TLS; * for all",

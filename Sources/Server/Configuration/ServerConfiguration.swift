@@ -72,6 +72,7 @@ package struct ServerConfiguration: Sendable {
     package var allowedOrigins: Set<String> = ["*"]
     package var allowedHosts: Set<String> = ["*"]
     package var servesJSON = true
+    package var servesConsole = true
 
     // Client TLS.
     package var certificateFile = ""

@@ -25,6 +25,7 @@ struct Gateway {
         let call = LocalCall(
             called, to: dispatcher, eventLoop: reply.eventLoop, metadata: Self.metadata(request), connection: nil
         ) { answer.advance() }
+        call.origin = request.connection
         var messages = JSONRequestReader([UInt8](request.body.readableBytesView), type: types.request)
         answer.begin(call) { () throws(RPCStatus) -> Bytes? in
             do throws(JSONError) { return try messages.next() } catch {

@@ -14,9 +14,17 @@ struct HTTPAccess {
 
     /// False: the request has been refused. Else the answer will say whether the page that asks may read it.
     func admits(_ request: HTTPRequest, _ reply: HTTPReply) -> Bool {
-        if !request.connection.isSecure, !Self.isListed(Self.hostName(request.host), in: hosts) {
+        if !request.connection.isSecure, !Self.isListed(request.hostName, in: hosts) {
             let text = "this member is not served under the host name of the request: see --host-whitelist\n"
             reply.send(HTTPResponse(status: 421, text: text))
+            return false
+        }
+        // A browser that has a certificate for the console presents it for the requests of any site.
+        if request.connection.peerIdentity != nil, let origin = request.header("origin"), request.isCrossOrigin,
+            !origins.contains(origin)
+        {
+            let text = "a web site may use a client certificate only if --cors names its origin\n"
+            reply.send(HTTPResponse(status: 403, text: text))
             return false
         }
         let origin = Self.isListed("*", in: origins) ? "*" : request.header("origin") ?? ""
@@ -31,11 +39,5 @@ struct HTTPAccess {
 
     private static func isListed(_ name: String, in list: Set<String>) -> Bool {
         list.isEmpty || list.contains("*") || list.contains(name)
-    }
-
-    /// The host without port and brackets.
-    private static func hostName(_ host: String) -> String {
-        if host.hasPrefix("[") { return String(host.dropFirst().prefix { $0 != "]" }) }
-        return String(host.prefix { $0 != ":" })
     }
 }

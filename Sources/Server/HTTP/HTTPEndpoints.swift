@@ -46,11 +46,11 @@ final class HTTPEndpoints: HTTPResponder {
             refusal.headers.append((name: "allow", value: "GET"))
             return reply.send(refusal)
         }
-        respond(Query(request.query), reply)
+        respond(HTTPQuery(request.query), reply)
     }
 
     /// The function that answers GET on a path; nil for an unknown path.
-    private func endpoint(_ path: String) -> ((Query, HTTPReply) -> Void)? {
+    private func endpoint(_ path: String) -> ((HTTPQuery, HTTPReply) -> Void)? {
         switch path {
         case "/version": return { _, reply in reply.send(self.version()) }
         case "/debug/vars": return { _, reply in reply.send(self.variables()) }
@@ -111,7 +111,7 @@ final class HTTPEndpoints: HTTPResponder {
     }
 
     /// Answers `/health` with JSON. An active alarm makes the member unhealthy, unless the query excludes it.
-    private func health(_ query: Query, _ reply: HTTPReply) {
+    private func health(_ query: HTTPQuery, _ reply: HTTPReply) {
         if applied.isJoining { return sendHealth(ProbeCheck.joining, reply) }
         let excluded = query.values("exclude")
         // An alarm about another member's data or disk does not count, because this member serves.
@@ -153,7 +153,7 @@ final class HTTPEndpoints: HTTPResponder {
 
     /// Answers `/livez` and `/readyz` with the results of their checks. The path can select one check, and the query
     /// can exclude some.
-    private func probe(_ kind: String, only: String?, _ query: Query, _ reply: HTTPReply) {
+    private func probe(_ kind: String, only: String?, _ query: HTTPQuery, _ reply: HTTPReply) {
         let excluded = query.values("exclude")
         var names = only.map { [$0] } ?? ProbeCheck.names[kind] ?? []
         names.removeAll { excluded.contains($0) }
@@ -207,23 +207,5 @@ private enum ProbeCheck {
         // Serializable reads always succeed, because a damaged store ends the process.
         default: nil
         }
-    }
-}
-
-/// The part of a URL behind the question mark.
-private struct Query {
-    private let pairs: [(name: String, value: String?)]
-
-    init(_ text: String) {
-        pairs = text.split(separator: "&").map { part in
-            let pieces = part.split(separator: "=", maxSplits: 1).map(String.init)
-            return (pieces.first ?? "", pieces.count == 2 ? pieces[1] : nil)
-        }
-    }
-
-    func has(_ name: String) -> Bool { pairs.contains { $0.name == name } }
-    func values(_ name: String) -> [String] { pairs.filter { $0.name == name }.compactMap(\.value) }
-    func isTrue(_ name: String) -> Bool {
-        pairs.contains { $0.name == name && ($0.value == "true" || $0.value == "1") }
     }
 }

@@ -34,6 +34,8 @@ package final class Histogram: Sendable {
         sumNanoseconds.add(Int(truncatingIfNeeded: nanoseconds))
     }
 
+    var bucketCounts: [Int] { counts.map(\.current) }
+
     /// Appends the lines of this histogram; `labels` without braces, may be empty.
     func write(name: String, labels: String = "", to text: inout String) {
         var total = 0

@@ -1,4 +1,6 @@
+import Console
 import MemberCore
+package import NIOCore
 import Primitives
 import StateMachine
 import Synchronization
@@ -25,11 +27,12 @@ package final class LoopDispatcher: RPCDispatcher {
     private let leaderBound: LeaderBoundStreams
     private let raft: RaftStatus
     private let applied: AppliedStatus
+    private let activity: LoopActivity?
 
     /// - Parameter leaderBound: watches over streams that require a leader.
     init(
         services: LoopServices, authorization: Authorization, requests: LoopRequests, leaderBound: LeaderBoundStreams,
-        raft: RaftStatus, applied: AppliedStatus
+        raft: RaftStatus, applied: AppliedStatus, activity: LoopActivity?
     ) {
         self.services = services
         self.authorization = authorization
@@ -37,6 +40,7 @@ package final class LoopDispatcher: RPCDispatcher {
         self.leaderBound = leaderBound
         self.raft = raft
         self.applied = applied
+        self.activity = activity
     }
 
     package var methodCount: Int { Self.table.count }
@@ -55,6 +59,14 @@ package final class LoopDispatcher: RPCDispatcher {
         requests.linearize { [self] error in
             if let error { return call.fail(RPCStatus(error)) }
             copy.withUnsafeBytes { serveIfAdmitted(call, method, $0) }
+        }
+    }
+
+    package func unaryEnded(_ method: Transport.RPCMethod, after duration: TimeAmount) {
+        switch Wire.RPCMethod(rawValue: method.index) {
+        case .range: activity?.noteCall(isWrite: false, nanoseconds: duration.nanoseconds)
+        case .put, .deleteRange, .txn: activity?.noteCall(isWrite: true, nanoseconds: duration.nanoseconds)
+        default: break
         }
     }
 

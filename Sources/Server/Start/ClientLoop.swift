@@ -1,3 +1,5 @@
+import Console
+import Diagnosis
 import Logging
 import MVCC
 import MemberCore
@@ -33,6 +35,9 @@ final class ClientLoop {
     let watches: LoopWatches
     let dispatcher: LoopDispatcher
     let endpoints: HTTPEndpoints
+    let consoleKeys: ConsoleEndpoints.KeyAccess
+    /// Nil without the console.
+    let activity: LoopActivity?
 
     private let services: LoopServices
     private let inbox: LoopInbox
@@ -48,7 +53,7 @@ final class ClientLoop {
     init(
         inbox: LoopInbox, identities: RequestIdentities, random: PRNG, configuration: ServerConfiguration,
         tokens: TokenKind, stateMachine: StateMachine, inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus,
-        metrics: ServerMetrics, collector: MetricsCollector, logger: Logger, failStop: FailStop
+        metrics: ServerMetrics, collector: MetricsCollector, activity: LoopActivity?, logger: Logger, failStop: FailStop
     ) throws(StoreError) {
         let (store, identity) = (stateMachine.store, stateMachine.identity)
         let (raft, applied, disks) = (status.raft, status.applied, status.disks)
@@ -63,6 +68,7 @@ final class ClientLoop {
         let work = LongWork(eventLoop: inbox.eventLoop)
         self.inbox = inbox
         self.store = store
+        self.activity = activity
         requests = LoopRequests(
             eventLoop: inbox.eventLoop, identities: identities,
             limits: RequestLimits(
@@ -70,7 +76,7 @@ final class ClientLoop {
             backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: status.writes.waitingBytes),
             path: ReplicaPath(store: store, raft: raft, inboxes: inboxes), reader: reader,
             authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger, failStop: failStop,
-            pinned: pinned, work: work)
+            pinned: pinned, work: work, activity: activity)
         watches = try Self.makeWatches(inbox, work, configuration, stateMachine, status, failStop, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
         leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
@@ -117,7 +123,10 @@ final class ClientLoop {
                 passwords: PasswordHasher(cost: configuration.bcryptCost), headers: headers))
         dispatcher = LoopDispatcher(
             services: services, authorization: authorization, requests: requests, leaderBound: leaderBound, raft: raft,
-            applied: applied)
+            applied: applied, activity: activity)
+        consoleKeys = ConsoleEndpoints.KeyAccess(
+            store: ScannedStore(store, reader: reader), authorization: authorization, applied: applied,
+            dispatcher: dispatcher, work: work, failStop: failStop)
         endpoints = HTTPEndpoints(
             requests: requests, member: identity.memberID, raft: raft, applied: applied, disks: disks, alarms: alarms,
             clusterVersion: version, metrics: metrics, collector: collector)

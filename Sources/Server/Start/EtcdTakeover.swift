@@ -65,10 +65,15 @@ enum EtcdTakeover {
         let clock = SystemClock()
         let start = clock.now()
         guard let opened = try open(configuration) else { return false }
+        let (copyStart, sizeBytes) = (clock.now(), opened.source.store.sizeBytes)
         func report(copiedBytes: Int) {
-            logger.info(
-                "converting etcd's data directory",
-                metadata: ["copied-bytes": "\(copiedBytes)", "db-size-bytes": "\(opened.source.store.sizeBytes)"])
+            var metadata: Logger.Metadata = ["copied-bytes": "\(copiedBytes)", "db-size-bytes": "\(sizeBytes)"]
+            let elapsed = Double(clock.now() - copyStart) / 1e9
+            // The file's size includes free pages, which are not copied.
+            if let seconds = remainingSeconds(done: copiedBytes, total: sizeBytes, elapsedSeconds: elapsed) {
+                metadata["remaining-at-most"] = "\(Int(seconds.rounded(.up)))s"
+            }
+            logger.info("converting etcd's data directory", metadata: metadata)
         }
         report(copiedBytes: 0)
         var reported = start

@@ -1,3 +1,4 @@
+import Console
 import IOInterfaces
 import Logging
 import MVCC
@@ -24,6 +25,8 @@ struct Front {
 
     let server: GRPCServer
     private let metrics: MetricsCollector
+    /// Nil without the console.
+    let monitor: Monitor?
     /// In order of loop index.
     let loops: [NIOLoopBound<ClientLoop>]
     let addresses: [SocketAddress]
@@ -41,6 +44,7 @@ struct Front {
             configuration: configuration, stateMachine: stateMachine, peers: peers, status: status, metrics: metrics,
             logQueue: logQueue)
         let firstRequest = RequestID.firstNumber(wallClockMilliseconds: WallClock.nanoseconds() / 1_000_000)
+        let signal = configuration.servesConsole ? ActivitySignal() : nil
         var loops: [NIOLoopBound<ClientLoop>] = []
         for (index, inbox) in inboxes.loops.enumerated() {
             let random = PRNG(seed: random.next())
@@ -50,19 +54,26 @@ struct Front {
                 let loop = try ClientLoop(
                     inbox: inbox, identities: identities, random: random, configuration: configuration,
                     tokens: tokens, stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status,
-                    metrics: metrics,
-                    collector: collector, logger: logger, failStop: failStop)
+                    metrics: metrics, collector: collector, activity: signal.map(LoopActivity.init), logger: logger,
+                    failStop: failStop)
                 return NIOLoopBound(loop, eventLoop: inbox.eventLoop)
             }
             loops.append(try await loop.get())
         }
-        let server = try await makeServer(configuration, group, loops, rejections, logger)
+        let monitor = signal.map { signal in
+            let source = ConsoleSource(
+                configuration: configuration, stateMachine: stateMachine, status: status, metrics: metrics,
+                peers: peers, inboxes: inboxes, loops: loops)
+            return Monitor(source, signal: signal, on: loops[0].eventLoop)
+        }
+        let server = try await makeServer(configuration, group, loops, monitor, rejections, logger)
         collector.adopt(
             servers: [server],
             watches: loops.map { loop in { loop.eventLoop.submit { loop.value.watches.counters } } })
         do {
             let addresses = try await listen(server, security, configuration, logger)
-            return Front(server: server, metrics: collector, loops: loops, addresses: addresses)
+            monitor?.start()
+            return Front(server: server, metrics: collector, monitor: monitor, loops: loops, addresses: addresses)
         } catch {
             await server.shutdown(gracePeriod: .zero)
             throw error
@@ -71,7 +82,7 @@ struct Front {
 
     private static func makeServer(
         _ configuration: ServerConfiguration, _ group: MultiThreadedEventLoopGroup,
-        _ loops: [NIOLoopBound<ClientLoop>], _ rejections: RejectionLog, _ logger: Logger
+        _ loops: [NIOLoopBound<ClientLoop>], _ monitor: Monitor?, _ rejections: RejectionLog, _ logger: Logger
     ) async throws -> GRPCServer {
         let loops = Dictionary(uniqueKeysWithValues: loops.map { (ObjectIdentifier($0.eventLoop), $0) })
         return try await GRPCServer.make(
@@ -81,9 +92,18 @@ struct Front {
                 // With addresses of its own, plain HTTP is not served on those for gRPC.
                 if listener == ListenerName.client, !configuration.listenClientHTTPURLs.isEmpty { return nil }
                 let loop = loops[ObjectIdentifier(eventLoop)]!.value
-                if listener == ListenerName.metrics { return loop.endpoints }
-                return ClientEndpoints(
-                    configuration: configuration, dispatcher: loop.dispatcher, endpoints: loop.endpoints)
+                let endpoints: any HTTPResponder =
+                    listener == ListenerName.metrics
+                    ? loop.endpoints
+                    : ClientEndpoints(
+                        configuration: configuration, dispatcher: loop.dispatcher, endpoints: loop.endpoints)
+                guard let monitor else { return endpoints }
+                // The console shows keys only where gRPC or the gateway would show them too.
+                let servesKeys =
+                    listener == ListenerName.client || (listener == ListenerName.clientHTTP && configuration.servesJSON)
+                return ConsoleEndpoints(
+                    monitor: monitor, policy: BrowserPolicy(configuration), keys: servesKeys ? loop.consoleKeys : nil,
+                    others: endpoints)
             })
     }
 
@@ -114,6 +134,7 @@ struct Front {
     /// end of the event loops.
     func finish() async {
         await metrics.finish()
+        try? await monitor?.stop().get()
         for loop in loops { try? await loop.eventLoop.submit { loop.value.stop() }.get() }
     }
 

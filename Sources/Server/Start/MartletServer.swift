@@ -155,6 +155,7 @@ package final class MartletServer: Sendable {
                 configuration: configuration, group: group, security: clientSecurity, tokens: tokens,
                 stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status, metrics: metrics,
                 rejections: rejections, logger: logger, logQueue: logQueue, failStop: failStop, random: &random)
+            side.adopt(monitor: front.monitor)
             if status.applied.isJoining {
                 logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
             } else {

@@ -1,3 +1,5 @@
+import Console
+import Diagnosis
 import IOInterfaces
 import Logging
 import MVCC
@@ -31,6 +33,8 @@ final class PeerSide: PeerDelegate {
     private let timers: any EventLoop
     /// The event loop that answers forwarded requests; nil before clients are served.
     private let loop = Mutex<NIOLoopBound<ClientLoop>?>(nil)
+    /// Answers other members' consoles; nil without a console.
+    private let monitor = Mutex<Monitor?>(nil)
     /// A complete snapshot waits for the restart that installs it. Until then the member takes no other snapshot and
     /// answers no messages, because its state is out of date.
     private let hasSnapshot = Atomic<Bool>(false)
@@ -132,6 +136,8 @@ final class PeerSide: PeerDelegate {
 
     /// Sets the event loop that answers forwarded requests. Called once, when clients are served.
     func adopt(loop client: NIOLoopBound<ClientLoop>) { loop.withLock { $0 = client } }
+
+    func adopt(monitor new: Monitor?) { monitor.withLock { $0 = new } }
 
     // MARK: Messages
 
@@ -236,6 +242,9 @@ final class PeerSide: PeerDelegate {
     ) {
         if method == CompactionHashCheck.method {
             return reply(.success(StateHashMark.encode(CompactionComparison.marks(of: stateMachine.store))))
+        }
+        if method == ConsoleSource.method, let monitor = monitor.withLock({ $0 }) {
+            return monitor.member().whenSuccess { reply(.success(Bytes($0.json))) }
         }
         guard let request = LeaderRequest(rawValue: method) else {
             return reply(.failure(RPCStatus(.unimplemented, "peer call \(method) is not known")))

@@ -30,7 +30,7 @@ package struct PipelineSecurity: Sendable {
     }
 }
 
-/// The connection of a call or an HTTP request. Immutable.
+/// The connection of a call or an HTTP request.
 package final class ConnectionInfo: Sendable {
     package let remoteAddress: SocketAddress?
     package let localAddress: SocketAddress?
@@ -40,6 +40,8 @@ package final class ConnectionInfo: Sendable {
     package let peerIdentity: (any Sendable)?
     /// The name of the listener that accepted the connection.
     package let listener: String
+    /// A number by which the application finds its data for the connection. Owner: the connection's event loop.
+    @exclusivity(unchecked) package nonisolated(unsafe) var tag = 0
 
     init(
         remoteAddress: SocketAddress?, localAddress: SocketAddress?, isSecure: Bool, peerIdentity: (any Sendable)?,

@@ -23,6 +23,8 @@ package final class LocalCall {
 
     /// The client's connection, for services that want to know its user.
     let connection: ConnectionInfo?
+    /// See `RPCCall.origin`.
+    package var origin: ConnectionInfo?
     private let call: RPCCall
     private let dispatcher: any RPCDispatcher
     private var answerReady: (() -> Void)?
@@ -52,9 +54,11 @@ package final class LocalCall {
     ) {
         self.dispatcher = dispatcher
         self.connection = connection
+        origin = connection
         self.answerReady = answerReady
         call = RPCCall(eventLoop: eventLoop)
         call.method = method
+        call.startedAt = eventLoop.now
         for field in metadata {
             Bytes(utf8: field.name).withUnsafeBytes { name in
                 Bytes(utf8: field.value).withUnsafeBytes { call.request.append(name: name, value: $0) }
@@ -161,6 +165,7 @@ package final class LocalCall {
         nextRequest = nil
         call.handler = nil
         call.local = nil
+        if call.method.kind == .unary { dispatcher.unaryEnded(call.method, after: call.eventLoop.now - call.startedAt) }
         add(.end(status))
     }
 

@@ -68,6 +68,9 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     /// The connection of the client; nil when the call has ended, and for a call within the process that names none.
     package var connection: ConnectionInfo? { server?.info ?? local?.connection }
 
+    /// The connection that has caused the call, for statistics. Its certificate must not authorise the call.
+    package var origin: ConnectionInfo? { server?.info ?? local?.origin }
+
     /// True if a response can still be sent.
     package var isLive: Bool { !isFinished && (server != nil || local != nil) }
 

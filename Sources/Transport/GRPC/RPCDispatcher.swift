@@ -20,6 +20,9 @@ package protocol RPCDispatcher: AnyObject {
     /// Called when a unary call without a response was cancelled, passed its deadline or lost its connection.
     func unaryCancelled(_ call: RPCCall)
 
+    /// Called at the end of every unary call, with the time since its headers arrived.
+    func unaryEnded(_ method: RPCMethod, after duration: TimeAmount)
+
     /// Called when a streaming call begins. Return nil to refuse it; the client then gets UNIMPLEMENTED, or the status
     /// passed to `call.fail`.
     func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)?
@@ -27,6 +30,7 @@ package protocol RPCDispatcher: AnyObject {
 
 extension RPCDispatcher {
     package func unaryCancelled(_ call: RPCCall) {}
+    package func unaryEnded(_ method: RPCMethod, after duration: TimeAmount) {}
 }
 
 /// The application's side of a streaming call. It is used on the event loop only. The call retains it until the call

@@ -18,6 +18,18 @@ package struct HTTPRequest: Sendable {
     /// The first value of a header. `name` is in lower case.
     package func header(_ name: String) -> String? { headers.first { $0.name == name }?.value }
 
+    /// The host without port and brackets.
+    package var hostName: String {
+        if host.hasPrefix("[") { return String(host.dropFirst().prefix { $0 != "]" }) }
+        return String(host.prefix { $0 != ":" })
+    }
+
+    /// True if a browser says that a page of another origin has made the request.
+    package var isCrossOrigin: Bool {
+        if let site = header("sec-fetch-site") { return site != "same-origin" && site != "none" }
+        return header("origin").map { $0 != (connection.isSecure ? "https://" : "http://") + host } ?? false
+    }
+
     /// Splits a request target at its `?`.
     static func split(target: String) -> (path: String, query: String) {
         guard let mark = target.utf8.firstIndex(of: UInt8(ascii: "?")) else { return (target, "") }

@@ -409,6 +409,7 @@ final class ServerConnection: HTTP2Session {
         loop.counters.streamsClosed += 1
         if call.isStarted {
             loop.counters.handled[call.method.index * RPCCode.allCases.count + call.status.code.rawValue] += 1
+            if call.method.kind == .unary { loop.dispatcher.unaryEnded(call.method, after: now - call.startedAt) }
             if now - call.startedAt > loop.configuration.slowCallTime, call.method.kind == .unary {
                 loop.configuration.onSlowCall?(
                     SlowCall(

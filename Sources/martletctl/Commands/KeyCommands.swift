@@ -3,6 +3,7 @@ import Client
 import EtcdAPI
 import FoundationEssentials
 import ToolSupport
+import Transport
 
 /// The arguments and flags of `get`.
 struct GetArguments: ParsableArguments {
@@ -252,7 +253,25 @@ struct DeleteCommand: AsyncParsableCommand {
     func run() async throws {
         let request = try arguments.request()
         let printer = try global.printer()
-        let response = try await global.session { client in try await client.deleteRange(request) }
+        let response = try await global.session { client in
+            let progress = ProgressDisplay(global)
+            defer { progress.end() }
+            // The deletion is one atomic request, so only its size and its duration can be shown.
+            let observer =
+                request.rangeEnd.isEmpty
+                ? nil
+                : progress.observe {
+                    progress.update("deleting")
+                    try await Task.pause(for: .milliseconds(200))
+                    var keys = Etcdserverpb_RangeRequest()
+                    (keys.key, keys.rangeEnd) = (request.key, request.rangeEnd)
+                    (keys.countOnly, keys.serializable) = (true, true)
+                    let count = try await client.range(keys).count
+                    if count > 0 { progress.update("deleting", total: Int(count), unit: "keys") }
+                }
+            defer { observer?.cancel() }
+            return try await client.deleteRange(request)
+        }
         Output.write(try printer.delete(response))
     }
 }

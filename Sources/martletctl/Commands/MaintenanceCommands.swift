@@ -3,6 +3,7 @@ import Client
 import EtcdAPI
 import IOInterfaces
 import ToolSupport
+import Transport
 
 struct AlarmCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -82,7 +83,7 @@ struct DefragCommand: AsyncParsableCommand {
         var hasFailed = false
         for endpoint in try await selectedEndpoints(global, isCluster: cluster) {
             do {
-                _ = try await global.withClient(endpoints: [endpoint]) { client in try await client.defragment() }
+                try await global.withClient(endpoints: [endpoint], defragment)
                 Output.write(Array("Finished defragmenting etcd member[\(endpoint)]\n".utf8))
             } catch let error as ClientError {
                 hasFailed = true
@@ -90,6 +91,24 @@ struct DefragCommand: AsyncParsableCommand {
             }
         }
         if hasFailed { throw CommandError.failure("") }
+    }
+
+    /// Martlet's file shrinks during the call, which gives the progress. etcd's shrinks only at the end.
+    private func defragment(_ client: EtcdClient) async throws {
+        let progress = ProgressDisplay(global)
+        defer { progress.end() }
+        progress.update("defragmenting")
+        let observer = progress.observe {
+            let before = try await client.status().dbSize
+            while !Task.isCancelled {
+                try await Task.pause(for: .milliseconds(250))
+                let now = try await client.status()
+                progress.update(
+                    "defragmenting", done: Int(max(0, before - now.dbSize)), total: Int(before - now.dbSizeInUse))
+            }
+        }
+        defer { observer?.cancel() }
+        _ = try await client.defragment()
     }
 }
 

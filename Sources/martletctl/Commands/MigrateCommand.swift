@@ -26,7 +26,11 @@ struct MigrateToEtcdCommand: ParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
-        let result = try failingCommand { try EtcdExport.run(directory: dataDir, logDirectory: walDir) }
+        let result = try global.showingProgress { progress in
+            try failingCommand {
+                try EtcdExport.run(directory: dataDir, logDirectory: walDir, progress: progress.transfer)
+            }
+        }
         var text = "\(dataDir) is ready for etcd"
         if let result {
             text += " at revision \(result.revision). Martlet's files are in \(result.keptDirectory)"

@@ -48,9 +48,15 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
         try await global.session { client in
             let stream = try await client.snapshot(isCompressed: format == .martlet)
             let file = try failingCommand { try SnapshotFile(partOf: path) }
+            let progress = ProgressDisplay(global)
+            defer { progress.end() }
+            progress.update("saving")
+            var doneBytes = 0
             do {
                 for try await part in stream {
                     try failingCommand { try part.blob.withUnsafeBytes { try file.append($0) } }
+                    doneBytes += part.blob.count
+                    progress.update("saving", done: doneBytes, total: doneBytes &+ Int(clamping: part.remainingBytes))
                 }
                 try failingCommand(file.finish)
             } catch {

@@ -41,8 +41,10 @@ struct SnapshotConvertCommand: ParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
+        let progress = ProgressDisplay(global)
+        defer { progress.end() }
         try failingCommand {
-            let saved = try SavedSnapshot(path: file, checksHash: !skipHashCheck)
+            let saved = try SavedSnapshot(path: file, checksHash: !skipHashCheck, progress: progress.transfer)
             let format = format ?? (saved.hasEtcdFormat ? .martlet : .etcd)
             let target = try SnapshotFile(partOf: newFile)
             try saved.withStore(in: parentDirectory(of: newFile)) { store in
@@ -50,10 +52,17 @@ struct SnapshotConvertCommand: ParsableCommand {
                     clusterID: saved.image.clusterID, memberID: saved.image.memberID)
                 let stream = try SnapshotStream(
                     format == .etcd ? .etcd(storageVersion: nil) : own, reader: try store.makeImageReader())
-                while let chunk = try stream.nextChunk() { try chunk.withUnsafeBytes(target.append) }
+                var doneBytes = 0
+                while let chunk = try stream.nextChunk() {
+                    try chunk.withUnsafeBytes(target.append)
+                    doneBytes += chunk.count
+                    let rest = stream.isFinished ? 0 : stream.remainingBytes
+                    progress.update(
+                        "writing", done: doneBytes, total: rest.map { doneBytes + Int($0) })
+                }
             }
             try target.finish()
-            Output.write(Array("Snapshot saved at \(newFile) in the format \(format.rawValue)\n".utf8))
+            progress.print("Snapshot saved at \(newFile) in the format \(format.rawValue)\n")
         }
     }
 }

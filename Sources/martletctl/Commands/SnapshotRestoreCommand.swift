@@ -87,7 +87,11 @@ struct SnapshotRestoreCommand: ParsableCommand {
             dataDirectory: Self.withoutSlashes(dataDir), members: cluster.members.map(member), memberID: own.id,
             revisionBump: bump, marksCompacted: marks, salt: random.next())
         plan.walDirectory = Self.withoutSlashes(walDir)
-        let result = try failingCommand { try SavedSnapshot(path: words[0], checksHash: !skipHashCheck).restore(plan) }
+        let result = try global.showingProgress { progress in
+            try failingCommand {
+                try SavedSnapshot(path: words[0], checksHash: !skipHashCheck, progress: progress.transfer).restore(plan)
+            }
+        }
         var text =
             "Snapshot restored to \(plan.dataDirectory): member \(own.id.rawValue.hex()) of cluster "
             + "\(result.clusterID.hex()), revision \(result.currentRevision)"

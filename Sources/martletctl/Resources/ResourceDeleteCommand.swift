@@ -55,13 +55,17 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
             ? [] : try Manifests.read(manifests.filename, standardInput: { StandardInput.readAll() })
         try await global.store(options) { store, _ in
             var problems: [String] = []
-            for target in try await targets(store, files) {
+            let targets = try await targets(store, files)
+            let progress = ProgressDisplay(global)
+            defer { progress.end() }
+            for (done, target) in targets.enumerated() {
+                progress.update("deleting", done: done, total: targets.count, unit: "objects")
                 let objects = store.objects(target.resource, codec: OpaqueCodec())
                 do {
                     let gone = try await objects.delete(
                         target.name, namespace: target.namespace, preconditions: target.preconditions, validate: check)
                     let kind = gone.header?.kind ?? target.resource.name
-                    Output.write(text: "\(ApplyPlan.name(target.resource, kind, target.name)) deleted\n")
+                    progress.print("\(ApplyPlan.name(target.resource, kind, target.name)) deleted\n")
                 } catch let error as ObjectStoreError where Self.isOfOneObject(error) {
                     if error.code != .notFound || !ignoreNotFound { problems.append(error.description) }
                 } catch let error as CommandError {

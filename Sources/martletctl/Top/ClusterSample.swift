@@ -1,3 +1,4 @@
+import Diagnosis
 import EtcdAPI
 
 /// The state of one member in a sample.
@@ -5,11 +6,14 @@ struct MemberSample: Sendable {
     var member: Etcdserverpb_Member
     /// Nil when the member did not answer.
     var status: Etcdserverpb_StatusResponse?
+    /// From the member's console, or else from its status and metrics; nil when it did not answer.
+    var report: MemberReport?
+    var isMartlet = false
     /// The reason why the member did not answer; else empty.
     var error = ""
     /// Round trip time on an open connection, nanoseconds.
     var roundTripNanoseconds: Int64?
-    /// Durations of the WAL's syncs since the member's start; nil if its metrics cannot be read.
+    /// Durations of the WAL's syncs since the member's start; nil without console and metrics.
     var syncs: LatencyHistogram?
     /// Time of the answer on the monotonic clock, nanoseconds.
     var time: UInt64
@@ -20,6 +24,7 @@ struct MemberSample: Sendable {
     ) {
         self.member = member
         self.status = status
+        report = status.map(MemberReport.init)
         self.error = error
         self.roundTripNanoseconds = roundTripNanoseconds
         self.syncs = syncs

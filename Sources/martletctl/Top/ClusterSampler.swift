@@ -1,4 +1,5 @@
 import Client
+import Diagnosis
 import EtcdAPI
 import NIOConcurrencyHelpers
 import NIOCore
@@ -8,17 +9,18 @@ import ToolSupport
 /// Reads the status of all members of a cluster over connections that stay open. Owner: one task.
 final class ClusterSampler {
     /// Time limit for an answer, so that a stopped member does not delay the sample.
-    private static let answerTimeout = TimeAmount.seconds(1)
-    static let syncsMetric = "etcd_disk_wal_fsync_duration_seconds"
+    private let answerTimeout: TimeAmount
 
     private let global: GlobalOptions
-    private let seed: EtcdClient
+    /// The client of the endpoints in the options.
+    let seed: EtcdClient
     private var members: [Etcdserverpb_Member] = []
     private var clients: [UInt64: (urls: [String], client: EtcdClient)] = [:]
     /// The last connection failure of each member. It says more than a timeout.
     private let reasons = NIOLockedValueBox<[UInt64: String]>([:])
 
-    init(_ global: GlobalOptions) throws(CommandError) {
+    init(_ global: GlobalOptions, answerTimeout: TimeAmount = .seconds(1)) throws(CommandError) {
+        self.answerTimeout = answerTimeout
         self.global = global
         seed = EtcdClient(try global.clientConfiguration(), group: global.eventLoops)
     }
@@ -41,10 +43,9 @@ final class ClusterSampler {
             let isNew = clients[member.id]?.urls != member.clientUrls
             asked.append((member, await client(of: member), isNew))
         }
-        let global = global
         let samples = await withTaskGroup(of: MemberSample.self) { group in
             for (member, client, isNew) in asked {
-                group.addTask { await Self.ask(member, client, isNew: isNew, global) }
+                group.addTask { await Self.ask(member, client, isNew: isNew) }
             }
             var samples: [MemberSample] = []
             for await sample in group { samples.append(sample) }
@@ -72,7 +73,7 @@ final class ClusterSampler {
         guard !member.clientUrls.isEmpty,
             var configuration = try? global.clientConfiguration(endpoints: member.clientUrls)
         else { return nil }
-        configuration.requestTimeout = min(Self.answerTimeout, .nanoseconds(global.commandTimeout.nanoseconds))
+        configuration.requestTimeout = min(answerTimeout, .nanoseconds(global.commandTimeout.nanoseconds))
         configuration.dialTimeout = min(configuration.dialTimeout, configuration.requestTimeout)
         let (id, reasons) = (member.id, reasons)
         configuration.onConnectionFailure = { _, error in
@@ -84,7 +85,7 @@ final class ClusterSampler {
     }
 
     private static func ask(
-        _ member: Etcdserverpb_Member, _ client: EtcdClient?, isNew: Bool, _ global: GlobalOptions
+        _ member: Etcdserverpb_Member, _ client: EtcdClient?, isNew: Bool
     ) async -> MemberSample {
         var sample = MemberSample(member: member, status: nil, time: 0)
         guard let client else {
@@ -92,7 +93,6 @@ final class ClusterSampler {
             sample.time = NIODeadline.now().uptimeNanoseconds
             return sample
         }
-        async let page = metrics(of: client, global)
         do throws(ClientError) {
             // The first call makes the connection, so it does not measure the round trip.
             if isNew { _ = try await client.status() }
@@ -101,15 +101,19 @@ final class ClusterSampler {
             sample.roundTripNanoseconds = (NIODeadline.now() - start).nanoseconds
         } catch { sample.error = error.description }
         sample.time = NIODeadline.now().uptimeNanoseconds
-        sample.syncs = (await page).flatMap { LatencyHistogram(syncsMetric, in: $0) }
+        guard let status = sample.status else { return sample }
+        if let report: MemberReport = try? await client.consoleReport("member") {
+            (sample.report, sample.isMartlet, sample.time) = (report, true, NIODeadline.now().uptimeNanoseconds)
+            sample.syncs = LatencyHistogram(report.disk.syncCounts, firstBound: DiskReport.firstBoundSeconds)
+            return sample
+        }
+        sample.report = MemberReport(status)
+        let timeout = client.configuration.requestTimeout
+        if let page = try? await client.send(.init("/metrics"), timeout: timeout), page.status == 200 {
+            sample.report?.add(metrics: page)
+            sample.isMartlet = page.text.split(separator: "\n").contains { $0.hasPrefix("martlet_version") }
+            sample.syncs = LatencyHistogram(MemberReport.syncsMetric, in: page.text)
+        }
         return sample
-    }
-
-    private static func metrics(of client: EtcdClient, _ global: GlobalOptions) async -> String? {
-        guard let endpoint = client.configuration.endpoints.first else { return nil }
-        let answer = try? await HTTPClient.send(
-            .init("/metrics"), to: endpoint, tls: client.configuration.tls, timeout: answerTimeout,
-            group: global.eventLoops)
-        return answer?.status == 200 ? answer?.text : nil
     }
 }

@@ -13,8 +13,8 @@ struct TopCommand: AsyncParsableCommand {
         commandName: "top", abstract: "Show the members of a cluster live",
         discussion: """
             LAG is the number of log entries that the member has not applied. FSYNC P99 covers the last ten intervals, \
-            or with --once the time since the member started. It needs /metrics on the client URL. Press Ctrl-C to \
-            end.
+            or with --once the time since the member started. It needs /console or /metrics on the client URL. \
+            Press Ctrl-C to end.
             """)
 
     @Option(help: "Time between two updates.")

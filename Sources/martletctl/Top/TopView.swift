@@ -1,3 +1,4 @@
+import Diagnosis
 import EtcdAPI
 import Primitives
 import ToolSupport
@@ -70,16 +71,17 @@ package struct TopView: Sendable {
     private func cells(_ sample: MemberSample) -> [String] {
         let member = sample.member
         let head = [member.name.isEmpty ? "-" : member.name, member.id.hex()]
-        guard let status = sample.status else {
+        guard let status = sample.status, let report = sample.report else {
             let role = member.name.isEmpty ? "unstarted" : "down"
             let empty = [String](repeating: "-", count: Self.headings.count - 4)
             return head + [role] + empty + [sample.error]
         }
         return head + [
-            role(sample, status), "\(status.raftTerm)", "\(status.raftIndex)", "\(status.raftAppliedIndex)",
-            lag(status), GoText.humanBytes(UInt64(max(0, status.dbSize))),
-            GoText.humanBytes(UInt64(max(0, status.dbSizeInUse))), writes(sample, status), syncs(sample),
-            sample.roundTripNanoseconds.map { Self.milliseconds(Double($0) / 1e6) } ?? "-", notes(member, status),
+            role(sample, status), "\(report.term)", "\(report.commitIndex)", "\(report.appliedIndex)",
+            lag(report), GoText.humanBytes(UInt64(report.store.fileBytes)),
+            GoText.humanBytes(UInt64(report.store.fileInUseBytes)), writes(sample, report), syncs(sample),
+            sample.roundTripNanoseconds.map { Self.milliseconds(Double($0) / 1e6) } ?? "-",
+            notes(member, status, report),
         ]
     }
 
@@ -90,18 +92,17 @@ package struct TopView: Sendable {
 
     /// Number of the leader's entries that the member has not applied. The two values are from slightly different
     /// times.
-    private func lag(_ status: Etcdserverpb_StatusResponse) -> String {
-        guard let leader = now.leader?.status else { return "-" }
-        return "\(leader.raftIndex > status.raftAppliedIndex ? leader.raftIndex - status.raftAppliedIndex : 0)"
+    private func lag(_ report: MemberReport) -> String {
+        now.leader?.report.map { "\(max(0, $0.commitIndex - report.appliedIndex))" } ?? "-"
     }
 
     /// Applied revisions per second.
-    private func writes(_ sample: MemberSample, _ status: Etcdserverpb_StatusResponse) -> String {
-        guard let old = before?[sample.member.id], let oldStatus = old.status, sample.time > old.time,
-            status.header.revision >= oldStatus.header.revision
+    private func writes(_ sample: MemberSample, _ report: MemberReport) -> String {
+        guard let old = before?[sample.member.id], let oldRevision = old.report?.store.revision, sample.time > old.time,
+            report.store.revision >= oldRevision
         else { return "-" }
         let seconds = Double(sample.time - old.time) / 1e9
-        let rate = Double(status.header.revision - oldStatus.header.revision) / seconds
+        let rate = Double(report.store.revision - oldRevision) / seconds
         return rate > 0 && rate < 10 ? fixedPoint(rate, 1) : "\(Int(rate.rounded()))"
     }
 
@@ -111,21 +112,12 @@ package struct TopView: Sendable {
         return syncs.quantile(0.99).map { Self.milliseconds($0 * 1e3) } ?? "-"
     }
 
-    /// The member's alarms and errors. Every member lists the alarms of all members, as `memberID:N alarm:NAME `.
-    private func notes(_ member: Etcdserverpb_Member, _ status: Etcdserverpb_StatusResponse) -> String {
-        var notes: [String] = []
-        for error in status.errors {
-            guard error.hasPrefix("memberID:") else {
-                notes.append(error)
-                continue
-            }
-            let words = error.split(separator: " ")
-            guard words.first == "memberID:\(member.id)", words.count > 1, words[1].hasPrefix("alarm:") else {
-                continue
-            }
-            notes.append("ALARM \(words[1].dropFirst(6))")
-        }
-        return notes.joined(separator: ", ")
+    /// The member's alarms, and its other errors.
+    private func notes(
+        _ member: Etcdserverpb_Member, _ status: Etcdserverpb_StatusResponse, _ report: MemberReport
+    ) -> String {
+        let alarms = report.alarms.filter { $0.member == member.id.hex() }.map { "ALARM \($0.kind)" }
+        return (alarms + status.errors.filter { !$0.hasPrefix("memberID:") }).joined(separator: ", ")
     }
 
     // MARK: Numbers

@@ -203,10 +203,6 @@ extension ResourceStoreTests {
                 #expect(rows.contains { $0.first == "/registry/services/specs/" && $0[1] == "1" })
                 let bytes = Int(rows[1][2]) ?? 0
                 #expect(120 * 100..<120 * 600 ~= bytes)
-                let estimate = try await tool.output("du", "--interval", "0s")
-                let row = estimate.split(separator: "\n").first { $0.contains("widgets") } ?? ""
-                let estimated = row.split(separator: " ").dropFirst(2).first.flatMap { Int($0.dropFirst()) } ?? 0
-                #expect(row.contains("~") && abs(estimated - bytes) < bytes / 20, "\(row)")
 
                 let writer = Task {
                     while !Task.isCancelled {

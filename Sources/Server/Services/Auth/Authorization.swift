@@ -50,26 +50,41 @@ final class Authorization {
     /// - Throws: `.auth(.invalidToken)`.
     func caller(of call: RPCCall) throws(RequestError) -> Caller {
         guard isEnabled else { return .anonymous }
-        let revision = auth.revision.load(ordering: .acquiring)
-        if let token = Self.token(of: call).map({ Bytes(copying: $0) }) {
-            switch tokens {
-            case .simple:
-                guard let user = auth.tokens.user(of: token, now: clock.now()) else { throw .auth(.invalidToken) }
-                return Caller(name: user, revision: revision)
-            case .jwt(let tokens):
-                guard let caller = knownJWTs.caller(of: token, tokens) else { throw .auth(.invalidToken) }
-                return caller
-            }
-        }
+        if let token = Self.token(of: call) { return try caller(withToken: Bytes(copying: token)) }
         // The gateway's own certificate must not count as its client's. Source: etcd.
-        guard acceptsCertificates, call.metadata("grpcgateway-accept") == nil,
-            let certificate = call.connection?.peerIdentity as? PeerCertificate
-        else { return .anonymous }
+        return call.metadata("grpcgateway-accept") == nil ? caller(certifiedBy: call.connection) : .anonymous
+    }
+
+    /// The user of a request to the console. Called while authentication is enabled.
+    func caller(of request: HTTPRequest) throws(RequestError) -> Caller {
+        guard let header = request.header("authorization") else { return caller(certifiedBy: request.connection) }
+        return try caller(withToken: Bytes(utf8: header).withUnsafeBytes { Bytes(copying: Self.withoutScheme($0)) })
+    }
+
+    private func caller(withToken token: Bytes) throws(RequestError) -> Caller {
+        let revision = auth.revision.load(ordering: .acquiring)
+        switch tokens {
+        case .simple:
+            guard let user = auth.tokens.user(of: token, now: clock.now()) else { throw .auth(.invalidToken) }
+            return Caller(name: user, revision: revision)
+        case .jwt(let tokens):
+            guard let caller = knownJWTs.caller(of: token, tokens) else { throw .auth(.invalidToken) }
+            return caller
+        }
+    }
+
+    private func caller(certifiedBy connection: ConnectionInfo?) -> Caller {
+        guard acceptsCertificates, let certificate = connection?.peerIdentity as? PeerCertificate else {
+            return .anonymous
+        }
         return permissions.caller(named: Bytes(utf8: certificate.commonName))
     }
 
     private static func token(of call: RPCCall) -> UnsafeRawBufferPointer? {
-        guard let text = call.metadataBytes("token") ?? call.metadataBytes("authorization") else { return nil }
+        (call.metadataBytes("token") ?? call.metadataBytes("authorization")).map(withoutScheme)
+    }
+
+    private static func withoutScheme(_ text: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         let prefix = "Bearer ".utf8
         return text.starts(with: prefix) ? UnsafeRawBufferPointer(rebasing: text[prefix.count...]) : text
     }

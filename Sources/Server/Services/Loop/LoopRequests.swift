@@ -1,4 +1,5 @@
 import Auth
+import Console
 import Logging
 import MVCC
 import MemberCore
@@ -35,6 +36,7 @@ final class LoopRequests {
     private let failStop: FailStop
     private let pinned: PinnedAnswers
     private let work: LongWork
+    private let activity: LoopActivity?
     private var pending: PendingRequests<Waiter>
     private var watchesBacklog = false
 
@@ -44,7 +46,7 @@ final class LoopRequests {
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
         path: ReplicaPath, reader: StoreReader, authorization: Authorization, slowReads: Counter, logger: Logger,
-        failStop: FailStop, pinned: PinnedAnswers, work: LongWork
+        failStop: FailStop, pinned: PinnedAnswers, work: LongWork, activity: LoopActivity?
     ) {
         self.eventLoop = eventLoop
         self.path = path
@@ -55,6 +57,7 @@ final class LoopRequests {
         self.failStop = failStop
         self.pinned = pinned
         self.work = work
+        self.activity = activity
         pending = PendingRequests(identities: identities, limits: limits, backlog: backlog)
     }
 
@@ -74,6 +77,7 @@ final class LoopRequests {
     func propose(_ call: RPCCall, fieldNumber: UInt32, body: UnsafeRawBufferPointer) {
         do throws(RequestError) {
             let caller = try authorization.caller(of: call)
+            activity?.noteWrite(from: call.origin, user: caller.name, bytes: body.count)
             if let error = propose(fieldNumber, body, by: caller, for: .call(call)) { throw error }
         } catch {
             call.fail(RPCStatus(error))

@@ -36,6 +36,7 @@ final class LoopWatches {
     }
 
     var counters: WatchCounters { hub.counters }
+    var watchedKeys: [(key: Bytes, watchers: Int)] { hub.watchedKeys }
 
     /// Opens a stream.
     ///

@@ -1,10 +1,19 @@
-/// A histogram of a member's `/metrics` page. Format: Prometheus text with one `name{labels} value` on each line.
-struct LatencyHistogram: Sendable, Equatable {
+/// A distribution of durations.
+package struct LatencyHistogram: Sendable, Equatable {
     /// Ascending upper bounds, seconds, each with the number of values up to it. The last bound is infinite.
     private(set) var buckets: [(bound: Double, count: Double)] = []
 
-    /// Reads the histogram `name` of a page; nil when the page has none.
-    init?(_ name: String, in page: String) {
+    /// Takes the counts of buckets whose bounds double. The last bucket has no bound.
+    package init(_ counts: [Int], firstBound: Double) {
+        var bound = firstBound
+        for count in counts {
+            buckets.append((buckets.count == counts.count - 1 ? .infinity : bound, total + Double(count)))
+            bound *= 2
+        }
+    }
+
+    /// Reads the histogram `name` of a page in Prometheus' text format; nil when the page has none.
+    package init?(_ name: String, in page: String) {
         let prefix = name + "_bucket{"
         for line in page.split(separator: "\n") where line.hasPrefix(prefix) {
             guard let label = line.split(separator: "\"").dropFirst().first,
@@ -18,18 +27,18 @@ struct LatencyHistogram: Sendable, Equatable {
     }
 
     /// The values since `earlier` was read; all values if the member has restarted since.
-    func since(_ earlier: LatencyHistogram) -> LatencyHistogram {
+    package func since(_ earlier: LatencyHistogram) -> LatencyHistogram {
         guard earlier.buckets.count == buckets.count, earlier.total <= total else { return self }
         var difference = self
         for position in buckets.indices { difference.buckets[position].count -= earlier.buckets[position].count }
         return difference
     }
 
-    var total: Double { buckets.last?.count ?? 0 }
+    package var total: Double { buckets.last?.count ?? 0 }
 
     /// The quantile for `share` (0...1), seconds. Interpolates within a bucket like `histogram_quantile`. Returns nil
     /// without values.
-    func quantile(_ share: Double) -> Double? {
+    package func quantile(_ share: Double) -> Double? {
         let rank = share * total
         guard total > 0, let position = buckets.firstIndex(where: { $0.count >= rank }) else { return nil }
         let (low, below) = position == 0 ? (0, 0) : buckets[position - 1]
@@ -39,7 +48,7 @@ struct LatencyHistogram: Sendable, Equatable {
         return count > below ? low + (high - low) * (rank - below) / (count - below) : high
     }
 
-    static func == (a: LatencyHistogram, b: LatencyHistogram) -> Bool {
+    package static func == (a: LatencyHistogram, b: LatencyHistogram) -> Bool {
         a.buckets.elementsEqual(b.buckets) { $0 == $1 }
     }
 }

@@ -1,0 +1,129 @@
+// Turns a stored value into lines: Kubernetes' protobuf, JSON, text, or else hexadecimal.
+import {messageFields} from "./kubernetes.js";
+
+const DEPTH_MAX = 32;
+const hex = bytes => Array.from(bytes, byte => byte.toString(16).padStart(2, "0")).join(" ");
+// Invisible characters could hide or reorder their neighbours.
+const visible = line => line.replace(/[^\P{C}\t]/gu, character => `\\u{${character.codePointAt(0).toString(16)}}`);
+
+function attempt(parse) {
+    try {
+        return parse();
+    } catch {
+        return undefined;
+    }
+}
+
+function asText(bytes) {
+    const text = attempt(() => new TextDecoder("utf-8", {fatal: true, ignoreBOM: true}).decode(bytes));
+    return /[\x00-\x08\x0b\x0c\x0e-\x1f]/.test(text ?? "") ? undefined : text;
+}
+
+/** Returns the format of a value, its lines, and for an object its kind and name as a title. */
+export function describe(bytes) {
+    const head = String.fromCharCode(...bytes.subarray(0, 8));
+    const text = asText(bytes);
+    const value = head.startsWith("k8s\0") && attempt(() => kubernetesObject(bytes.subarray(4)))
+        || text !== undefined && (attempt(() => jsonValue(text)) ?? {format: "text", lines: text.split("\n")})
+        || {format: head === "k8s:enc:" ? "encrypted by the API server" : "binary", lines: dump(bytes)};
+    return {format: value.format, title: visible(value.title ?? "").slice(0, 300), lines: value.lines.map(visible)};
+}
+
+function dump(bytes) {
+    return Array.from({length: Math.ceil(bytes.length / 16)}, (_, index) => {
+        const row = bytes.subarray(index * 16, index * 16 + 16);
+        return `${hex(row).padEnd(49)}${String.fromCharCode(...row).replace(/[^ -~]/g, ".")}`;
+    });
+}
+
+/** Indents the text itself, because parsing and printing it would round large numbers. */
+function jsonValue(text) {
+    const {kind, metadata} = JSON.parse(text);
+    let depth = 0;
+    const newLine = () => "\n" + "  ".repeat(Math.min(depth, DEPTH_MAX));
+    const indented = text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\}|\[\]|[{}[\],:]|\s+/g, token => {
+        const [opens, closes] = [token === "{" || token === "[", token === "}" || token === "]"];
+        depth += opens - closes;
+        if (closes) return newLine() + token;
+        return opens || token === "," ? token + newLine() : token === ":" ? ": " : token.trim();
+    });
+    const title = kind && metadata?.name ? `${kind} ${metadata.name}` : "";
+    return {format: "JSON", title, lines: indented.split("\n")};
+}
+
+/** Reads a protobuf message as a map from field numbers to lists of integers or bytes. Throws if it is none. */
+function fields(bytes) {
+    const found = new Map();
+    let position = 0;
+    function take(count) {
+        if (count < 0 || position + count > bytes.length) throw new RangeError("the message ends too early");
+        position += count;
+        return bytes.subarray(position - count, position);
+    }
+    function varint() {
+        for (let value = 0n, shift = 0n; shift < 70n; shift += 7n) {
+            const [byte] = take(1);
+            value |= BigInt(byte & 127) << shift;
+            if (byte < 128) return BigInt.asIntN(64, value);
+        }
+        throw new RangeError("a number is too long");
+    }
+    while (position < bytes.length) {
+        const tag = Number(varint());
+        const [number, type] = [tag >> 3, tag & 7];
+        // Kubernetes' messages have no numbers of fixed width.
+        if (number < 1 || (type !== 0 && type !== 2)) throw new RangeError("not a field");
+        if (!found.has(number)) found.set(number, []);
+        found.get(number).push(type === 0 ? varint() : take(Number(varint())));
+    }
+    return found;
+}
+
+const at = (bytes, ...path) =>
+    path.reduce((bytes, number) => fields(bytes).get(number)?.[0] ?? new Uint8Array(), bytes);
+
+/** The envelope has the API version and the kind in field 1, and the object in field 2. */
+function kubernetesObject(envelope) {
+    const [version, kind, name] = [[1, 1], [1, 2], [2, 1, 1]].map(path => asText(at(envelope, ...path)));
+    // Other API groups reuse the names of kinds, with other field numbers.
+    const isKnown = ["v1", "apps/v1", "coordination.k8s.io/v1"].includes(version) && messageFields(kind);
+    const lines = messageLines(at(envelope, 2), isKnown ? kind : "Object", 0);
+    return {format: "protobuf", title: `${kind} ${name}`, lines: [`apiVersion: ${version}`, `kind: ${kind}`, ...lines]};
+}
+
+function messageLines(bytes, messageType, depth) {
+    if (depth > DEPTH_MAX) throw new RangeError("nested too deeply");
+    return [...fields(bytes)].flatMap(([number, values]) => {
+        const {name = `#${number}`, type, form} = messageFields(messageType)?.get(number) ?? {};
+        const show = value => shown(value, type, depth + 1);
+        if (form === "{}") return entry(name, values.flatMap(pair => entry(scalar(at(pair, 1)), show(at(pair, 2)))));
+        if (form === "[]" || values.length > 1) {
+            const item = value => [show(value)].flat().map((line, index) => (index ? "  " : "- ") + line);
+            return entry(name, values.flatMap(item));
+        }
+        // Kubernetes also writes the texts and messages that are not set.
+        return values[0].length === 0 ? [] : entry(name, show(values[0]));
+    });
+}
+
+function entry(name, value) {
+    if (!Array.isArray(value)) return [`${name}: ${value}`];
+    return value.length ? [`${name}:`, ...value.map(line => `  ${line}`)] : [];
+}
+
+const scalar = bytes => asText(bytes) ?? hex(bytes);
+
+/** Returns a text, or the lines of a message or a long text. */
+function shown(value, type, depth) {
+    if (typeof value === "bigint") return type === "bool" ? String(value !== 0n) : String(value);
+    if (type === "wrapped") return scalar(at(value, 1));
+    if (type === "time") {
+        return new Date(Number(at(value, 1)) * 1e3 + Number(at(value, 2)) / 1e6).toISOString().replace(".000", "");
+    }
+    if (messageFields(type)) return messageLines(value, type, depth);
+    // An unknown field can be a text or a message. The tag of a message's first field looks like a newline.
+    const text = asText(value);
+    const message = type !== "text" && (text === undefined || text.startsWith("\n"))
+        && attempt(() => messageLines(value, undefined, depth));
+    return message || (text?.includes("\n") ? text.split("\n") : text ?? dump(value));
+}

@@ -1,0 +1,156 @@
+// The console: a page and its JSON under /console. It changes nothing. docs/console.md describes who sees what.
+
+import CConsolePage
+package import Diagnosis
+package import MVCC
+import NIOCore
+import Primitives
+import Synchronization
+package import Transport
+
+/// Answers the requests for the console on one listener. Owner: the event loop.
+package final class ConsoleEndpoints: HTTPResponder {
+    /// The parts of the event loop's services that give access to keys.
+    package struct KeyAccess {
+        let store: ScannedStore
+        let identify: (HTTPRequest) throws(Refusal) -> Viewer
+        let signIn: (HTTPRequest, HTTPReply) -> Void
+        let runSoon: (@escaping () -> Void) -> Void
+        let onDamage: (StoreError) -> Void
+
+        /// - Parameter runSoon: Runs a slice of long work.
+        package init(
+            store: ScannedStore, identify: @escaping (HTTPRequest) throws(Refusal) -> Viewer,
+            signIn: @escaping (HTTPRequest, HTTPReply) -> Void, runSoon: @escaping (@escaping () -> Void) -> Void,
+            onDamage: @escaping (StoreError) -> Void
+        ) {
+            self.store = store
+            self.identify = identify
+            self.signIn = signIn
+            self.runSoon = runSoon
+            self.onDamage = onDamage
+        }
+    }
+
+    private static let root = "/console"
+    private static let contentTypes = [
+        ".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css",
+        ".svg": "image/svg+xml",
+    ]
+
+    private let monitor: Monitor
+    private let policy: BrowserPolicy
+    private let keys: KeyAccess?
+    private let others: any HTTPResponder
+
+    /// - Parameters:
+    ///   - keys: Nil on a listener that serves no keys to clients. Its console has no way to the store.
+    ///   - others: Answers requests for other paths.
+    package init(monitor: Monitor, policy: BrowserPolicy, keys: KeyAccess?, others: any HTTPResponder) {
+        self.monitor = monitor
+        self.policy = policy
+        self.keys = keys
+        self.others = others
+    }
+
+    package func respond(to request: HTTPRequest, reply: HTTPReply) {
+        guard request.path == Self.root || request.path.hasPrefix(Self.root + "/") else {
+            return others.respond(to: request, reply: reply)
+        }
+        reply.commonHeaders = BrowserPolicy.headers
+        let path = String(request.path.dropFirst(Self.root.count))
+        do throws(Refusal) {
+            try policy.checkHost(request)
+            guard request.method == (path == "/api/sign-in" ? "POST" : "GET") else {
+                throw Refusal(405, "Method Not Allowed")
+            }
+            guard path.hasPrefix("/api/") else { return reply.send(try file(path)) }
+            try policy.checkOrigin(request)
+            try answer(String(path.dropFirst("/api/".count)), request, reply)
+        } catch { reply.send(error) }
+    }
+
+    private func file(_ path: String) throws(Refusal) -> HTTPResponse {
+        // The page's links are relative, so that it works behind a proxy.
+        if path.isEmpty { return HTTPResponse(status: 302, headers: [("location", "console/")]) }
+        let name = path == "/" ? "index.html" : String(path.dropFirst())
+        var count = 0
+        guard let start = martlet_console_file(name, &count),
+            let type = Self.contentTypes.first(where: { name.hasSuffix($0.key) })?.value
+        else { throw .notFound }
+        let body = ByteBuffer(bytes: UnsafeRawBufferPointer(start: start, count: count))
+        return HTTPResponse(status: 200, headers: [("content-type", type)], body: body)
+    }
+
+    private func answer(_ name: String, _ request: HTTPRequest, _ reply: HTTPReply) throws(Refusal) {
+        if name == "sign-in", let keys { return keys.signIn(request, reply) }
+        let viewer = try keys?.identify(request) ?? .withoutKeys
+        let query = HTTPQuery(request.query)
+        switch name {
+        case "member":
+            monitor.member().hop(to: reply.eventLoop).whenSuccess { reply.send(viewer.visiblePart(of: $0)) }
+        case "cluster":
+            monitor.cluster().hop(to: reply.eventLoop).whenSuccess { reply.send(Overview($0, for: viewer)) }
+        case "history":
+            let seconds = Double(try query.number("seconds") ?? .max)
+            let history = monitor.history.withLock { $0 }
+            reply.send(history.plots(seconds: seconds, wallTime: monitor.source.wallTime))
+        default:
+            guard let kind = KeyRequest.Kind(rawValue: name) else { throw .notFound }
+            let scope = try viewer.keys.get()
+            guard let keys else { throw .notFound }
+            try KeyRequest(request, reply, keys, scope, monitor).answer(kind, query)
+        }
+    }
+}
+
+/// The answer to `api/cluster`: the fields of a `ClusterReport`, with the findings and the caller's rights.
+private struct Overview: Report {
+    var cluster = ClusterReport()
+    var findings: [Finding] = []
+    var user = ""
+    var isAdministrator = false
+
+    init() {}
+
+    init(_ report: ClusterReport, for viewer: Viewer) {
+        cluster = report
+        for index in cluster.members.indices {
+            cluster.members[index].report = cluster.members[index].report.map(viewer.visiblePart)
+        }
+        // The rules get only the visible part, so their sentences cannot tell more.
+        var examination = Examination(cluster)
+        examination.checkCluster()
+        (findings, user, isAdministrator) = (examination.findings, viewer.name, viewer.isAdministrator)
+    }
+
+    mutating func list(_ field: inout ReportFields) {
+        cluster.list(&field)
+        field("findings", &findings)
+        field("user", &user)
+        field("isAdministrator", &isAdministrator)
+    }
+}
+
+extension HTTPReply {
+    func send(_ report: any Report) {
+        let body = report.json.withUnsafeBytes { ByteBuffer(bytes: $0) }
+        send(HTTPResponse(status: 200, headers: [("content-type", "application/json")], body: body))
+    }
+
+    func send(_ refusal: Refusal) { send(HTTPResponse(status: refusal.status, text: refusal.message + "\n")) }
+}
+
+extension HTTPQuery {
+    func number(_ name: String) throws(Refusal) -> Int64? {
+        guard let text = values(name).first else { return nil }
+        guard let number = Int64(text), number >= 0 else { throw Refusal(400, "\(name) must be a number from 0 on") }
+        return number
+    }
+
+    func key(_ name: String) throws(Refusal) -> Bytes? {
+        guard let text = values(name).first else { return nil }
+        guard let key = KeyText.decode(text) else { throw Refusal(400, "\(name) has a malformed escape") }
+        return key
+    }
+}

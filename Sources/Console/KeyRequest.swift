@@ -1,0 +1,108 @@
+import Diagnosis
+import MVCC
+import NIOCore
+import Primitives
+import Synchronization
+import Transport
+
+/// One request of the console that reads the store. Owner: the event loop.
+final class KeyRequest {
+    enum Kind: String { case usage, keys, versions, value }
+
+    /// The requests that a member works on at the same time.
+    private static let concurrentMax = 4
+    /// A value is cut after so many bytes.
+    private static let valueBytesMax = 2 << 20
+    private static let recentSeconds = 60.0
+    /// A scan works for this long, and then leaves the loop to its clients.
+    private static let slice = TimeAmount.microseconds(200)
+
+    private let request: HTTPRequest
+    private let reply: HTTPReply
+    private let access: ConsoleEndpoints.KeyAccess
+    private let scope: KeyScope
+    private let monitor: Monitor
+    private let isAdmitted: Bool
+
+    init(
+        _ request: HTTPRequest, _ reply: HTTPReply, _ access: ConsoleEndpoints.KeyAccess, _ scope: KeyScope,
+        _ monitor: Monitor
+    ) {
+        self.request = request
+        self.reply = reply
+        self.access = access
+        self.scope = scope
+        self.monitor = monitor
+        isAdmitted = monitor.keyRequests.add(1, ordering: .relaxed).newValue <= Self.concurrentMax
+    }
+
+    deinit { monitor.keyRequests.subtract(1, ordering: .relaxed) }
+
+    func answer(_ kind: Kind, _ query: HTTPQuery) throws(Refusal) {
+        guard isAdmitted else { throw Refusal(429, "etcdserver: too many requests") }
+        switch kind {
+        case .usage: try sendUsage(query)
+        case .keys:
+            run(ListingScan(scope: scope, prefix: try query.key("prefix") ?? "", from: try query.key("from") ?? ""))
+        case .versions, .value:
+            guard let key = try query.key("key") else { throw Refusal(400, "etcdserver: key is not provided") }
+            guard scope.contains(key) else { throw .denied }
+            let revision = try query.number("revision") ?? 0
+            guard kind == .versions else { return try sendValue(key, revision) }
+            run(VersionScan(of: access.store, key: key, revision: revision))
+        }
+    }
+
+    private func sendUsage(_ query: HTTPQuery) throws(Refusal) {
+        let root = try query.key("root") ?? "/registry/"
+        let grouping = try query.key("prefix").map(KeyGrouping.level) ?? .resources(root: root)
+        let recent =
+            try query.number("since").map { (revision: $0, seconds: 0.0) }
+            ?? monitor.history.withLock { $0.revision(secondsAgo: Self.recentSeconds) }
+        monitor.source.watchedKeys(on: reply.eventLoop).assumeIsolated().whenSuccess { [self] watched in
+            run(UsageScan(of: access.store, scope: scope, grouping: grouping, recent: recent, watched: watched))
+        }
+    }
+
+    private func sendValue(_ key: Bytes, _ revision: Int64) throws(Refusal) {
+        let value: Bytes?
+        do { value = try access.store.value(of: key, revision: revision) } catch { throw refusal(error) }
+        try confirmRights()
+        guard let value else { throw Refusal(404, "etcdserver: key not found") }
+        let headers = [
+            ("content-type", "application/octet-stream"), ("content-disposition", "attachment"),
+            ("x-value-bytes", "\(value.count)"),
+        ]
+        let body = value.withUnsafeBytes {
+            ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: $0.prefix(Self.valueBytesMax)))
+        }
+        reply.send(HTTPResponse(status: 200, headers: headers, body: body))
+    }
+
+    private func run(_ scan: any StoreScan) {
+        guard reply.isLive else { return }
+        let end = NIODeadline.now() + Self.slice
+        var report: (any Report)?
+        do {
+            repeat { report = try scan.step(access.store) } while report == nil && NIODeadline.now() < end
+        } catch { return reply.send(refusal(error)) }
+        guard let report else { return access.runSoon { self.run(scan) } }
+        do { try confirmRights() } catch { return reply.send(error) }
+        reply.send(report)
+    }
+
+    /// A permission can be revoked during a read, which may then have seen later writes.
+    private func confirmRights() throws(Refusal) {
+        if try access.identify(request).keys.get() != scope { throw .denied }
+    }
+
+    private func refusal(_ error: StoreError) -> Refusal {
+        switch error {
+        case .compacted: return Refusal(410, "etcdserver: mvcc: required revision has been compacted")
+        case .futureRevision: return Refusal(400, "etcdserver: mvcc: required revision is a future revision")
+        default:
+            access.onDamage(error)
+            return Refusal(500, "the store cannot be read")
+        }
+    }
+}

@@ -1,0 +1,39 @@
+import Diagnosis
+
+/// The writes of the last five minutes by address and user, in one table for each minute.
+struct RecentWriters: Sendable {
+    static let others = "(others)"
+    static let userBytesMax = 64
+    private static let minutes = 5
+    /// The rows of one table. A new writer displaces a smaller one.
+    private static let rowsMax = 64
+    private static let reportedMax = 20
+
+    private var tables: [(minute: Int, rows: [WriterReport])] = []
+
+    mutating func add(_ writers: [WriterReport], seconds: Double) {
+        let minute = Int(seconds / 60)
+        if tables.last?.minute != minute { tables.append((minute, [])) }
+        tables.removeAll { $0.minute < minute - Self.minutes }
+        for writer in writers { Self.add(writer, to: &tables[tables.count - 1].rows) }
+    }
+
+    /// The writers with the most bytes first.
+    var largest: [WriterReport] {
+        var rows: [WriterReport] = []
+        for table in tables { for writer in table.rows { Self.add(writer, to: &rows) } }
+        return Array(rows.prefix(Self.reportedMax))
+    }
+
+    /// Keeps the rows sorted.
+    private static func add(_ writer: WriterReport, to rows: inout [WriterReport]) {
+        var sum = writer
+        if let index = rows.firstIndex(where: { $0.address == writer.address && $0.user == writer.user }) {
+            let old = rows.remove(at: index)
+            sum.calls += old.calls
+            sum.bytes += old.bytes
+        }
+        rows.insert(sum, at: rows.firstIndex { $0.bytes < sum.bytes } ?? rows.count)
+        if rows.count > rowsMax { rows.removeLast() }
+    }
+}

@@ -1,0 +1,66 @@
+/// All members of a cluster, as one observer reaches them.
+package struct ClusterReport: Report {
+    package var id = ""
+    /// The ID of the member that asked the others; empty if a tool asked them.
+    package var observer = ""
+    package var members: [ObservedMember] = []
+
+    package init() {}
+
+    /// The figures of the member that knows the most: it has the highest term among those with a leader.
+    var newest: MemberReport? {
+        var best: MemberReport?
+        func rank(_ of: MemberReport) -> (Int, Int, Int) { (of.leader.isEmpty ? 0 : 1, of.term, of.commitIndex) }
+        for member in members {
+            if let report = member.report, best.map({ rank($0) < rank(report) }) ?? true { best = report }
+        }
+        return best
+    }
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("id", &id)
+        field("observer", &observer)
+        field("members", &members)
+    }
+}
+
+/// A member and its answer to the observer.
+package struct ObservedMember: Report {
+    package var id = ""
+    /// Empty until the member has started for the first time.
+    package var name = ""
+    package var isLearner = false
+    package var answers = false
+    /// The member's clock minus the observer's.
+    package var clockOffsetSeconds: Double?
+    /// The largest possible error of the offset.
+    package var clockErrorSeconds = 0.0
+    /// Nil if the member does not answer, or has its console turned off.
+    package var report: MemberReport?
+
+    package init() {}
+
+    package init(id: String, name: String, isLearner: Bool) {
+        self.id = id
+        self.name = name
+        self.isLearner = isLearner
+    }
+
+    var title: String { name.isEmpty ? id : name }
+
+    /// Compares the member's clock with the observer's times of question and answer.
+    package mutating func compareClock(_ time: Double, asked: Double, answered: Double) {
+        clockOffsetSeconds = time - (asked + answered) / 2
+        clockErrorSeconds = abs(answered - asked) / 2
+    }
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("id", &id)
+        field("name", &name)
+        field("isLearner", &isLearner)
+        field("answers", &answers)
+        field("clockOffsetSeconds", &clockOffsetSeconds)
+        field("clockErrorSeconds", &clockErrorSeconds)
+        field("report", &report)
+    }
+}

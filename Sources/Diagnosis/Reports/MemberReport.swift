@@ -1,0 +1,203 @@
+/// The figures of one member. Times are seconds since 1970 on its clock. Nil stands for an unknown figure.
+package struct MemberReport: Report {
+    package var version = ""
+    package var time = 0.0
+    package var startTime = 0.0
+    /// The leader's ID; empty without a leader.
+    package var leader = ""
+    package var term = 0
+    package var commitIndex = 0
+    package var appliedIndex = 0
+    /// In the last 15 minutes.
+    package var recentLeaderChanges = 0
+    package var writesPerSecond = 0.0
+    package var alarms: [AlarmReport] = []
+    package var store = StoreReport()
+    package var disk = DiskReport()
+    package var watchers = 0
+    package var slowWatchers = 0
+    /// The sum of the revisions that slow watchers have not been sent.
+    package var pendingRevisions = 0
+    /// 0 without scheduled backups.
+    package var backupIntervalSeconds = 0
+    /// 0 before the first backup.
+    package var backupTime = 0.0
+    package var backupFailures = 0
+    package var certificates: [CertificateReport] = []
+    /// The flags that should be equal on all members.
+    package var flags: [FlagReport] = []
+    /// The clients that sent this member the most in the last five minutes. Only administrators get them.
+    package var writers: [WriterReport] = []
+
+    package init() {}
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("version", &version)
+        field("time", &time)
+        field("startTime", &startTime)
+        field("leader", &leader)
+        field("term", &term)
+        field("commitIndex", &commitIndex)
+        field("appliedIndex", &appliedIndex)
+        field("recentLeaderChanges", &recentLeaderChanges)
+        field("writesPerSecond", &writesPerSecond)
+        field("alarms", &alarms)
+        field("store", &store)
+        field("disk", &disk)
+        field("watchers", &watchers)
+        field("slowWatchers", &slowWatchers)
+        field("pendingRevisions", &pendingRevisions)
+        field("backupIntervalSeconds", &backupIntervalSeconds)
+        field("backupTime", &backupTime)
+        field("backupFailures", &backupFailures)
+        field("certificates", &certificates)
+        field("flags", &flags)
+        field("writers", &writers)
+    }
+}
+
+/// The size of a member's store.
+package struct StoreReport: Report {
+    package var revision = 0
+    package var compactRevision = 0
+    /// The end of this process's last compaction; 0 before the first.
+    package var compactionTime = 0.0
+    package var keys = 0
+    /// Overwritten and deleted versions, which a compaction removes.
+    package var oldVersions = 0
+    package var historyBytes = 0
+    /// The bytes that count against the quota.
+    package var usedBytes = 0
+    /// 0 without a quota.
+    package var quotaBytes = 0
+    package var fileBytes = 0
+    package var fileInUseBytes = 0
+    package var leases = 0
+    package var leasedKeys: Int?
+
+    package init() {}
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("revision", &revision)
+        field("compactRevision", &compactRevision)
+        field("compactionTime", &compactionTime)
+        field("keys", &keys)
+        field("oldVersions", &oldVersions)
+        field("historyBytes", &historyBytes)
+        field("usedBytes", &usedBytes)
+        field("quotaBytes", &quotaBytes)
+        field("fileBytes", &fileBytes)
+        field("fileInUseBytes", &fileInUseBytes)
+        field("leases", &leases)
+        field("leasedKeys", &leasedKeys)
+    }
+}
+
+/// The state of a member's disks. Percentiles cover the last five minutes.
+package struct DiskReport: Report {
+    package var freeBytes: Int?
+    package var isFull = false
+    /// The age of the log's pending disk operation.
+    package var busySeconds = 0.0
+    package var recentSyncs = 0
+    package var syncP99Seconds: Double?
+    package var recentCommits = 0
+    package var commitP99Seconds: Double?
+    /// Syncs since the start, in buckets whose bounds double from `firstBoundSeconds` on.
+    package var syncCounts: [Int] = []
+
+    package init() {}
+
+    package static let firstBoundSeconds = 0.001
+    /// A percentile of fewer operations says nothing.
+    package static let operationsMin = 20
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("freeBytes", &freeBytes)
+        field("isFull", &isFull)
+        field("busySeconds", &busySeconds)
+        field("recentSyncs", &recentSyncs)
+        field("syncP99Seconds", &syncP99Seconds)
+        field("recentCommits", &recentCommits)
+        field("commitP99Seconds", &commitP99Seconds)
+        field("syncCounts", &syncCounts)
+    }
+}
+
+/// An active alarm, and the ID of the member that it names.
+package struct AlarmReport: Report {
+    package var member = ""
+    package var kind = ""
+
+    package init() {}
+
+    package init(member: String, kind: String) {
+        self.member = member
+        self.kind = kind
+    }
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("member", &member)
+        field("kind", &kind)
+    }
+}
+
+/// The end of a certificate, and the flag that names its file.
+package struct CertificateReport: Report {
+    package var flag = ""
+    package var endTime = 0
+
+    package init() {}
+
+    package init(flag: String, endTime: Int) {
+        self.flag = flag
+        self.endTime = endTime
+    }
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("flag", &flag)
+        field("endTime", &endTime)
+    }
+}
+
+/// A flag and its effective value.
+package struct FlagReport: Report {
+    package var name = ""
+    package var value = ""
+
+    package init() {}
+
+    package init(name: String, value: String) {
+        self.name = name
+        self.value = value
+    }
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("name", &name)
+        field("value", &value)
+    }
+}
+
+/// The write requests of one user from one host.
+package struct WriterReport: Report {
+    package var address = ""
+    package var user = ""
+    package var calls = 0
+    package var bytes = 0
+
+    package init() {}
+
+    package init(address: String, user: String, calls: Int, bytes: Int) {
+        self.address = address
+        self.user = user
+        self.calls = calls
+        self.bytes = bytes
+    }
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("address", &address)
+        field("user", &user)
+        field("calls", &calls)
+        field("bytes", &bytes)
+    }
+}

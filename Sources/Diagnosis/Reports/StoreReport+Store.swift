@@ -1,0 +1,18 @@
+package import MVCC
+
+extension StoreReport {
+    /// Takes the figures that the store knows by itself.
+    package init(_ store: Store, quotaBytes: Int64) {
+        self.init()
+        let (numbers, sizes) = (store.numbers(), store.backendSizes)
+        revision = Int(numbers.currentRevision)
+        compactRevision = Int(max(0, numbers.compactRevision))
+        keys = numbers.keys
+        oldVersions = max(0, numbers.versions - keys)
+        usedBytes = numbers.liveBytes
+        historyBytes = max(0, usedBytes - numbers.metaBytes - numbers.rowBytes - keys * Store.versionOverheadBytes)
+        self.quotaBytes = Int(max(0, quotaBytes))
+        fileBytes = sizes.fileBytes
+        fileInUseBytes = sizes.inUseBytes
+    }
+}

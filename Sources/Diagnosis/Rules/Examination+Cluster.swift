@@ -1,0 +1,110 @@
+/// The rules that compare members.
+extension Examination {
+    mutating func checkQuorum() {
+        let voters = cluster.members.count { !$0.isLearner }
+        let answering = cluster.members.count { !$0.isLearner && $0.answers }
+        let needed = voters / 2 + 1
+        let silent = cluster.members.filter { !$0.answers }
+        let problem =
+            silent.map { $0.title }.joined(separator: ", ") + (silent.count == 1 ? " does" : " do")
+            + " not answer; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
+        let start = "systemctl restart \(service)"
+        guard answering >= needed else {
+            return add(
+                .critical, "quorum-lost", problem,
+                why: "Writes and linearizable reads fail until \(needed) members reach each other.",
+                remedy: "If their data is lost, restore a backup. Otherwise check the network, and run on their hosts:",
+                command: start)
+        }
+        if cluster.newest?.leader == "" {
+            add(
+                .critical, "no-leader", "The cluster has no leader.", why: "Writes and linearizable reads fail.",
+                remedy: "Look for refused peer connections and stalled disks in the members' logs:",
+                command: "journalctl -u \(service) -n 100")
+        }
+        if let first = silent.first {
+            let isAtRisk = answering == needed && answering < voters
+            let isUnstarted = first.name.isEmpty
+            add(
+                isAtRisk ? .critical : .warning, isAtRisk ? "quorum-at-risk" : "member-down", problem,
+                why: isAtRisk ? "One more failure stops all writes." : "The cluster has fewer copies of new writes.",
+                remedy: isUnstarted
+                    ? "\(first.id) has never started. Start it, or remove it:"
+                    : "Replace the member if its disk is lost. Otherwise run on its host:",
+                command: isUnstarted ? "martletctl member remove \(first.id)" : start)
+        } else if voters == 2 {
+            add(
+                .warning, "quorum-at-risk", "The cluster has two voting members.",
+                why: "The failure of either stops all writes.", remedy: "Add a third member, and promote it:",
+                command: "martletctl member add NAME --learner --peer-urls URL")
+        }
+    }
+
+    mutating func checkElections() {
+        let changes = cluster.members.map { $0.report?.recentLeaderChanges ?? 0 }.max() ?? 0
+        guard changes >= Limits.leaderChanges else { return }
+        add(
+            .warning, "frequent-elections", "The leader changed \(changes) times within 15 minutes.",
+            why: "Writes wait during each election.",
+            remedy: "Unless members were restarted, raise --election-timeout well above these sync and network times:",
+            command: "martletctl top")
+    }
+
+    mutating func checkClocks() {
+        var widest = (seconds: 0.0, ahead: "", behind: "")
+        for one in cluster.members {
+            for other in cluster.members {
+                guard let ahead = one.clockOffsetSeconds, let behind = other.clockOffsetSeconds,
+                    ahead - behind > Limits.clockSeconds + one.clockErrorSeconds + other.clockErrorSeconds,
+                    ahead - behind > widest.seconds
+                else { continue }
+                widest = (ahead - behind, one.title, other.title)
+            }
+        }
+        guard widest.seconds > 0 else { return }
+        add(
+            .warning, "clocks-apart",
+            "The clock of \(widest.ahead) is \(Wording.duration(widest.seconds)) ahead of \(widest.behind)'s.",
+            why: "Members disagree on when certificates and signed tokens are valid, and their logs do not line up.",
+            remedy: "Turn on time synchronisation on all hosts:", command: "timedatectl set-ntp true")
+    }
+
+    mutating func checkFlags() {
+        for flag in cluster.newest?.flags ?? [] {
+            guard let values = differences({ $0.flags.first { $0.name == flag.name }?.value }) else { continue }
+            add(
+                .warning, "flags-differ", "--\(flag.name) differs: \(values).",
+                why: "The cluster's behaviour depends on which member leads or gets a request.",
+                remedy: "Set the same value everywhere, and restart the changed members one at a time:",
+                command: "systemctl restart \(service)")
+        }
+        guard let versions = differences({ $0.version }) else { return }
+        add(
+            .note, "versions-differ", "The versions differ: \(versions).",
+            why: "New features are safe only when all members have them.",
+            remedy: "Install the new version on the remaining hosts, and restart one member at a time:",
+            command: "systemctl restart \(service)")
+    }
+
+    /// Lists the members' values; nil if the known ones are equal.
+    private func differences(_ value: (MemberReport) -> String?) -> String? {
+        var (values, parts) = ([String](), [String]())
+        for member in cluster.members {
+            guard let value = member.report.flatMap(value) else { continue }
+            values.append(value)
+            parts.append("\(member.title) has \(value)")
+        }
+        return values.allSatisfy { $0 == values[0] } ? nil : parts.joined(separator: ", ")
+    }
+
+    mutating func checkLag(_ member: ObservedMember, _ report: MemberReport) {
+        guard let newest = cluster.newest else { return }
+        let lag = newest.commitIndex - report.appliedIndex
+        // The members answer at different times, so a second of writes does not count.
+        guard Double(lag) > Limits.lagEntries + newest.writesPerSecond else { return }
+        add(
+            .warning, "member-lags", "\(member.title) is \(lag) entries behind.",
+            why: "Its watchers get events late, and its linearizable reads wait.",
+            remedy: "Give it a faster disk or network unless the lag shrinks:", command: "martletctl top")
+    }
+}

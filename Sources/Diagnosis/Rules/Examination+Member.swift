@@ -1,0 +1,99 @@
+/// The rules for one member and its host.
+extension Examination {
+    mutating func checkDiskSpace(_ member: ObservedMember, _ disk: DiskReport) {
+        guard disk.isFull || disk.freeBytes ?? .max < Limits.freeBytes else { return }
+        let state = disk.isFull ? "is full" : "has only \(Wording.bytes(disk.freeBytes ?? 0)) free"
+        add(
+            disk.isFull ? .critical : .warning, "disk-space", "The disk of \(member.title) \(state).",
+            why: "A member with a full disk refuses writes that grow the store.",
+            remedy: "Enlarge the disk or delete other files. This returns the store's free pages at once:",
+            command: "martletctl defrag --cluster")
+    }
+
+    mutating func checkDiskSpeed(_ member: ObservedMember, _ report: MemberReport) {
+        let disk = report.disk
+        var remedy = "Give the log a disk of its own with --wal-dir, or put it before other users of the disk:"
+        var command = "ionice -c2 -n0 -p $(ls /proc/$(pidof -s \(service))/task)"
+        let faster = cluster.members.first { !$0.isLearner && $0.id != member.id && $0.report?.disk.isSlow == false }
+        if report.leader == member.id, let faster {
+            remedy = "Give the log a faster disk with --wal-dir. Until then, let \(faster.title) lead:"
+            command = "martletctl move-leader \(faster.id)"
+        }
+        func slow(_ operations: String, _ seconds: Double?, _ limit: Double) -> String {
+            "The disk of \(member.title) is slow: \(operations) take \(Wording.duration(seconds ?? 0)) (p99), "
+                + "and etcd's limit is \(Wording.duration(limit))."
+        }
+        if disk.busySeconds > Limits.stallSeconds {
+            add(
+                .critical, "disk-stalled",
+                "The disk of \(member.title) has not answered for \(Wording.duration(disk.busySeconds)).",
+                why: "The member cannot acknowledge writes.", remedy: "Look for errors of the device on its host:",
+                command: "journalctl -k -n 100")
+        } else if disk.isSlow {
+            add(
+                .warning, "slow-disk", slow("syncs", disk.syncP99Seconds, Limits.syncSeconds),
+                why: "Every write waits for the syncs of a majority.", remedy: remedy, command: command)
+        } else if disk.recentCommits >= DiskReport.operationsMin, disk.commitP99Seconds ?? 0 > Limits.commitSeconds {
+            add(
+                isEtcd ? .warning : .note, "slow-disk", slow("commits", disk.commitP99Seconds, Limits.commitSeconds),
+                why: "Writes wait when the store falls too far behind the log.", remedy: remedy, command: command)
+        }
+    }
+
+    /// - Parameter now: The time on the owner's clock, in seconds since 1970.
+    package mutating func checkCertificates(_ certificates: [CertificateReport], of owner: String, now: Double) {
+        for certificate in certificates {
+            let left = Double(certificate.endTime) - now
+            guard left < Limits.certificateWarningSeconds else { continue }
+            let end = left > 0 ? "expires in \(Wording.duration(left))" : "expired \(Wording.duration(-left)) ago"
+            var remedy = "Renew it with kubeadm certs renew, or as below. Members load new files without a restart:"
+            var command = "martlet-certificates --ca CA_FOLDER FOLDER HOST"
+            if certificate.flag.hasSuffix("ca-file") {
+                remedy = "Make a new CA, append it to this file on all hosts, and then install its certificates:"
+                command = "martlet-certificates --ca NEW_CA_FOLDER NEW_FOLDER HOST"
+            } else if certificate.flag.hasSuffix("auto-tls") {
+                remedy = "Let the member make a new one:"
+                command = "rm -r DATA_DIR/fixtures && systemctl restart \(service)"
+            }
+            add(
+                left < Limits.certificateCriticalSeconds ? .critical : .warning, "certificate-ends",
+                "The certificate of \(owner) (--\(certificate.flag)) \(end).",
+                why: "New connections fail with an expired certificate.", remedy: remedy, command: command)
+        }
+    }
+
+    mutating func checkWatches(_ member: ObservedMember, _ report: MemberReport) {
+        let lag = report.pendingRevisions / max(1, report.slowWatchers)
+        // etcd does not tell how far its slow watchers are behind.
+        guard report.slowWatchers > 0, isEtcd || lag >= Limits.watchLagRevisions else { return }
+        add(
+            .warning, "watches-lag",
+            "Watches lag on \(member.title): \(report.slowWatchers) of \(report.watchers)"
+                + (isEtcd ? "." : ", by \(lag) revisions on average."),
+            why: "Their clients act on old data, and must list everything again after the next compaction.",
+            remedy: "Restart the client that does not read, or give it more CPU. This lists the connected clients:",
+            command: "ss -tnp | grep \(service)")
+    }
+
+    mutating func checkBackups(_ member: ObservedMember, _ report: MemberReport) {
+        let interval = Double(report.backupIntervalSeconds)
+        let age = report.time - report.backupTime
+        let hadChance = report.backupFailures > 0 || report.time - report.startTime > 2 * interval
+        guard interval > 0, age > 2 * interval, hadChance else { return }
+        add(
+            .warning, "backup-overdue",
+            report.backupTime > 0
+                ? "The last backup of \(member.title) is \(Wording.duration(age)) old."
+                : "No scheduled backup of \(member.title) has succeeded.",
+            why: "A restore loses all writes since the last backup.",
+            remedy: "The member's log names the cause. Until it is mended, save backups by hand:",
+            command: "martletctl snapshot save backup.snapshot")
+    }
+}
+
+extension DiskReport {
+    fileprivate var isSlow: Bool {
+        busySeconds > Limits.stallSeconds
+            || (recentSyncs >= DiskReport.operationsMin && syncP99Seconds ?? 0 > Limits.syncSeconds)
+    }
+}

@@ -1,0 +1,92 @@
+/// The rules for the contents of the store, which all members share.
+extension Examination {
+    mutating func checkCorruption(_ newest: MemberReport) {
+        for alarm in newest.alarms where alarm.kind == "CORRUPT" {
+            let member = cluster.members.first { $0.id == alarm.member }
+            add(
+                .critical, "corrupt", "The alarm CORRUPT names \(member?.title ?? "no current member").",
+                why: "A member with this alarm may have other data than the majority, and refuses its clients.",
+                remedy: member == nil
+                    ? "Compare the members' hashes, and disarm the alarm if they are equal:"
+                    : "Remove the member, and add it again with an empty data directory:",
+                command: member.map { "martletctl member remove \($0.id)" } ?? "martletctl endpoint hashkv --cluster")
+        }
+    }
+
+    mutating func checkQuota(_ newest: MemberReport) {
+        var store = newest.store
+        for member in cluster.members {
+            if let other = member.report?.store, other.share > store.share { store = other }
+        }
+        // A full disk raises the same alarm, and has a rule of its own.
+        let isRefusing =
+            newest.alarms.contains { $0.kind == "NOSPACE" }
+            && !cluster.members.contains { $0.report?.disk.isFull == true }
+        guard isRefusing || store.share >= Limits.quotaWarningShare else { return }
+        var remedy = "Raise --quota-backend-bytes, or delete keys and compact. This lists the candidates:"
+        var command = "martletctl du"
+        if isEtcd {
+            remedy = "Delete unneeded keys or raise --quota-backend-bytes. This returns the space of the history:"
+            command =
+                "martletctl compaction \(store.revision) && martletctl defrag --cluster && martletctl alarm disarm"
+        } else if store.historyBytes > store.usedBytes / 4 {
+            remedy = "Drop the history, which takes \(Wording.bytes(store.historyBytes)):"
+            command = "martletctl compaction \(store.revision)"
+        }
+        let size =
+            store.quotaBytes > 0
+            ? "\(Wording.percent(store.share)) of its quota of \(Wording.bytes(store.quotaBytes))"
+            : Wording.bytes(store.usedBytes)
+        add(
+            isRefusing || store.share >= Limits.quotaCriticalShare ? .critical : .warning, "quota",
+            "The store takes \(size)\(causes).",
+            why: isRefusing
+                ? "The alarm NOSPACE is on: writes that grow the store fail."
+                : "Writes that grow the store fail when the quota is reached.",
+            remedy: remedy, command: command)
+    }
+
+    /// Names the largest prefix and the client that wrote most, as far as the caller may know them.
+    private var causes: String {
+        var text = ""
+        if let row = usage?.rows.max(by: { $0.bytes &+ $0.historyBytes < $1.bytes &+ $1.historyBytes }) {
+            text += "; \(row.prefix) holds \(Wording.bytes(row.bytes &+ row.historyBytes))"
+        }
+        if let writer = cluster.members.flatMap({ $0.report?.writers ?? [] }).max(by: { $0.bytes < $1.bytes }) {
+            text += "; \(writer.user.isEmpty ? "" : writer.user + " at ")\(writer.address) wrote most lately"
+        }
+        return text
+    }
+
+    mutating func checkCompaction(_ report: MemberReport) {
+        let store = report.store
+        let isAutomatic = report.flags.contains { $0.name == "auto-compaction-retention" && $0.value != "0" }
+        let isMuch =
+            store.oldVersions >= max(Limits.oldVersions, store.keys)
+            || (store.quotaBytes > 0 && store.historyBytes > store.quotaBytes / 2)
+        let age = report.time - max(store.compactionTime, report.startTime)
+        guard !isAutomatic, isMuch, store.compactRevision == 0 || age > Limits.compactionSeconds else { return }
+        let when = store.compactRevision == 0 ? "was never compacted" : "was not compacted for \(Wording.duration(age))"
+        add(
+            .warning, "no-compaction",
+            "The store \(when), and keeps \(isEtcd ? "at least " : "")\(store.oldVersions) old versions.",
+            why: "Every write makes it grow, until the quota is reached.",
+            remedy: "Set --auto-compaction-retention 5m unless an API server compacts. To compact once:",
+            command: "martletctl compaction \(store.revision)")
+    }
+
+    mutating func checkLeases(_ store: StoreReport) {
+        let empty = store.leases - (store.leasedKeys ?? store.keys)
+        guard empty >= max(Limits.emptyLeases, store.leases / 2) || store.leases >= Limits.leases else { return }
+        add(
+            .warning, "leases-pile-up",
+            "\(store.leases) leases exist" + (empty > 0 ? ", and at least \(empty) of them have no key." : "."),
+            why: "Each lease takes memory, and its end is a write.",
+            remedy: "Make the client reuse its leases. Find unused ones with lease list and lease timetolive --keys:",
+            command: "martletctl lease revoke LEASE_ID")
+    }
+}
+
+extension StoreReport {
+    fileprivate var share: Double { quotaBytes > 0 ? Double(usedBytes) / Double(quotaBytes) : 0 }
+}

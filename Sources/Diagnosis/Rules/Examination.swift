@@ -1,0 +1,84 @@
+// The rules by which the console and `martletctl doctor` judge a cluster. They are pure functions of its reports.
+
+/// Applies the rules to the reports of a cluster.
+package struct Examination {
+    let cluster: ClusterReport
+    /// The contents of the store, if the caller has read them.
+    let usage: UsageReport?
+    /// The members are etcd's, for which some remedies differ.
+    let isEtcd: Bool
+    private var found: [Finding] = []
+
+    package init(_ cluster: ClusterReport, usage: UsageReport? = nil, isEtcd: Bool = false) {
+        self.cluster = cluster
+        self.usage = usage
+        self.isEtcd = isEtcd
+    }
+
+    /// The findings by severity, and then in the order of the checks.
+    package var findings: [Finding] {
+        Finding.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
+    }
+
+    @inline(never)
+    package mutating func add(
+        _ severity: Finding.Severity, _ rule: String, _ problem: String, why: String, remedy: String, command: String
+    ) {
+        found.append(Finding(severity, rule, problem, why: why, remedy: remedy, command: command))
+    }
+
+    /// Applies all rules for a running cluster.
+    package mutating func checkCluster() {
+        checkQuorum()
+        checkData()
+        checkElections()
+        checkClocks()
+        checkFlags()
+        for member in cluster.members {
+            guard let report = member.report else { continue }
+            checkCertificates(report.certificates, of: member.title, now: report.time)
+            checkLag(member, report)
+            checkWatches(member, report)
+            checkBackups(member, report)
+        }
+    }
+
+    /// Applies the rules that also hold for a stopped member.
+    package mutating func checkData() {
+        guard let newest = cluster.newest else { return }
+        checkCorruption(newest)
+        checkQuota(newest)
+        for member in cluster.members {
+            guard let report = member.report else { continue }
+            checkDiskSpace(member, report.disk)
+            checkDiskSpeed(member, report)
+        }
+        checkCompaction(newest)
+        checkLeases(newest.store)
+    }
+
+    /// The name of the systemd unit.
+    var service: String { isEtcd ? "etcd" : "martlet" }
+}
+
+/// The limits of the rules. docs/console.md lists them.
+enum Limits {
+    /// etcd's limits for the 99th percentiles of its log's syncs and of its store's commits.
+    static let syncSeconds = 0.010
+    static let commitSeconds = 0.025
+    static let stallSeconds = 5.0
+    static let freeBytes = 500_000_000
+    /// etcd warns of the same difference.
+    static let clockSeconds = 1.0
+    static let quotaWarningShare = 0.8
+    static let quotaCriticalShare = 0.95
+    static let certificateWarningSeconds = 30 * 86400.0
+    static let certificateCriticalSeconds = 7 * 86400.0
+    static let leaderChanges = 4
+    static let lagEntries = 5000.0
+    static let watchLagRevisions = 1000
+    static let emptyLeases = 1000
+    static let leases = 100_000
+    static let oldVersions = 10_000
+    static let compactionSeconds = 3600.0
+}

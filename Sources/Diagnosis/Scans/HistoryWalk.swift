@@ -1,0 +1,86 @@
+import DequeModule
+import MVCC
+
+/// Visits the changes since the last compaction, as far back as its budget reaches. The store is read forwards, so the
+/// walk takes blocks of revisions, the newest block first.
+struct HistoryWalk {
+    /// No further block begins after so many events or bytes.
+    private static let eventsMax = 500_000
+    private static let bytesMax = 256 << 20
+    private static let blockRevisions: Int64 = 256
+
+    /// All revisions after this one have been visited.
+    private(set) var floor: Int64
+    /// True if the walk has reached the last compaction.
+    private(set) var isComplete = false
+    /// The current block has the revisions after `start` through `floor`. It was read through `position`.
+    private var block: (start: Int64, position: Int64)?
+    private var unvisited = Deque<(revision: RevisionEvents, sub: UInt32)>()
+    /// The rest of a stored revision that is too large for one step.
+    private var large: (revision: Int64, sub: UInt32)?
+    private var spent = (events: 0, bytes: 0)
+
+    init(from revision: Int64) { floor = revision }
+
+    var isBetweenBlocks: Bool { block == nil }
+
+    /// Visits some events. Returns false at the end.
+    mutating func step(_ source: ScannedStore, _ visit: (Int64, Event) -> Void) throws(StoreError) -> Bool {
+        if block == nil {
+            let oldest = max(1, source.store.compactRevision)
+            isComplete = floor <= oldest
+            guard !isComplete, spent.events < Self.eventsMax, spent.bytes < Self.bytesMax else { return false }
+            let start = max(oldest, floor - Self.blockRevisions)
+            block = (start, start)
+            // A restore can leave a billion revisions without events.
+            spent.events += 1
+        }
+        var room = ScannedStore.stepRows
+        if unvisited.isEmpty { try read(source) }
+        while room > 0, let (revision, sub) = unvisited.popFirst() {
+            let slice = revision.slice(from: sub, maxEvents: room)
+            for event in slice.events {
+                visit(revision.main, event)
+                spent = (spent.events + 1, spent.bytes + event.recordCount)
+            }
+            if let next = slice.nextSub { unvisited.prepend((revision, next)) }
+            room -= slice.events.count
+        }
+        if let block, block.position >= floor, unvisited.isEmpty, large == nil {
+            floor = block.start
+            self.block = nil
+        }
+        return true
+    }
+
+    private mutating func read(_ source: ScannedStore) throws(StoreError) {
+        let (rows, bytes) = (ScannedStore.stepRows, ScannedStore.stepBytes)
+        if let (revision, sub) = large {
+            let slice = try source.reader.historySlice(of: revision, from: sub, maxEvents: rows)
+            unvisited.append((RevisionEvents(main: revision, events: slice?.events ?? []), 0))
+            large = slice?.nextSub.map { (revision, $0) }
+            return
+        }
+        guard let after = block?.position else { return }
+        if let found = source.store.tailEvents(after: after, through: floor, maxBytes: bytes) {
+            for revision in found { unvisited.append((revision, 0)) }
+            block?.position = found.last?.main ?? floor
+            return
+        }
+        do {
+            let (found, through) = try source.reader.historyEvents(
+                after: after, maxRevisions: Int(floor - after), maxBytes: bytes, maxEvents: rows, wantPrevious: false)
+            for revision in found where revision.main <= floor {
+                if revision.events.count > rows {
+                    large = (revision.main, 0)
+                } else {
+                    unvisited.append((revision, 0))
+                }
+            }
+            block?.position = through
+        } catch {
+            guard case .compacted(let revision) = error else { throw error }
+            block?.position = revision
+        }
+    }
+}

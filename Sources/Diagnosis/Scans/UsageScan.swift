@@ -1,0 +1,115 @@
+package import MVCC
+package import Primitives
+import Wire
+
+/// Sums up history, keys and watchers by prefix. Keys are counted in the index, without reading their values. Writes go
+/// on meanwhile, so the sums are not those of one revision.
+package final class UsageScan: StoreScan {
+    /// Further prefixes and longer ones share a row.
+    private static let rowsMax = 1000
+    private static let prefixBytesMax = 512
+    private static let largestMax = 10
+
+    private let scope: KeyScope
+    private let grouping: KeyGrouping
+    private let recentAfter: Int64
+    private var history: HistoryWalk?
+    private var unread: KeyScope
+    private var watched: ArraySlice<(key: Bytes, watchers: Int)>
+    private var places: [Bytes: Int] = [:]
+    private var largest: [(key: Bytes, bytes: Int)] = []
+    private var report = UsageReport()
+
+    /// - Parameters:
+    ///   - recent: Writes after this revision count as recent. It was current so many seconds ago.
+    ///   - watched: The first keys of the watched ranges.
+    package init(
+        of source: ScannedStore, scope: KeyScope, grouping: KeyGrouping,
+        recent: (revision: Int64, seconds: Double) = (.max, 0), watched: [(key: Bytes, watchers: Int)] = []
+    ) {
+        self.scope = if case .level(let prefix) = grouping { scope.under(prefix) } else { scope }
+        self.grouping = grouping
+        self.watched = watched[...]
+        unread = self.scope
+        recentAfter = recent.revision
+        let revision = source.store.currentRevision
+        history = HistoryWalk(from: revision)
+        report.revision = Int(revision)
+        report.recentSeconds = recent.seconds
+    }
+
+    package func step(_ source: ScannedStore) throws(StoreError) -> (any Report)? {
+        if var walk = history.take() {
+            if try walk.step(source, count) { history = walk }
+            (report.historyAfter, report.isHistoryComplete) = (Int(walk.floor), walk.isComplete)
+        } else if let span = unread.spans.first {
+            let rows = try source.rows(span.start, span.queryEnd, limit: ScannedStore.stepRows)
+            for row in rows { count(row, bytes: source.size(row.key).rowBytes) }
+            if let last = rows.last { unread.drop(through: last.key) } else { unread.dropFirstSpan() }
+        } else if !watched.isEmpty {
+            for (key, watchers) in watched.prefix(ScannedStore.stepRows) where scope.contains(key) {
+                let place = place(of: key)
+                report.rows[place].watchers += watchers
+            }
+            watched = watched.dropFirst(ScannedStore.stepRows)
+        } else {
+            return finish()
+        }
+        return nil
+    }
+
+    private func count(_ revision: Int64, _ event: Event) {
+        let key = event.withKey { Bytes(copying: $0) }
+        guard scope.contains(key) else { return }
+        let place = place(of: key)
+        report.rows[place].revisions += 1
+        // The index gives sizes as rows of a range, with a tag and a length.
+        report.rows[place].historyBytes += ProtoSize.bytes(2, count: event.recordCount)
+        if revision > recentAfter { report.rows[place].recentWrites += 1 }
+    }
+
+    private func count(_ row: ScannedStore.Row, bytes: Int) {
+        let place = place(of: row.key)
+        report.rows[place].keys += 1
+        report.rows[place].bytes += bytes
+        report.rows[place].writes += Int(row.version)
+        // The walk through the history has counted this record, which is still current.
+        if row.revision > report.historyAfter, row.revision <= report.revision {
+            report.rows[place].historyBytes = max(0, report.rows[place].historyBytes - bytes)
+        }
+        guard largest.count < Self.largestMax || bytes > largest[largest.count - 1].bytes else { return }
+        largest.insert((row.key, bytes), at: largest.firstIndex { $0.bytes < bytes } ?? largest.count)
+        if largest.count > Self.largestMax { largest.removeLast() }
+    }
+
+    /// The index of a key's row. The names of the shared rows cannot be prefixes, which end with a slash.
+    private func place(of key: Bytes) -> Int {
+        var prefix = grouping.prefix(of: key) ?? Bytes(utf8: KeyGrouping.noPrefix)
+        if let place = places[prefix] { return place }
+        if places.count >= Self.rowsMax || prefix.count > Self.prefixBytesMax { prefix = "(other prefixes)" }
+        if let place = places[prefix] { return place }
+        var row = UsageRow()
+        row.prefix = KeyText.encode(prefix)
+        places[prefix] = report.rows.count
+        report.rows.append(row)
+        return report.rows.count - 1
+    }
+
+    private func finish() -> UsageReport {
+        // The recent writes that were compacted or not read are taken to be like the others.
+        if recentAfter < report.historyAfter, report.historyAfter < report.revision {
+            let factor = Double(report.revision - Int(recentAfter)) / Double(report.revision - report.historyAfter)
+            for place in report.rows.indices {
+                report.rows[place].recentWrites = Int(min(1e15, Double(report.rows[place].recentWrites) * factor))
+            }
+        }
+        for (key, bytes) in largest {
+            var row = KeyRow()
+            (row.key, row.keys, row.bytes) = (
+                KeyText.encode(Bytes(Array(key.array.prefix(KeyRow.keyBytesMax)))), 1, bytes
+            )
+            report.largest.append(row)
+        }
+        return report
+    }
+}

@@ -1,0 +1,52 @@
+import Auth
+import Console
+import Diagnosis
+import Primitives
+import StateMachine
+import Synchronization
+import Transport
+
+extension ConsoleEndpoints.KeyAccess {
+    /// Lets the console read on an event loop, with the permissions of a serializable range.
+    init(
+        store: ScannedStore, authorization: Authorization, applied: AppliedStatus, dispatcher: LoopDispatcher,
+        work: LongWork, failStop: FailStop
+    ) {
+        self.init(
+            store: store,
+            identify: { (request) throws(Refusal) in
+                do throws(RequestError) { return try Viewer(request, authorization, applied) } catch {
+                    throw Refusal(401, RPCStatus(error).message)
+                }
+            },
+            signIn: { Gateway(dispatcher: dispatcher).respond(to: $0, at: "/v3/auth/authenticate", $1) },
+            runSoon: work.add, onDamage: { failStop.reading($0) })
+    }
+}
+
+extension Viewer {
+    fileprivate init(
+        _ request: HTTPRequest, _ authorization: Authorization, _ applied: AppliedStatus
+    ) throws(RequestError) {
+        var (name, scope) = ("", KeyScope?.none)
+        if authorization.isEnabled {
+            let caller = try authorization.caller(of: request)
+            var authorizer = Authorizer(authorization.table)
+            name = KeyText.encode(caller.name)
+            do throws(AuthError) {
+                scope = try authorizer.readableRanges(of: caller).map { KeyScope($0.map(KeyScope.Span.init)) }
+            } catch { throw .auth(error) }
+        }
+        let isCorrupt = applied.isCorrupt.load(ordering: .relaxed)
+        self.init(
+            name: name, isAdministrator: scope == nil,
+            keys: isCorrupt ? .failure(Refusal(503, RPCStatus(.corrupt).message)) : .success(scope ?? .all))
+    }
+}
+
+extension BrowserPolicy {
+    init(_ configuration: ServerConfiguration) {
+        let urls = configuration.advertiseClientURLs + configuration.initialAdvertisePeerURLs
+        self.init(whitelist: configuration.allowedHosts, ownNames: urls.compactMap(\.host))
+    }
+}

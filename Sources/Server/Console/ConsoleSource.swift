@@ -1,0 +1,150 @@
+import Console
+import Diagnosis
+import IOInterfaces
+import Leasing
+import MVCC
+import NIOCore
+import Peers
+import Primitives
+import StateMachine
+import Synchronization
+import Transport
+import Watch
+
+/// Gives the console the figures of this member. Any thread.
+final class ConsoleSource: MonitoredMember {
+    /// The number of the peer call that returns a member's report. No `LeaderRequest` has it.
+    static let method: UInt32 = 101
+    private static let timeout = TimeAmount.milliseconds(1500)
+
+    private let stateMachine: StateMachine
+    private let status: MemberStatus
+    private let metrics: ServerMetrics
+    private let peers: PeerNetwork
+    private let loops: [NIOLoopBound<ClientLoop>]
+    private let files: HostFiles
+    private let flags: [FlagReport]
+    private let quotaBytes: Int64
+    private let startTime = Double(WallClock.nanoseconds()) / 1e9
+
+    init(
+        configuration: ServerConfiguration, stateMachine: StateMachine, status: MemberStatus, metrics: ServerMetrics,
+        peers: PeerNetwork, inboxes: Inboxes, loops: [NIOLoopBound<ClientLoop>]
+    ) {
+        self.stateMachine = stateMachine
+        self.status = status
+        self.metrics = metrics
+        self.peers = peers
+        self.loops = loops
+        files = HostFiles(configuration, maintenance: inboxes.maintenance)
+        flags = configuration.sharedFlags
+        quotaBytes = configuration.quotaBytes
+    }
+
+    var wallTime: Double { Double(WallClock.nanoseconds()) / 1e9 }
+
+    func counters() -> MemberCounters {
+        var counters = MemberCounters()
+        counters.revision = stateMachine.store.currentRevision
+        counters.reads = metrics.rangeTotal.current + stateMachine.operations.ranges.load(ordering: .relaxed)
+        counters.usedBytes = status.applied.liveBytes.load(ordering: .relaxed)
+        counters.leaderChanges = metrics.leaderChanges.current
+        counters.syncCounts = metrics.walFsync.bucketCounts
+        counters.commitCounts = metrics.backendCommit.bucketCounts
+        return counters
+    }
+
+    func report(on loop: any EventLoop) -> EventLoopFuture<MemberReport> {
+        files.refresh(on: loop).map { self.report() }
+    }
+
+    private func report() -> MemberReport {
+        var report = MemberReport()
+        (report.version, report.flags) = (ProductVersion.product, flags)
+        (report.time, report.startTime) = (wallTime, startTime)
+        let leader = MemberID(status.raft.leader.load(ordering: .relaxed))
+        report.leader = leader == .none ? "" : leader.description
+        report.term = Int(clamping: status.raft.term.load(ordering: .relaxed))
+        report.appliedIndex = Int(clamping: status.applied.appliedIndex.load(ordering: .relaxed))
+        report.commitIndex = max(report.appliedIndex, Int(clamping: status.raft.commitIndex.load(ordering: .relaxed)))
+        report.alarms = ActiveAlarms(stateMachine: stateMachine, disks: status.disks).current.map {
+            AlarmReport(member: $0.member.description, kind: $0.kind.name)
+        }
+        report.store = StoreReport(stateMachine.store, quotaBytes: quotaBytes)
+        report.store.compactionTime = Double(metrics.lastCompactionSeconds.load(ordering: .relaxed))
+        let leases = stateMachine.lessor.counters
+        (report.store.leases, report.store.leasedKeys) = (leases.leases, leases.attachedKeys)
+        report.disk.isFull = status.disks.isFull
+        let busySince = status.disks.logBusySince.load(ordering: .relaxed)
+        if busySince > 0 { report.disk.busySeconds = (Double(SystemClock().now()) - Double(busySince)) / 1e9 }
+        report.backupIntervalSeconds = metrics.backups.intervalSeconds.load(ordering: .relaxed)
+        report.backupTime = Double(metrics.backups.lastSuccessSeconds.load(ordering: .relaxed))
+        report.backupFailures = metrics.backups.failures.current
+        (report.certificates, report.disk.freeBytes) = files.latest
+        return report
+    }
+
+    func takeLoopFigures(on loop: any EventLoop) -> EventLoopFuture<[LoopFigures]> {
+        gather(on: loop) { client in
+            guard var figures = client.activity?.take() else { return [] }
+            let watches = client.watches.counters
+            (figures.watchers, figures.slowWatchers) = (watches.watchers, watches.slowWatchers)
+            (figures.pendingRevisions, figures.eventsSent) = (Int(watches.pendingRevisions), Int(watches.eventsSent))
+            return [figures]
+        }
+    }
+
+    func watchedKeys(on loop: any EventLoop) -> EventLoopFuture<[(key: Bytes, watchers: Int)]> {
+        gather(on: loop) { $0.watches.watchedKeys }
+    }
+
+    private func gather<Item: Sendable>(
+        on loop: any EventLoop, _ items: @escaping @Sendable (ClientLoop) -> [Item]
+    ) -> EventLoopFuture<[Item]> {
+        let parts = loops.map { client in client.eventLoop.submit { items(client.value) } }
+        return EventLoopFuture.whenAllSucceed(parts, on: loop).map { $0.flatMap { $0 } }
+    }
+
+    func membership() -> ClusterReport {
+        var cluster = ClusterReport()
+        cluster.id = stateMachine.identity.clusterID.hex()
+        cluster.observer = stateMachine.identity.memberID.description
+        cluster.members = stateMachine.published.withLock { $0.members }.map {
+            ObservedMember(id: $0.id.description, name: $0.name, isLearner: $0.isLearner)
+        }
+        // A member that waits for its first snapshot knows only its peers' IDs.
+        if cluster.members.isEmpty {
+            let ids = [cluster.observer] + peers.statuses().map { $0.member.description }
+            cluster.members = ids.map { ObservedMember(id: $0, name: $0, isLearner: false) }
+        }
+        return cluster
+    }
+
+    func ask(_ id: String, on loop: any EventLoop) -> EventLoopFuture<Bytes?> {
+        let promise = loop.makePromise(of: Bytes?.self)
+        let member = MemberID(UInt64(id, radix: 16) ?? 0)
+        peers.call(to: member, method: Self.method, body: Bytes(), timeout: Self.timeout) { result in
+            switch result {
+            case .success(let bytes): promise.succeed(bytes)
+            case .failure(let failure): promise.succeed(failure.status.code == .unimplemented ? Bytes() : nil)
+            }
+        }
+        return promise.futureResult
+    }
+}
+
+extension ServerConfiguration {
+    /// The flags that should be equal on all members. The metrics port shows them, so none names a file or a secret.
+    fileprivate var sharedFlags: [FlagReport] {
+        let values: [(String, any CustomStringConvertible)] = [
+            ("quota-backend-bytes", quotaBytes), ("heartbeat-interval", heartbeatMilliseconds),
+            ("election-timeout", electionMilliseconds), ("pre-vote", preVote), ("max-request-bytes", maxRequestBytes),
+            ("max-txn-ops", maxTxnOperations), ("max-learners", learnersMax),
+            ("strict-reconfig-check", strictReconfigCheck), ("auto-compaction-mode", autoCompactionMode.rawValue),
+            ("auto-compaction-retention", autoCompactionRetention.nonEmpty ?? "0"),
+            ("auth-token", authToken.hasPrefix("jwt") ? "jwt" : "simple"), ("auth-token-ttl", authTokenSeconds),
+            ("client-cert-auth", clientCertificateAuth), ("unsafe-no-fsync", unsafeNoFsync),
+        ]
+        return values.map { FlagReport(name: $0, value: $1.description) }
+    }
+}

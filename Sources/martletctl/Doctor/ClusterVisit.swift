@@ -1,0 +1,129 @@
+import Client
+import Diagnosis
+import EtcdAPI
+import FoundationEssentials
+import Primitives
+import ToolSupport
+import TransportSecurity
+
+/// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
+struct ClusterVisit {
+    /// A report, and the client that has got it.
+    private struct Sight {
+        var cluster: ClusterReport
+        var client: EtcdClient
+        var isEtcd = false
+        var notChecked: [String] = []
+    }
+
+    let global: GlobalOptions
+
+    func run() async throws -> Verdict {
+        let configuration = try global.clientConfiguration()
+        let clients = configuration.endpoints.map { endpoint in
+            var single = configuration
+            single.endpoints = [endpoint]
+            return EtcdClient(single, group: global.eventLoops)
+        }
+        if let sight = await askConsoles(clients) {
+            let verdict = await judge(sight)
+            for client in clients { await client.close() }
+            return verdict
+        }
+        for client in clients { await client.close() }
+        let sampler = try ClusterSampler(global, answerTimeout: configuration.requestTimeout)
+        let verdict: Verdict
+        do { verdict = await judge(try await askMembers(sampler)) } catch { verdict = unreachable(error) }
+        await sampler.close()
+        return verdict
+    }
+
+    private func judge(_ sight: Sight) async -> Verdict {
+        let cluster = sight.cluster
+        func findings(_ usage: UsageReport?) -> [Finding] {
+            var examination = Examination(cluster, usage: usage, isEtcd: sight.isEtcd)
+            examination.checkCluster()
+            checkOwnCertificate(&examination)
+            return examination.findings
+        }
+        var verdict = Verdict(
+            subject: "Cluster \(cluster.id): \(cluster.answering) of \(cluster.members.count) members answer.",
+            findings: findings(nil), notChecked: sight.notChecked)
+        // Reading all keys is worth its cost only to explain a full store.
+        if verdict.findings.contains(where: { $0.rule == "quota" }) {
+            do {
+                let table = try await UsageTable.read(sight.client, root: "/registry/", isExact: false, seconds: 0)
+                verdict.findings = findings(table.report)
+            } catch { verdict.notChecked.append("the contents of the store (\(error))") }
+        }
+        for member in cluster.members where member.answers && member.report == nil {
+            verdict.notChecked.append("\(member.name), which has no console")
+        }
+        return verdict
+    }
+
+    /// The report of the member that reaches the most others; nil if no console answers.
+    private func askConsoles(_ clients: [EtcdClient]) async -> Sight? {
+        var best: Sight?
+        for client in clients {
+            guard let cluster: ClusterReport = try? await client.consoleReport("cluster") else { continue }
+            if cluster.answering > best?.cluster.answering ?? 0 { best = Sight(cluster: cluster, client: client) }
+            if cluster.answering > cluster.members.count / 2 { break }
+        }
+        return best
+    }
+
+    private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> Sight {
+        let asked = Date().timeIntervalSince1970
+        let samples = try await sampler.sample().members
+        let answered = Date().timeIntervalSince1970
+        guard let status = samples.compactMap(\.status).first else {
+            throw .failure("no member answers on its advertised client URL: \(samples.first?.error ?? "")")
+        }
+        var sight = Sight(cluster: ClusterReport(), client: sampler.seed, isEtcd: !samples.contains(where: \.isMartlet))
+        sight.cluster.id = status.header.clusterID.hex()
+        sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
+        let leases = try? await sampler.seed.leaseLeases().leases.count
+        if leases == nil { sight.notChecked.append("leases (no answer)") }
+        for sample in samples {
+            let name = sample.member.name
+            var member = ObservedMember(id: sample.member.id.hex(), name: name, isLearner: sample.member.isLearner)
+            (member.answers, member.report) = (sample.report != nil, sample.report)
+            if sample.syncs != nil {
+                member.report?.store.leases = leases ?? 0
+            } else if member.answers {
+                sight.notChecked.append("disk, watches, leases and compactions of \(name) (no /metrics)")
+            }
+            if let time = sample.report?.time, time > 0 {
+                // An HTTP date is rounded down to a second.
+                member.compareClock(time, asked: asked - 1, answered: answered)
+            } else if member.answers {
+                sight.notChecked.append("the clock of \(name)")
+            }
+            sight.cluster.members.append(member)
+        }
+        return sight
+    }
+
+    private func unreachable(_ error: CommandError) -> Verdict {
+        ConnectionFailures.explain(error)
+        var examination = Examination(ClusterReport())
+        checkOwnCertificate(&examination)
+        examination.add(
+            .critical, "unreachable", "The cluster cannot be examined: \(error).",
+            why: "Either the endpoints or credentials are wrong, or the members do not serve clients.",
+            remedy: "A member without a quorum still answers on its --listen-metrics-urls:",
+            command: "martletctl doctor --endpoints http://127.0.0.1:2381")
+        return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+    }
+
+    private func checkOwnCertificate(_ examination: inout Examination) {
+        guard !global.cert.isEmpty, let end = try? PeerCertificate.ends(inFile: global.cert).min() else { return }
+        examination.checkCertificates(
+            [CertificateReport(flag: "cert", endTime: Int(end))], of: "this client", now: Date().timeIntervalSince1970)
+    }
+}
+
+extension ClusterReport {
+    fileprivate var answering: Int { members.count(where: \.answers) }
+}

@@ -1,0 +1,169 @@
+import DataTransfer
+import Diagnosis
+import Glibc
+import IOInterfaces
+import Leasing
+import MVCC
+import MemberCore
+import Primitives
+import StateMachine
+import Synchronization
+import ToolSupport
+import WriteAheadLog
+
+/// Examines the data directory of a stopped member. It repairs nothing, and leaves no file behind.
+struct DirectoryVisit {
+    private static let probeSyncsMax = 200
+    private static let probeSeconds = 5.0
+
+    let directory: String
+    let logDirectory: String
+    let quotaBytes: Int64
+
+    private var files: SystemFileSystem { SystemFileSystem() }
+    private var storePath: String { "\(directory)/store/\(SnapshotInstall.storeFileName)" }
+    private var subject: String { "Data directory \(directory)" }
+
+    func run(_ progress: ProgressDisplay) throws -> Verdict {
+        try DataDirectoryRestore.checkFinished(in: directory, files)
+        guard try !EtcdImport.isNeeded(directory: directory) else {
+            throw CommandError.failure("\(directory) has etcd's files: check them with martlet --dry-run --data-dir")
+        }
+        guard try files.exists(storePath) else {
+            throw CommandError.failure("\(directory) is not a data directory of Martlet")
+        }
+        // A lock file that belongs to root would keep the server's user out.
+        let created = try [directory + "/lock", storePath + "-lock"].filter { try !files.exists($0) }
+        let lock: any FileLock
+        do { lock = try files.lock(directory + "/lock") } catch {
+            guard error.errno == EWOULDBLOCK else { throw error }
+            throw CommandError.failure("a member runs on \(directory): examine it with --endpoints")
+        }
+        defer {
+            for path in created { try? files.remove(path) }
+            lock.release()
+        }
+        do {
+            progress.update("opening the store")
+            // LMDB would make a new store of an empty file.
+            guard try files.size(storePath) > 0 else { return damagedStore("\(storePath) is empty") }
+            let backend = try LMDBBackend.open(path: storePath)
+            defer { backend.close() }
+            return try examine(try Store.open(backend: backend), progress)
+        } catch let error as StoreError {
+            guard case .corrupted(let revision, let detail, _, _) = error else { throw error }
+            return damagedStore((revision.map { "revision \($0.main): " } ?? "") + detail)
+        }
+    }
+
+    private func examine(_ store: Store, _ progress: ProgressDisplay) throws -> Verdict {
+        let reader = try store.makeReader()
+        var (cursor, verified) = (Revision?.none, 0)
+        repeat {
+            cursor = try reader.scrub(after: cursor, maxRecords: 1000, verified: &verified)
+            progress.update("verifying", done: verified, total: store.numbers().versions, unit: "records")
+        } while cursor != nil
+        progress.update("reading the log")
+        let log: WALExamination
+        do { log = try WriteAheadLog.examine(in: logDirectory, files, after: store.appliedIndex) } catch {
+            if error.code == .failed { throw error }
+            return damagedLog("\(error)" + (error.code == .notFound ? "; name a separate log with --wal-dir" : ""))
+        }
+        if let mismatch = mismatch(log, store) { return damagedLog(mismatch) }
+
+        let identity = StateMachine.Identity(clusterID: log.metadata.clusterID, memberID: log.metadata.memberID)
+        let machine = try StateMachine(store: store, lessor: Lessor(), identity: identity)
+        let (state, leases) = (machine.published.withLock { $0 }, machine.lessor.counters)
+        var verdict = Verdict(notChecked: ["quorum, clocks, certificates, flags and watches (the member is stopped)"])
+        var report = MemberReport()
+        report.store = StoreReport(store, quotaBytes: quotaBytes)
+        (report.store.leases, report.store.leasedKeys) = (leases.leases, leases.attachedKeys)
+        report.alarms = state.alarms.filter { $0.kind != .diskFull }.map {
+            AlarmReport(member: $0.member.description, kind: $0.kind == .corrupt ? "CORRUPT" : "NOSPACE")
+        }
+        report.disk.freeBytes = Int(clamping: try min(files.freeBytes(directory), files.freeBytes(logDirectory)))
+        progress.update("timing the disk")
+        do { try timeSyncs(&report.disk) } catch { verdict.notChecked.append("the disk's speed (\(error))") }
+
+        var cluster = ClusterReport()
+        cluster.members = state.members.filter { $0.id != identity.memberID }.map {
+            ObservedMember(id: $0.id.description, name: $0.name, isLearner: $0.isLearner)
+        }
+        let name = state.members.first { $0.id == identity.memberID }?.name ?? ""
+        var own = ObservedMember(id: identity.memberID.description, name: name, isLearner: false)
+        own.report = report
+        cluster.members.append(own)
+        progress.update("summing up keys")
+        var examination = Examination(cluster, usage: try usage(of: ScannedStore(store, reader: reader)))
+        if state.removed.contains(identity.memberID) {
+            examination.add(
+                .critical, "member-removed", "The member was removed from its cluster.", why: "It refuses to start.",
+                remedy: "Add it again, and start it with an empty data directory:",
+                command: "martletctl member add NAME --learner --peer-urls URL")
+        }
+        examination.checkData()
+        verdict.findings = examination.findings
+        verdict.subject =
+            "\(subject): member \(identity.memberID), revision \(report.store.revision), \(verified) records verified, "
+            + "\(log.entryCount) more entries in the log."
+        return verdict
+    }
+
+    /// The reason why an intact log does not continue the store.
+    private func mismatch(_ log: WALExamination, _ store: Store) -> String? {
+        func number(_ key: Bytes) -> UInt64? { store.meta(key).flatMap(MetaKeys.parseBigEndian) }
+        if let cluster = number(MetaKeys.cluster), cluster != log.metadata.clusterID {
+            return "it belongs to another cluster than the store"
+        }
+        // A start begins the log again behind an installed snapshot.
+        if number(MetaKeys.installed) == store.appliedIndex.rawValue { return nil }
+        guard log.lastIndex < store.appliedIndex || log.term ?? store.appliedTerm != store.appliedTerm else {
+            return nil
+        }
+        return "it lacks entry \(store.appliedIndex.rawValue), which the store has applied"
+    }
+
+    private func usage(of store: ScannedStore) throws -> UsageReport? {
+        let scan = UsageScan(of: store, scope: .all, grouping: .resources(root: "/registry/"))
+        while true {
+            if let report = try scan.step(store) { return report as? UsageReport }
+        }
+    }
+
+    /// Appends to a temporary file beside the log, and syncs each write.
+    private func timeSyncs(_ disk: inout DiskReport) throws {
+        let path = "\(logDirectory)/doctor-\(getpid())"
+        let file = try files.open(path, .createExclusive)
+        try files.remove(path)
+        let (block, clock) = ([UInt8](repeating: 1, count: 2048), SystemClock())
+        try file.preallocate(block.count * Self.probeSyncsMax)
+        var times: [Double] = []
+        while times.count < Self.probeSyncsMax,
+            times.count < DiskReport.operationsMin || times.reduce(0, +) < Self.probeSeconds
+        {
+            let start = clock.now()
+            try block.withUnsafeBytes { try file.write($0, at: times.count * block.count) }
+            try file.syncData()
+            times.append(Double(clock.now() - start) / 1e9)
+        }
+        (disk.recentSyncs, disk.syncP99Seconds) = (times.count, times.sorted()[(times.count - 1) * 99 / 100])
+    }
+
+    private func damagedStore(_ detail: String) -> Verdict {
+        damage("damaged-store", "The store is damaged: \(detail).", source: "a backup", arguments: "BACKUP")
+    }
+
+    private func damagedLog(_ detail: String) -> Verdict {
+        damage(
+            "damaged-log", "The log cannot be used: \(detail).", source: "its store, without the last writes",
+            arguments: "'\(storePath)' --skip-hash-check")
+    }
+
+    private func damage(_ rule: String, _ problem: String, source: String, arguments: String) -> Verdict {
+        let finding = Finding(
+            .critical, rule, problem, why: "The member cannot run on these files. Its disk may be failing.",
+            remedy: "In a cluster, replace the member. Restore a single member from \(source):",
+            command: "martletctl snapshot restore \(arguments) --data-dir NEW")
+        return Verdict(subject: subject + ".", findings: [finding], notChecked: ["everything behind the damage"])
+    }
+}

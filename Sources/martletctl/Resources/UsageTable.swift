@@ -1,0 +1,79 @@
+import Client
+import Diagnosis
+import Primitives
+import ResourceStore
+import ToolSupport
+import Transport
+
+/// Keys, bytes and writes by resource. A member with a console counts them itself.
+struct UsageTable {
+    var report = UsageReport()
+    /// The prefixes whose bytes are estimates.
+    var estimated: Set<String> = []
+    /// False for a table from etcd's API, which does not tell about history and watchers.
+    var isFromConsole = false
+
+    /// Prints a table for each interval; 0 iterations means no end.
+    static func follow(
+        _ global: GlobalOptions, _ options: ResourceOptions, _ usage: UsageOptions, iterations: Int
+    ) async throws {
+        let seconds = Double(max(0, usage.interval.nanoseconds)) / 1e9
+        guard seconds > 0 || iterations == 1 else { throw CommandError.badArguments("top needs an --interval above 0") }
+        try await global.store(options) { store, client in
+            var round = 0
+            while iterations == 0 || round < iterations {
+                let table = try await read(client, root: store.root, isExact: usage.exact, seconds: seconds)
+                if global.writeOut == "json" {
+                    Output.write(table.report.json + [0x0a])
+                } else {
+                    Output.write(text: (round > 0 ? "\n" : "") + table.render(by: usage.sort))
+                }
+                round += 1
+            }
+        }
+    }
+
+    /// - Parameter seconds: The time for counting writes.
+    static func read(_ client: EtcdClient, root: String, isExact: Bool, seconds: Double) async throws -> UsageTable {
+        if let member: MemberReport = try? await client.consoleReport("member") {
+            try await Task.pause(for: .seconds(seconds))
+            if var report = try await client.consoleUsage(root: root, since: member.store.revision) {
+                report.recentSeconds = seconds
+                return UsageTable(report: report, isFromConsole: true)
+            }
+        }
+        return try await UsageCount.read(client, root: root, isExact: isExact, seconds: seconds)
+    }
+
+    func render(by order: UsageOrder) -> String {
+        let rate = report.recentSeconds > 0 ? "WRITES/S" : "WRITES/S (not counted)"
+        var table = ObjectTable(
+            ["PREFIX", "KEYS", "BYTES"] + (isFromConsole ? ["HISTORY", "WATCHERS"] : []) + ["WRITES", rate])
+        func weight(_ row: UsageRow) -> Int {
+            switch order {
+            case .name: 0
+            case .bytes: row.bytes + row.historyBytes
+            case .keys: row.keys
+            case .writes: row.recentWrites
+            }
+        }
+        var total = UsageRow()
+        total.prefix = "TOTAL at revision \(report.revision)"
+        for row in report.rows.sorted(by: { (weight($1), $0.prefix) < (weight($0), $1.prefix) }) {
+            table.append(cells(row, isEstimate: estimated.contains(row.prefix)))
+            for field in [\UsageRow.keys, \.bytes, \.historyBytes, \.watchers, \.writes, \.recentWrites] {
+                total[keyPath: field] += row[keyPath: field]
+            }
+        }
+        table.append(cells(total, isEstimate: !estimated.isEmpty))
+        return table.render()
+    }
+
+    private func cells(_ row: UsageRow, isEstimate: Bool) -> [String] {
+        var cells = [row.prefix, "\(row.keys)", (isEstimate ? "~" : "") + "\(row.bytes)"]
+        if isFromConsole {
+            cells += [(report.isHistoryComplete ? "" : ">=") + "\(row.historyBytes)", "\(row.watchers)"]
+        }
+        return cells + ["\(row.writes)", fixedPoint(Double(row.recentWrites) / report.recentSeconds, 1)]
+    }
+}

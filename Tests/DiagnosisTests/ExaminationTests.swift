@@ -1,0 +1,89 @@
+import Diagnosis
+import Primitives
+import Testing
+
+/// The limits of the rules. Tests/Console breaks real clusters.
+struct ExaminationTests {
+    /// The findings for a sound cluster after a change of its first member, which leads.
+    private func findings(size: Int = 3, _ change: (inout ObservedMember) -> Void) -> [Finding] {
+        var cluster = ClusterReport()
+        cluster.members = (1...size).map { number in
+            var (member, report) = (
+                ObservedMember(id: "\(number)", name: "m\(number)", isLearner: false), MemberReport()
+            )
+            (report.leader, report.commitIndex, report.appliedIndex, report.store.quotaBytes) = ("1", 9000, 9000, 100)
+            (member.answers, member.report, member.clockOffsetSeconds) = (true, report, 0)
+            return member
+        }
+        change(&cluster.members[0])
+        var examination = Examination(cluster)
+        examination.checkCluster()
+        return examination.findings
+    }
+
+    private func rules(size: Int = 3, _ change: (inout ObservedMember) -> Void) -> [String] {
+        findings(size: size, change).map(\.rule)
+    }
+
+    @Test func quorum() {
+        #expect(rules { _ in } == [])
+        #expect(rules(size: 1) { _ in } == [])
+        #expect(rules(size: 1) { $0.report?.leader = "" } == ["no-leader"])
+        #expect(rules(size: 2) { _ in } == ["quorum-at-risk"])
+        #expect(rules(size: 2) { $0.answers = false } == ["quorum-lost"])
+        #expect(rules(size: 2) { ($0.answers, $0.isLearner) = (false, true) } == ["member-down"])
+        #expect(rules(size: 5) { $0.answers = false } == ["member-down"])
+        #expect(findings { ($0.answers, $0.name) = (false, "") }.first?.command == "martletctl member remove 1")
+    }
+
+    @Test func slowAnswerIsNoClockDifference() {
+        #expect(rules { $0.compareClock(110, asked: 100, answered: 110) } == [])
+        #expect(rules { $0.compareClock(112, asked: 100, answered: 110) } == ["clocks-apart"])
+    }
+
+    @Test func slowLeaderHandsOver() {
+        #expect(rules { $0.report?.disk.syncP99Seconds = 1 } == [])
+        let slow = findings {
+            $0.report?.disk.syncP99Seconds = 1
+            $0.report?.disk.recentSyncs = 20
+        }
+        #expect(slow.map(\.command) == ["martletctl move-leader 2"])
+    }
+
+    @Test func weightDecidesTheOrder() {
+        let found = rules {
+            $0.report?.version = "other"
+            $0.report?.appliedIndex = 0
+            $0.report?.recentLeaderChanges = 4
+            $0.report?.store.usedBytes = 80
+            $0.report?.disk.busySeconds = 6
+            $0.report?.alarms = [AlarmReport(member: "2", kind: "CORRUPT")]
+        }
+        #expect(found == ["corrupt", "disk-stalled", "quota", "frequent-elections", "member-lags", "versions-differ"])
+    }
+
+    @Test func fullDiskIsNoFullQuota() {
+        let found = rules {
+            $0.report?.disk.isFull = true
+            $0.report?.alarms = [AlarmReport(member: "1", kind: "NOSPACE")]
+        }
+        #expect(found == ["disk-space"])
+    }
+
+    @Test func forgedReportsDoNotTrap() throws {
+        let text = """
+            {"unknown":[{}],"leader":"1","time":1e308,"startTime":-1e308,"commitIndex":\(Int.max),
+            "backupIntervalSeconds":\(Int.max),"certificates":[{}],
+            "store":{"usedBytes":\(Int.max),"quotaBytes":1,"leases":\(Int.max),"oldVersions":\(Int.max),
+            "compactRevision":1}}
+            """
+        let report = try MemberReport(json: Array(text.utf8))
+        #expect(rules { $0.report = report }.contains("quota"))
+        #expect(throws: JSONError.self) { try MemberReport(json: Array(#"{"appliedIndex":-1}"#.utf8)) }
+    }
+
+    @Test func keyTextKeepsAllBytes() {
+        let key = Bytes(Array(0...255))
+        #expect(KeyText.decode(KeyText.encode(key)) == key)
+    }
+}
