@@ -1,8 +1,9 @@
 # The commands of the project. README.md and CONTRIBUTING.md describe them.
 
-PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev
+PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs
+CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
 TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3-yaml curl iproute2 procps mmdebstrap \
-    systemd-container
+    systemd-container $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
 OLD_VERSION    := 3.4.23
 REFERENCE      := .build/reference
@@ -15,7 +16,7 @@ TESTED         := .build/tested
 # swift-protobuf, and all that imports it, again.
 export SWIFT_DETERMINISTIC_HASHING := 1
 
-.PHONY: run build install package image cluster test test-programs downloads lint bench bench-program bench-cluster conformance soak fuzz reference clean
+.PHONY: libraries screenshots run build install package image cluster test test-programs downloads lint bench bench-program bench-cluster conformance soak fuzz reference clean
 
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
 # SMALL lets the linker drop unused functions and symbols. Line tables suffice for backtraces and profiles.
@@ -23,15 +24,19 @@ SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables
     $(addprefix -Xlinker ,--no-export-dynamic --build-id=sha1 -z pack-relative-relocs)
 BUILD := swift build -c release --static-swift-stdlib $(SMALL) --product
 
-run:
-	@./scripts/dependencies $(PACKAGES)
+run: libraries
 	$(BUILD) martlet
 	@./scripts/start
 
-build:
-	@./scripts/dependencies $(PACKAGES)
+build: libraries
 	$(BUILD) martlet
 	$(BUILD) martletctl
+
+# The server embeds the console's plot library. SwiftPM does not notice that a missing one has been installed.
+EMBEDDER := Sources/CConsolePage/files.c
+libraries:
+	@./scripts/dependencies $(PACKAGES)
+	@find /usr/share/javascript/dygraphs/dygraph.min.js -cnewer $(EMBEDDER) -exec touch $(EMBEDDER) \;
 
 PREFIX := /usr/local
 install: build
@@ -77,7 +82,14 @@ test: lint reference
 	$(TEST) network --no-parallel --filter '^($(NETWORK))\.'
 	$(TEST) suites --filter '^($(SUITES))\.'
 	$(TEST) servers --filter '^($(SERVERS))\.'
+	./scripts/test-console
 	./scripts/test-installation
+
+# Runs the browser test with two minutes of load, and keeps its pictures.
+screenshots: build
+	@./scripts/dependencies openssl $(CONSOLE_PACKAGES)
+	MARTLET_PLOT_SAMPLES=24 ./scripts/test-console -k test_troubled_cluster
+	cp .build/screenshots/*.png docs/images/
 
 test-programs: build
 	$(PROGRAMS)

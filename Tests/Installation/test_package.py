@@ -12,7 +12,9 @@ class Files(Case):
         self.run_here(f"tar --strip-components 1 -xf {PACKAGES}/*.tar.gz; ./martlet --version")
         self.assertLess((self.folder / "martlet").stat().st_size, 15_000_000)
         components = json.loads(run(f"cat {PACKAGES}/*.spdx.json"))["packages"]
-        self.assertLessEqual({"swift", "swift-nio", "liblmdb0"}, {component["name"] for component in components})
+        self.assertLessEqual({"swift", "swift-nio", "liblmdb0", "libjs-dygraphs"},
+                             {component["name"] for component in components})
+        self.assertIn("dygraphs", (self.folder / "LICENSE.dygraphs").read_text())
 
 
 class OneHost(Case):

@@ -49,13 +49,13 @@ struct SlowDisk: Sendable {
     private static func build() async throws -> String {
         // The folder is not removed, because processes that outlive this program may still load the library.
         let folder = try TemporaryFolder("slow-disk")
-        try source.write(toFile: folder.path("slow.c"), atomically: false, encoding: .utf8)
+        let source = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../slow-disk.c"
         let library = folder.path("slow.so")
         var reasons: [String] = []
         for compiler in ["cc", "clang", "gcc"] {
             do {
                 let result = try await Shell.run(
-                    [compiler, "-shared", "-fPIC", "-O1", "-o", library, folder.path("slow.c"), "-ldl"])
+                    [compiler, "-shared", "-fPIC", "-O1", "-o", library, source, "-ldl"])
                 guard result.exitStatus == 0 else {
                     reasons.append("\(compiler): \(result.errors)")
                     continue
@@ -67,60 +67,4 @@ struct SlowDisk: Sendable {
         }
         throw TestFailure("no library to slow disks down: " + reasons.joined(separator: "; "))
     }
-
-    /// The library sleeps in short steps, so that a shorter delay has an effect at once.
-    private static let source = """
-        #define _GNU_SOURCE
-        #include <dlfcn.h>
-        #include <errno.h>
-        #include <fcntl.h>
-        #include <stdint.h>
-        #include <stdlib.h>
-        #include <sys/mman.h>
-        #include <sys/types.h>
-        #include <sys/uio.h>
-        #include <time.h>
-        #include <unistd.h>
-
-        static volatile uint32_t *times;
-
-        __attribute__((constructor)) static void start(void) {
-            const char *path = getenv("\(variable)");
-            int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-            if (file < 0) return;
-            void *map = mmap(0, 4096, PROT_READ, MAP_SHARED, file, 0);
-            if (map != MAP_FAILED) times = map;
-            close(file);
-        }
-
-        static void wait_for(int which) {
-            uint64_t waited = 0;
-            int saved = errno;
-            while (times && waited < times[which]) {
-                uint64_t left = times[which] - waited, piece = left < 10000 ? left : 10000;
-                struct timespec pause = {0, (long)piece * 1000};
-                nanosleep(&pause, 0);
-                waited += piece;
-            }
-            errno = saved;
-        }
-
-        #define BEFORE(which, type, name, parameters, arguments) \\
-            type name parameters { \\
-                static type (*next) parameters; \\
-                if (!next) next = (type (*) parameters)dlsym(RTLD_NEXT, #name); \\
-                wait_for(which); \\
-                return next arguments; \\
-            }
-
-        BEFORE(0, int, fsync, (int file), (file))
-        BEFORE(0, int, fdatasync, (int file), (file))
-        BEFORE(0, int, msync, (void *address, size_t size, int flags), (address, size, flags))
-        BEFORE(0, int, sync_file_range, (int file, off64_t from, off64_t size, unsigned flags), (file, from, size, flags))
-        BEFORE(1, ssize_t, pwrite, (int file, const void *bytes, size_t size, off_t at), (file, bytes, size, at))
-        BEFORE(1, ssize_t, pwrite64, (int file, const void *bytes, size_t size, off64_t at), (file, bytes, size, at))
-        BEFORE(1, ssize_t, pwritev, (int file, const struct iovec *parts, int count, off_t at), (file, parts, count, at))
-        BEFORE(1, ssize_t, pwritev64, (int file, const struct iovec *parts, int count, off64_t at), (file, parts, count, at))
-
-        """
 }
