@@ -1,6 +1,6 @@
 // The page "Cluster": findings, members and plots. The server judges; this page only shows.
 import {badge, box, button, element, small, span, table, tile, update} from "./dom.js";
-import {bytes, count, duration, rate} from "./format.js";
+import {bytes, count, diskTime, duration, rate} from "./format.js";
 import {showPlots} from "./plots.js";
 
 export const ownReport = cluster => cluster.members.find(member => member.id === cluster.observer)?.report;
@@ -62,8 +62,6 @@ function role(member, own) {
 
 function members(cluster, own) {
     const committed = Math.max(...cluster.members.map(member => member.report?.commitIndex ?? 0));
-    // The histograms do not resolve shorter times.
-    const diskTime = seconds => seconds === null ? null : seconds <= 0.001 ? "< 1 ms" : duration(seconds);
     const rows = cluster.members.map(member => {
         const alarms = own.alarms.filter(alarm => alarm.member === member.id);
         const head = [[element("strong", {}, member.name), " ", small(member.id)], role(member, own),

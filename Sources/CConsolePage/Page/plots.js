@@ -1,17 +1,17 @@
 // Plots the member's history with dygraphs.
 import {read, repeat} from "./api.js";
 import {box, element, empty, small, span, update} from "./dom.js";
-import {bytes, duration, rate} from "./format.js";
+import {bytes, diskTime, duration, rate} from "./format.js";
 
 // dygraphs sets its axis labels as markup. The policy lets only plain text through.
 window.trustedTypes?.createPolicy("default", {createHTML: text => /[<&]/.test(text) ? null : text});
 
-// Each series has a column of the history, a label and a colour.
+// Each series has a column of the history, a label, a colour, and perhaps a format of its own.
 const PLOTS = [
     {title: "Per second", format: rate, series: [
         ["writes", "writes", "accent"], ["reads", "reads", "second"], ["events", "watch events", "warning"]]},
     {title: "Write latency", format: duration, series: [
-        ["writeP50", "p50", "accent"], ["writeP99", "p99", "second"], ["syncP99", "fsync p99", "warning"]]},
+        ["writeP50", "p50", "accent"], ["writeP99", "p99", "second"], ["syncP99", "fsync p99", "warning", diskTime]]},
     {title: "Read latency", format: duration, series: [["readP50", "p50", "accent"], ["readP99", "p99", "second"]]},
     {title: "Store size", format: bytes, series: [["usedBytes", "used", "accent"], ["quota", "quota", "critical"]]},
     {title: "Watchers", format: rate, isCount: true, series: [
@@ -30,8 +30,8 @@ class Plot {
     }
 
     showLegend(sample) {
-        update(this.legend, ...this.series.map(([column, label, tone]) =>
-            span(tone, `${label} `, element("b", {}, sample[column] === null ? "–" : this.format(sample[column])))));
+        update(this.legend, ...this.series.map(([column, label, tone, format = this.format]) =>
+            span(tone, `${label} `, element("b", {}, sample[column] === null ? "–" : format(sample[column])))));
     }
 
     draw(samples) {
