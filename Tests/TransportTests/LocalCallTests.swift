@@ -76,6 +76,12 @@ import Testing
         #expect(caller.messages.count == 500 && caller.status == .ok)
     }
 
+    @Test func serverStreamTakesOneMessage() {
+        let caller = Caller()
+        caller.begin("Many", ["1000", "7", "7"])
+        #expect(caller.messages.count == 1000 && caller.status == .ok)
+    }
+
     @Test func serviceWaitsForItsCaller() {
         let caller = Caller()
         caller.takes = false

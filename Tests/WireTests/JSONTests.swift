@@ -73,11 +73,12 @@ import Testing
         #expect(try range(#"{"key":"Pz8_","limit":1e1}"#) == .with { ($0.key, $0.limit) = (Data("???".utf8), 10) })
         #expect(try range(#"{"key":"Pz8/Zg","unknown":[{"a":null}]}"#).key == Data("???f".utf8))
         #expect(try range(#"{"sort_order":"DESCEND","sortTarget":3,"limit":null}"#).sortTarget == .mod)
+        #expect(try range(#"{"sort_order":"descend","limit":1}"#) == .with { $0.limit = 1 })
     }
 
     @Test(arguments: [
         "[]", "{", #"{"key":5}"#, #"{"key":"a"}"#, #"{"key":"Zg=a"}"#, #"{"limit":1.5}"#, #"{"limit":"x"}"#,
-        #"{"sort_order":"NO"}"#, #"{"serializable":"true"}"#, #"{"limit":9223372036854775808}"#,
+        #"{"sort_order":true}"#, #"{"serializable":"true"}"#, #"{"limit":9223372036854775808}"#,
         String(repeating: #"{"a":"#, count: 5000),
     ])
     func refused(_ text: String) { #expect(throws: JSONError.self) { try range(text) } }

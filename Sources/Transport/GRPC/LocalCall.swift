@@ -68,17 +68,20 @@ package final class LocalCall {
 
     // MARK: The request
 
-    /// Makes the call with the messages that `nextRequest` returns: one for a unary call. An error that it throws ends
-    /// the call.
+    /// Makes the call with the messages that `nextRequest` returns. An error that it throws ends the call.
+    ///
+    /// A method that takes one message gets only the first, or an empty one if there is none. Source: grpc-gateway.
     package func begin(_ nextRequest: @escaping () throws(RPCStatus) -> Bytes?) {
         call.local = self
-        if call.method.kind == .unary {
-            do throws(RPCStatus) {
-                let message = try nextRequest() ?? Bytes()
-                message.withUnsafeBytes { dispatcher.unary(call, message: $0) }
-            } catch { call.fail(error) }
-            return
-        }
+        guard call.method.kind.takesOneMessage else { return beginStream(nextRequest) }
+        let message: Bytes
+        do throws(RPCStatus) { message = try nextRequest() ?? Bytes() } catch { return call.fail(error) }
+        if call.method.kind == .unary { return message.withUnsafeBytes { dispatcher.unary(call, message: $0) } }
+        var rest = [message]
+        beginStream { () throws(RPCStatus) -> Bytes? in rest.popLast() }
+    }
+
+    private func beginStream(_ nextRequest: @escaping () throws(RPCStatus) -> Bytes?) {
         self.nextRequest = nextRequest
         let handler = dispatcher.callStarted(call)
         guard call.isLive else { return }

@@ -1,7 +1,7 @@
 package import Primitives
 
 /// Reads messages from JSON as grpc-gateway does: both spellings of names, 64-bit integers as text or numbers, bytes in
-/// either base64, enums by name or number. Unknown fields and null are skipped.
+/// either base64, enums by name or number. Unknown fields, unknown enum names and null are skipped.
 package struct JSONRequestReader: Sendable {
     /// The length of an embedded message has this many bytes, whatever its value, because it is known only afterwards.
     private static let lengthBytes = 4
@@ -50,7 +50,8 @@ package struct JSONRequestReader: Sendable {
             }
             append(field, bytes, &output)
         case .enumeration(let index):
-            append(field, UInt64(bitPattern: Int64(try enumerator(field, index, &json))), &output)
+            guard let number = try enumerator(field, index, &json) else { return }
+            append(field, UInt64(bitPattern: Int64(number)), &output)
         case .message(let type):
             varint(UInt64(FieldTag.bytes(field.number).rawValue), &output)
             let start = output.count
@@ -76,13 +77,10 @@ package struct JSONRequestReader: Sendable {
 
     private static func enumerator(
         _ field: APISchema.Field, _ index: Int, _ json: inout JSONScanner
-    ) throws(JSONError) -> Int32 {
-        guard json.peek() == UInt8(ascii: "\"") else { return try integer(field, &json) }
+    ) throws(JSONError) -> Int32? {
+        guard json.peek() == UInt8(ascii: "\"") else { return try integer(field, &json) as Int32 }
         let name = try json.string()
-        guard let number = APISchema.shared.enums[index].numbers[name] else {
-            throw json.failure("\(field.name) has no value \(name)")
-        }
-        return number
+        return APISchema.shared.enums[index].numbers[name]
     }
 
     // MARK: Encoding

@@ -61,6 +61,17 @@ extension ServerTests {
             }
         }
 
+        @Test("a method that streams its answer takes an empty body, and ignores text after its request")
+        func oneRequest() async throws {
+            try await withServer { server in
+                for body in ["", "{}{}x"] {
+                    let answer = try await post(server, "/v3/maintenance/snapshot", body)
+                    #expect(answer.status == 200 && answer.body.contains(#""blob""#))
+                    #expect(!answer.body.contains(#""error""#))
+                }
+            }
+        }
+
         @Test("a large answer comes as a whole")
         func largeAnswer() async throws {
             try await withServer { server in
