@@ -12,6 +12,7 @@ final class AuthService {
     private let authorization: Authorization
     private let tokens: TokenKind
     private let passwords: PasswordHasher
+    private let queue = PasswordQueue()
     private let headers: ResponseHeaders
 
     init(
@@ -77,15 +78,14 @@ final class AuthService {
         guard request.password.count <= PasswordHasher.passwordBytesMax else {
             return call.fail(RPCStatus(.unknown, "bcrypt: password length exceeds 72 bytes"))
         }
-        let hash = { [passwords] in
+        let hash = { [passwords, queue] in
             let password = request.password
-            passwords.run(on: call.eventLoop) {
+            queue.run(for: call) {
                 passwords.hash(password)
             } then: { hash in
                 switch hash {
-                case nil: call.fail(RPCStatus(.tooManyRequests))
-                case .some(nil): call.fail(RPCStatus(.unknown, "bcrypt: a password cannot hold a zero byte"))
-                case .some(let hash?):
+                case nil: call.fail(RPCStatus(.unknown, "bcrypt: a password cannot hold a zero byte"))
+                case let hash?:
                     var request = request
                     request.hashedPassword = Bytes(Base64.standard.encode(hash.array))
                     propose(request)
@@ -193,10 +193,9 @@ final class AuthService {
                 guard let user = table.user(request.name) else { throw .auth(.authenticationFailed) }
                 if user.hasNoPassword { throw .auth(.passwordNotExpected) }
                 let caller = Caller(name: user.name, revision: table.revision)
-                passwords.run(on: call.eventLoop) {
+                queue.run(for: call) {
                     PasswordHasher.matches(request.password, user.password)
                 } then: { [self] matches in
-                    guard let matches else { return call.fail(RPCStatus(.tooManyRequests)) }
                     guard matches else { return call.fail(RPCStatus(.auth(.authenticationFailed))) }
                     giveToken(call, to: caller, request)
                 }
@@ -208,14 +207,13 @@ final class AuthService {
 
     private func giveToken(_ call: RPCCall, to caller: Caller, _ request: AuthenticateRequest) {
         guard case .jwt(let tokens) = self.tokens else { return giveSimpleToken(call, to: caller, request) }
-        passwords.run(on: call.eventLoop) {
+        queue.run(for: call) {
             tokens.make(caller, now: Int64(WallClock.nanoseconds() / 1_000_000_000))
         } then: { [headers] token in
             switch token {
-            case nil: call.fail(RPCStatus(.tooManyRequests))
-            case .some(nil):
+            case nil:
                 call.fail(RPCStatus(.unknown, "auth: token signing attempted with verify-only key"))
-            case .some(let token?):
+            case let token?:
                 call.reply(AuthenticateResponse(header: headers.current, token: token).encoded())
             }
         }

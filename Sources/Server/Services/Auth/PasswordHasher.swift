@@ -1,42 +1,14 @@
 import CPlatform
-import NIOCore
-import NIOPosix
 import Primitives
-import Synchronization
 
-/// Hashes and checks passwords with bcrypt. One hash takes tens of milliseconds, so threads of their own do it.
+/// Hashes and checks passwords with bcrypt. One hash takes tens of milliseconds: see `PasswordQueue`.
 struct PasswordHasher: Sendable {
     static let costDefault = 10
     /// bcrypt looks at no more bytes of a password.
     static let passwordBytesMax = 72
-    /// Hashes that wait or run at a time, for all event loops. Others are refused.
-    private static let waitingMax = 1024
-
-    private static let waiting = Atomic<Int>(0)
-    /// Made when the first password comes, and never ended.
-    private static let threads: NIOThreadPool = {
-        let threads = NIOThreadPool(numberOfThreads: max(1, System.coreCount / 2))
-        threads.start()
-        return threads
-    }()
 
     /// `--bcrypt-cost`: the work doubles with each step.
     let cost: Int
-
-    /// Runs `work` on one of the threads, and `action` on the event loop. The result is nil when too many hashes wait.
-    func run<Result: Sendable>(
-        on eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Result, then action: @escaping (Result?) -> Void
-    ) {
-        guard Self.waiting.wrappingAdd(1, ordering: .relaxed).newValue <= Self.waitingMax else {
-            Self.waiting.wrappingSubtract(1, ordering: .relaxed)
-            return action(nil)
-        }
-        let result = Self.threads.runIfActive(eventLoop: eventLoop) { work() }
-        result.assumeIsolated().whenComplete { result in
-            Self.waiting.wrappingSubtract(1, ordering: .relaxed)
-            action(try? result.get())
-        }
-    }
 
     /// The hash of a password of at most `passwordBytesMax` bytes. Nil for one with a zero byte.
     func hash(_ password: Bytes) -> Bytes? {

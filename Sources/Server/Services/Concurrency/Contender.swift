@@ -27,7 +27,8 @@ final class Contender {
     private let lost: RPCStatus
     private var isNew = false
     private var isWithdrawn = false
-    private var hasWaited = false
+    /// The revision at which `enter` created or found the key.
+    private var entryRevision: Int64 = 0
     private var watch: LocalCall?
     private var action: ((Result<ResponseHeader?, RPCStatus>) -> Void)?
 
@@ -58,6 +59,7 @@ final class Contender {
     private func entered(_ bytes: UnsafeRawBufferPointer) -> Entry {
         guard let response = try? TxnResponseView(decoding: bytes) else { invariantFailed("a malformed own answer") }
         createRevision = response.header.revision
+        entryRevision = response.header.revision
         isNew = response.succeeded
         guard !isNew, case .range(let range)? = response.responses.first, let existing = range.keyValues.first else {
             return Entry(header: response.header, existingValue: nil)
@@ -68,12 +70,11 @@ final class Contender {
 
     /// Waits until no older key is left.
     ///
-    /// - Parameter action: gets the header of the answer that has confirmed the key since; nil if nothing had to be
-    ///   waited
-    ///   for. Not called after `withdraw`.
+    /// - Parameter action: gets the header of a read at which the key was the oldest; nil if the key was the oldest
+    ///   on entry. Not called after `withdraw`.
     func waitUntilFirst(then action: @escaping (Result<ResponseHeader?, RPCStatus>) -> Void) {
         self.action = action
-        findOlder()
+        findOlder(atEntry: true)
     }
 
     /// Leaves the line. The key is deleted if this contender has created it.
@@ -100,39 +101,46 @@ final class Contender {
 
     // MARK: Waiting
 
-    /// Looks for the key before this one. The state of this member will do: it has this key, and so all older ones that
-    /// are still there.
-    private func findOlder() {
+    /// Looks for the key before this one. A local read suffices: this member has applied the creation of all older keys.
+    ///
+    /// - Parameter atEntry: reads at `entryRevision`, the only revision at which this key is known to exist.
+    private func findOlder(atEntry: Bool = false) {
         prefix.withBytes { start, end in
             let request = RangeRequestView(
-                key: start, rangeEnd: end, limit: 1, sortOrder: 2, sortTarget: 2, serializable: true, keysOnly: true,
-                maxCreateRevision: createRevision - 1)
+                key: start, rangeEnd: end, limit: 1, revision: atEntry ? entryRevision : 0, sortOrder: 2, sortTarget: 2,
+ serializable: true, keysOnly: true,                maxCreateRevision: createRevision - 1)
             client.unary(.range, request) { [self] result in
                 guard action != nil else { return }
                 switch result {
+                // The revision may have been compacted.
+                case .failure where atEntry: findOlder()
                 case .failure(let status): finish(.failure(status))
-                case .success(let response): response.withUnsafeBytes { wait(forOlderIn: $0) }
+                case .success(let response): response.withUnsafeBytes { wait(forOlderIn: $0, atEntry: atEntry) }
                 }
             }
         }
     }
 
-    private func wait(forOlderIn response: UnsafeRawBufferPointer) {
-        guard let range = try? RangeResponseView(decoding: response), let older = range.keyValues.first else {
-            return hasWaited ? confirm() : finish(.success(nil))
+    private func wait(forOlderIn response: UnsafeRawBufferPointer, atEntry: Bool) {
+        guard let range = try? RangeResponseView(decoding: response) else { invariantFailed("a malformed own answer") }
+        guard let older = range.keyValues.first else {
+            // Any later revision may have deleted this key together with the older ones.
+            return atEntry ? finish(.success(nil)) : confirm()
         }
-        watch(older.key, from: range.header.revision + 1)
+        watch(older.key, from: (atEntry ? entryRevision : range.header.revision) + 1)
     }
 
-    /// Asks the cluster whether the key is still there: its lease may have ended while it waited.
+    /// Asks the cluster whether the key still exists. A key that was deleted and created again has lost its place.
     private func confirm() {
         key.withUnsafeBytes { key in
             client.unary(.range, RangeRequestView(key: key, keysOnly: true)) { [self] result in
                 finish(
                     result.flatMap { response in
                         response.withUnsafeBytes { bytes in
-                            let range = try? RangeResponseView(decoding: bytes)
-                            return range?.count == 1 ? .success(range?.header) : .failure(lost)
+                            guard let range = try? RangeResponseView(decoding: bytes),
+                                range.keyValues.first?.createRevision == createRevision
+                            else { return .failure(lost) }
+                            return .success(range.header)
                         }
                     })
             }
@@ -141,7 +149,6 @@ final class Contender {
 
     /// Watches the key before this one, and this one.
     private func watch(_ older: UnsafeRawBufferPointer, from revision: Int64) {
-        hasWaited = true
         let requests = key.withUnsafeBytes { own in
             [(older, Self.olderWatch), (own, Self.ownWatch)].map { key, id in
                 var request = WatchCreateRequestView()

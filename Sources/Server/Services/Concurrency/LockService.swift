@@ -37,8 +37,8 @@ struct LockService {
 /// One `Lock.Lock` or `Election.Campaign`: waits until the client's key is the oldest. When the client goes away, so does
 /// the key. Owner: the event loop.
 final class ContestCall: RPCStreamHandler {
-    /// Makes the answer from the headers of two answers: the one that made the key, and the one that confirmed it after a
-    /// wait.
+    /// Encodes the response. `entry` is the header of the transaction that created the key. `confirmation` is the
+    /// header of the read that found the key to be the oldest after a wait; nil without a wait.
     typealias Answer = (_ contender: Contender, _ entry: ResponseHeader, _ confirmation: ResponseHeader?) -> Bytes
 
     private let call: RPCCall

@@ -30,6 +30,7 @@ final class ObserveCall: RPCStreamHandler {
     /// - Parameter revision: 0 for the current one.
     private func findLeader(at revision: Int64) {
         guard let prefix else { return }
+        stop()
         client.leader(prefix, at: revision) { [self] result in
             guard call.isLive else { return }
             switch result {
@@ -47,7 +48,7 @@ final class ObserveCall: RPCStreamHandler {
     private func watch(_ leader: Bytes?, from revision: Int64) {
         guard let prefix else { return }
         self.leader = leader
-        watch?.cancel()
+        stop()
         let request = prefix.withBytes { start, end in
             (leader ?? prefix.start).withUnsafeBytes { key in
                 var request = WatchCreateRequestView()
@@ -63,7 +64,9 @@ final class ObserveCall: RPCStreamHandler {
     private func readWatch() {
         while call.isWritable, let part = watch?.next() {
             switch part {
-            case .end(let status): return call.fail(RPCStatus(.unknown, status.message))
+            case .end(let status):
+                stop()
+                return call.fail(RPCStatus(.unknown, status.message))
             case .message(let bytes, _):
                 let isOver = bytes.withUnsafeReadableBytes { bytes in
                     (try? WatchResponseView(decoding: bytes)).map(read) ?? false
