@@ -17,5 +17,8 @@ package struct ClientError: Error, Sendable, Hashable, CustomStringConvertible {
     /// True when the deadline passed at the client or at the server. The text is the one that Go clients print.
     package var isDeadlineExceeded: Bool { code == .deadlineExceeded }
 
+    /// True if the same call may succeed later, or at another member.
+    package var isTemporary: Bool { !isLasting && (code == .unavailable || isDeadlineExceeded) }
+
     package var description: String { isDeadlineExceeded ? "context deadline exceeded" : message }
 }

@@ -1,4 +1,5 @@
 package import EtcdAPI
+import FoundationEssentials
 import SwiftProtobuf
 import Transport
 import Wire
@@ -7,47 +8,78 @@ import Wire
 extension EtcdClient {
     package typealias ObserveStream = TypedStream<V3electionpb_LeaderRequest, V3electionpb_LeaderResponse>
 
-    /// Waits for a lock, without a time limit. A cancelled task leaves the line of those who wait.
-    package func lock(_ request: V3lockpb_LockRequest) async throws(ClientError) -> V3lockpb_LockResponse {
-        try await waiting(.lock, request)
-    }
-
-    package func unlock(_ request: V3lockpb_UnlockRequest) async throws(ClientError) -> V3lockpb_UnlockResponse {
-        try await unary(.unlock, request, isRead: false)
-    }
-
-    /// Waits until the candidate leads, without a time limit. A cancelled task gives up the candidacy.
-    package func campaign(
-        _ request: V3electionpb_CampaignRequest
-    ) async throws(ClientError) -> V3electionpb_CampaignResponse {
-        try await waiting(.electionCampaign, request)
-    }
-
-    package func resign(_ leader: V3electionpb_LeaderKey) async throws(ClientError) -> V3electionpb_ResignResponse {
-        var request = V3electionpb_ResignRequest()
-        request.leader = leader
-        return try await unary(.electionResign, request, isRead: false)
-    }
-
     /// The leader of an election with its proclamation, and every later one.
     package func observe(_ request: V3electionpb_LeaderRequest) async throws(ClientError) -> ObserveStream {
-        let stream = ObserveStream(stream: try await stream(.electionObserve))
+        let stream: ObserveStream = try await stream(.electionObserve)
         try await stream.send(request)
         stream.finish()
         return stream
     }
 
-    /// Makes a unary call that may take any time.
-    private func waiting<Request: Message & Sendable, Response: Message & Sendable>(
-        _ method: Wire.RPCMethod, _ request: Request
-    ) async throws(ClientError) -> Response {
-        let stream = TypedStream<Request, Response>(stream: try await stream(method))
-        try await stream.send(request)
-        stream.finish()
-        var responses = stream.makeAsyncIterator()
-        guard let response = try await responses.nextMessage() else {
-            throw ClientError(.internal, "the call ended without a response")
+    /// Creates the lease's key under `name/`, and waits until that key is the oldest. The caller then holds the lock or
+    /// leads the election. Temporary errors are retried until the task is cancelled.
+    ///
+    /// Like etcdctl, this avoids the calls Lock and Campaign. They cannot be repeated at another member: the first
+    /// member deletes the key when it notices the broken call, even if the second has granted the lock by then.
+    ///
+    /// - Returns: the key's record at a revision at which it was the oldest; nil if the key was deleted before.
+    package func acquire(_ name: String, value: String, lease: Int64) async throws -> Etcdserverpb_RangeResponse? {
+        var own = Etcdserverpb_RangeRequest()
+        own.key = Data("\(name)/\(String(lease, radix: 16))".utf8)
+        var older = Etcdserverpb_RangeRequest()
+        (older.key, older.rangeEnd) = (Data("\(name)/".utf8), Data("\(name)0".utf8))
+        (older.sortTarget, older.sortOrder, older.limit) = (.create, .descend, 1)
+        let entry = try await retrying { try await create(own.key, value: value, lease: lease, reading: [own, older]) }
+        let reads = entry.responses.suffix(2).map(\.responseRange)
+        guard var first = reads.first, let created = first.kvs.first?.createRevision else { return nil }
+        first.header = entry.header
+        if reads.last?.count == 1 { return first }
+
+        older.maxCreateRevision = created - 1
+        return try await retrying {
+            while true {
+                let line = try await range(older)
+                let record = try await range(own)
+                guard record.kvs.first?.createRevision == created else { return nil }
+                guard let previous = line.kvs.first else { return record }
+                try await waitForDeletion(of: previous.key, after: line.header.revision)
+            }
         }
-        return response
+    }
+
+    /// Creates a key unless it exists, and then reads ranges in the same transaction.
+    private func create(
+        _ key: Data, value: String, lease: Int64, reading ranges: [Etcdserverpb_RangeRequest]
+    ) async throws -> Etcdserverpb_TxnResponse {
+        var isMissing = Etcdserverpb_Compare()
+        (isMissing.key, isMissing.target, isMissing.createRevision) = (key, .create, 0)
+        var put = Etcdserverpb_PutRequest()
+        (put.key, put.value, put.lease) = (key, Data(value.utf8), lease)
+        var request = Etcdserverpb_TxnRequest()
+        request.compare = [isMissing]
+        request.failure = ranges.map { range in Etcdserverpb_RequestOp.with { $0.requestRange = range } }
+        request.success = [Etcdserverpb_RequestOp.with { $0.requestPut = put }] + request.failure
+        return try await txn(request)
+    }
+
+    /// Throws UNAVAILABLE if the watch ends first, for any reason. The reads of the next attempt find lasting errors.
+    private func waitForDeletion(of key: Data, after revision: Int64) async throws {
+        var request = Etcdserverpb_WatchCreateRequest()
+        (request.key, request.startRevision, request.filters) = (key, revision + 1, [.noput])
+        let stream = try await watch(request, requiresLeader: true)
+        defer { stream.cancel() }
+        var responses = stream.makeAsyncIterator()
+        while let response = try? await responses.nextMessage(), !response.canceled {
+            if !response.events.isEmpty { return }
+        }
+        throw ClientError(.unavailable, "the watch has ended")
+    }
+
+    private func retrying<Result>(_ body: () async throws -> Result) async throws -> Result {
+        while true {
+            do { return try await body() } catch let error as ClientError where error.isTemporary {
+                try await Task.pause(for: .milliseconds(200))
+            }
+        }
     }
 }

@@ -6,11 +6,13 @@ import Wire
 /// A call with any number of messages in both directions. Iterate over it in one task; other tasks may call `send`.
 package struct TypedStream<Request: Message & Sendable, Response: Message & Sendable>: AsyncSequence, Sendable {
     let stream: RPCStream
+    let client: EtcdClient
+    let endpointIndex: Int
 
     /// Sends one message.
     package func send(_ request: Request) async throws(ClientError) {
         let message = try EtcdClient.encode(request)
-        do throws(RPCStatus) { try await stream.send(message) } catch { throw ClientError(error) }
+        do throws(RPCStatus) { try await stream.send(message) } catch { throw failure(error) }
     }
 
     /// Ends the client's side of the stream.
@@ -20,7 +22,7 @@ package struct TypedStream<Request: Message & Sendable, Response: Message & Send
     package func cancel() { stream.cancel() }
 
     package struct AsyncIterator: AsyncIteratorProtocol {
-        let stream: RPCStream
+        let call: TypedStream
 
         /// The next message; nil after the server ended the call with OK. Throws `ClientError`.
         package mutating func next() async throws -> Response? { try await nextMessage() }
@@ -28,13 +30,23 @@ package struct TypedStream<Request: Message & Sendable, Response: Message & Send
         /// Like `next()`, with a typed error.
         package mutating func nextMessage() async throws(ClientError) -> Response? {
             let message: [UInt8]?
-            do throws(RPCStatus) { message = try await stream.next() } catch { throw ClientError(error) }
+            do throws(RPCStatus) { message = try await call.stream.next() } catch { throw call.failure(error) }
             guard let message else { return nil }
-            return try EtcdClient.decode(message) as Response
+            let response: Response = try EtcdClient.decode(message)
+            // A watch stream reports an outdated token in a response, and stays open with that token.
+            if let watch = response as? Etcdserverpb_WatchResponse, watch.canceled,
+                call.client.forgetToken(ifRefusedBy: watch.cancelReason)
+            {
+                call.cancel()
+                throw ClientError(.unavailable, watch.cancelReason)
+            }
+            return response
         }
     }
 
-    package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(stream: stream) }
+    package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(call: self) }
+
+    private func failure(_ status: RPCStatus) -> ClientError { client.streamFailed(status, at: endpointIndex) }
 }
 
 /// The streams of the protocol.
@@ -50,7 +62,7 @@ extension EtcdClient {
     ///
     /// - Parameter requiresLeader: the stream fails when its member has no leader for some time. Kubernetes sets this.
     package func watchStream(requiresLeader: Bool = false) async throws(ClientError) -> WatchStream {
-        return WatchStream(stream: try await stream(.watch, requiresLeader: requiresLeader))
+        try await stream(.watch, requiresLeader: requiresLeader)
     }
 
     /// A stream with one watch. The first response has `created`, or `canceled` and a reason.
@@ -66,7 +78,7 @@ extension EtcdClient {
 
     /// A stream that renews leases: one answer for each request.
     package func leaseKeepAliveStream() async throws(ClientError) -> KeepAliveStream {
-        return KeepAliveStream(stream: try await stream(.leaseKeepAlive))
+        try await stream(.leaseKeepAlive)
     }
 
     /// The member's snapshot in parts. Its last 32 bytes are the SHA-256 of all others.
@@ -74,7 +86,7 @@ extension EtcdClient {
     /// - Parameter isCompressed: asks for Martlet's format instead of etcd's. etcd ignores this.
     package func snapshot(isCompressed: Bool = false) async throws(ClientError) -> SnapshotStream {
         let headers: [(String, String)] = isCompressed ? [compressedSnapshotHeader] : []
-        let stream = SnapshotStream(stream: try await stream(.snapshot, headers: headers))
+        let stream: SnapshotStream = try await stream(.snapshot, headers: headers)
         try await stream.send(Etcdserverpb_SnapshotRequest())
         stream.finish()
         return stream

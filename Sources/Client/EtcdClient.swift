@@ -12,7 +12,7 @@ import Wire
 /// Owner thread: none. Any task may call every method. Connections belong to the event loops of the given group.
 ///
 /// Invariants:
-/// - A call is repeated only if the server cannot have executed it: no connection was made, or the call only reads.
+/// - A call is repeated only if no connection was made, or repeating it is harmless.
 /// - Every call ends by its deadline.
 package final class EtcdClient: Sendable {
     /// The settings of a client.
@@ -100,9 +100,11 @@ package final class EtcdClient: Sendable {
     // MARK: Calls
 
     /// Makes a unary call. A call with `isRead` changes nothing and may be repeated at another endpoint.
+    ///
+    /// - Parameter leavesSilentMember: after a timeout, the connection is closed and later calls try the next endpoint.
     func unary<Request: Message, Response: Message>(
         _ method: Wire.RPCMethod, _ request: Request, isRead: Bool, timeout: TimeAmount? = nil,
-        _: Response.Type = Response.self
+        leavesSilentMember: Bool = false, _: Response.Type = Response.self
     ) async throws(ClientError) -> Response {
         let deadline = NIODeadline.now() + (timeout ?? configuration.requestTimeout)
         let message = try Self.encode(request)
@@ -114,11 +116,10 @@ package final class EtcdClient: Sendable {
                     RPCPath(method), message, metadata: metadata, deadline: deadline)
                 return try Self.decode(reply)
             } catch {
-                if error.code == .unavailable { await drop(index, connection) }
-                if isExpiredToken(error) {
-                    state.withLockedValue { $0.token = nil }
-                    continue
+                if error.code == .unavailable || leavesSilentMember && error.isDeadlineExceeded {
+                    await drop(index, connection)
                 }
+                if forgetToken(ifRefusedBy: error.message) { continue }
                 guard isRead, error.code == .unavailable, NIODeadline.now() < deadline else { throw error }
                 try await pause(until: deadline)
             }
@@ -147,14 +148,25 @@ package final class EtcdClient: Sendable {
     ///
     /// - Parameter requiresLeader: the stream fails when its member loses the leader, instead of staying open and
     ///   silent.
-    func stream(_ method: Wire.RPCMethod, requiresLeader: Bool = false, headers: [(String, String)] = [])
-        async throws(ClientError) -> RPCStream
-    {
+    func stream<Request, Response>(
+        _ method: Wire.RPCMethod, requiresLeader: Bool = false, headers: [(String, String)] = []
+    ) async throws(ClientError) -> TypedStream<Request, Response> {
         let deadline = NIODeadline.now() + configuration.dialTimeout
-        let (connection, _) = try await connection(until: deadline)
+        let (connection, index) = try await connection(until: deadline)
         var metadata = try await metadata(connection, until: deadline)
         if requiresLeader { metadata.append(("hasleader", "true")) }
-        return connection.stream(RPCPath(method), metadata: metadata + headers)
+        let stream = connection.stream(RPCPath(method), metadata: metadata + headers)
+        return TypedStream(stream: stream, client: self, endpointIndex: index)
+    }
+
+    /// Prepares for the next stream after one has failed, and returns the error for the caller. An outdated token gives
+    /// UNAVAILABLE, because a new stream gets a new token.
+    func streamFailed(_ status: RPCStatus, at index: Int) -> ClientError {
+        if forgetToken(ifRefusedBy: status.message) { return ClientError(.unavailable, status.message) }
+        if status.code == .unavailable {
+            state.withLockedValue { $0.preferred = (index + 1) % configuration.endpoints.count }
+        }
+        return ClientError(status)
     }
 
     static func encode(_ request: some Message) throws(ClientError) -> [UInt8] {
@@ -253,9 +265,11 @@ package final class EtcdClient: Sendable {
         return [("token", response.token)]
     }
 
-    private func isExpiredToken(_ error: ClientError) -> Bool {
-        guard configuration.credentials != nil else { return false }
-        return error.message == "etcdserver: invalid auth token"
-            || error.message == "etcdserver: revision of auth store is old"
+    /// Drops the token and returns true if the server's message says that authenticating again would help.
+    func forgetToken(ifRefusedBy message: String) -> Bool {
+        let reasons = ["etcdserver: invalid auth token", "etcdserver: revision of auth store is old"]
+        guard configuration.credentials != nil, reasons.contains(where: { message.hasSuffix($0) }) else { return false }
+        state.withLockedValue { $0.token = nil }
+        return true
     }
 }

@@ -124,32 +124,17 @@ struct LeaseKeepAliveCommand: AsyncParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("lease keep-alive command needs lease ID as argument")
         }
-        var request = Etcdserverpb_LeaseKeepAliveRequest()
-        request.id = try parseLease(words[0], what: "lease ID arg")
+        let lease = try parseLease(words[0], what: "lease ID arg")
         let printer = try global.printer()
-        let once = once
+        func show(_ renewal: EtcdClient.Renewal) throws {
+            // etcdctl always reports an expired lease in the simple format, and exits with 0.
+            Output.write(try (renewal.ttl > 0 ? printer : Printer(format: .simple)).leaseKeepAlive(renewal))
+        }
         try await global.session { client in
-            let stream = try await client.leaseKeepAliveStream()
-            try await stream.send(request)
-            for try await response in stream {
-                if once, response.ttl == 0 {
-                    throw CommandError(.badConnection, "etcdserver: requested lease not found")
-                }
-                if response.ttl == 0 {
-                    // The lease has expired. etcdctl prints this in the simple format always, and exits with 0.
-                    Output.write(try Printer(format: .simple).leaseKeepAlive(response))
-                    stream.cancel()
-                    return
-                }
-                Output.write(try printer.leaseKeepAlive(response))
-                if once {
-                    stream.cancel()
-                    return
-                }
-                // After a third of the time to live there is still time for two more attempts.
-                try await Task.pause(for: .milliseconds(max(500, response.ttl * 1000 / 3)))
-                try await stream.send(request)
-            }
+            let first = try await client.renew(lease: lease)
+            if once, first.ttl == 0 { throw CommandError(.badConnection, "etcdserver: requested lease not found") }
+            try show(first)
+            if !once, first.ttl > 0 { try await client.keepAlive(lease: lease, seconds: first.ttl, each: show) }
         }
     }
 }

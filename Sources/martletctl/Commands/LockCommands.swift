@@ -29,22 +29,19 @@ struct LockCommand: AsyncParsableCommand {
         Interruption.catchSignals()
         let status = try await global.session { client in
             try await HeldLease.with(client, seconds: ttl) { lease in
-                var request = V3lockpb_LockRequest()
-                request.name = Data(name.utf8)
-                request.lease = lease.id
-                let lock = try await interruptible { [request] in try await client.lock(request) }
+                guard let lock = try await lease.acquire(name) else {
+                    throw CommandError.failure("mutex: session is expired")
+                }
                 var status: Int32 = 0
                 if command.isEmpty {
-                    Output.write(try printer.range(try await client.record(lock.key)))
+                    Output.write(try printer.range(lock))
                     guard await lease.holdUntilInterrupted() else { throw CommandError.failure("session expired") }
                 } else {
-                    let key = String(decoding: lock.key, as: UTF8.self)
+                    let key = String(decoding: lock.kvs[0].key, as: UTF8.self)
                     status = try ChildCommand.run(
                         command, variables: ["ETCD_LOCK_KEY": key, "ETCD_LOCK_REV": "\(lock.header.revision)"])
                 }
-                var unlock = V3lockpb_UnlockRequest()
-                unlock.key = lock.key
-                _ = try await client.unlock(unlock)
+                try await lease.release(lock)
                 return status
             }
         }
@@ -87,77 +84,56 @@ struct ElectCommand: AsyncParsableCommand {
     private func observe(_ client: EtcdClient, _ printer: Printer) async throws {
         var request = V3electionpb_LeaderRequest()
         request.name = Data(words[0].utf8)
-        let stream = try await client.observe(request)
+        let observer = Task { [request] in
+            var stream: EtcdClient.ObserveStream? = try await client.observe(request)
+            var shown: Mvccpb_KeyValue?
+            while true {
+                do {
+                    let leaders = if let stream { stream } else { try await client.observe(request) }
+                    // A new stream begins with the current leader, which may have been printed.
+                    for try await leader in leaders where leader.kv != shown {
+                        shown = leader.kv
+                        var response = Etcdserverpb_RangeResponse()
+                        response.header = leader.header
+                        response.kvs = [leader.kv]
+                        Output.write(try printer.range(response))
+                    }
+                    throw CommandError.failure("elect: observer lost")
+                } catch let error as ClientError where error.isTemporary {
+                    stream = nil
+                    try await Task.pause(for: .milliseconds(200))
+                }
+            }
+        }
         let interruption = Task {
             await Interruption.wait()
-            stream.cancel()
+            observer.cancel()
         }
         defer { interruption.cancel() }
-        do {
-            for try await leader in stream {
-                var response = Etcdserverpb_RangeResponse()
-                response.header = leader.header
-                response.kvs = [leader.kv]
-                Output.write(try printer.range(response))
-            }
-        } catch let error as ClientError {
-            if !Interruption.isRaised { throw error }
-        }
-        if !Interruption.isRaised { throw CommandError.failure("elect: observer lost") }
+        if case .failure(let error) = await observer.result, !Interruption.isRaised { throw error }
     }
 
     private func campaign(_ client: EtcdClient, _ printer: Printer) async throws {
         try await HeldLease.with(client, seconds: Self.leaseSeconds) { lease in
-            var request = V3electionpb_CampaignRequest()
-            request.name = Data(words[0].utf8)
-            request.value = Data(words[1].utf8)
-            request.lease = lease.id
-            let response = try await interruptible { [request] in try await client.campaign(request) }
-            Output.write(try printer.range(try await client.record(response.leader.key)))
-            guard await lease.holdUntilInterrupted() else { throw CommandError.failure("elect: session expired") }
-            _ = try await client.resign(response.leader)
+            let expired = CommandError.failure("elect: session expired")
+            guard let leader = try await lease.acquire(words[0], value: words[1]) else { throw expired }
+            Output.write(try printer.range(leader))
+            guard await lease.holdUntilInterrupted() else { throw expired }
+            try await lease.release(leader)
         }
-    }
-}
-
-/// Runs `body` until a signal comes, which cancels it.
-private func interruptible<Result: Sendable>(
-    _ body: @escaping @Sendable () async throws -> Result
-) async throws -> Result {
-    let work = Task { try await body() }
-    let interruption = Task {
-        await Interruption.wait()
-        if Interruption.isRaised { work.cancel() }
-    }
-    defer { interruption.cancel() }
-    return try await withTaskCancellationHandler {
-        do { return try await work.value } catch let error as ClientError {
-            throw Interruption.isRaised ? CommandError.failure("context canceled") : error
-        }
-    } onCancel: {
-        work.cancel()
-    }
-}
-
-extension EtcdClient {
-    fileprivate func record(_ key: Data) async throws(ClientError) -> Etcdserverpb_RangeResponse {
-        var request = Etcdserverpb_RangeRequest()
-        request.key = key
-        return try await range(request)
     }
 }
 
 /// A lease that is renewed while a command needs it.
 private final class HeldLease: Sendable {
-    let id: Int64
-    private let interval: Duration
+    private let id: Int64
+    private let seconds: Int64
     private let client: EtcdClient
     private let isGone = Atomic(false)
 
     private init(_ lease: Etcdserverpb_LeaseGrantResponse, _ client: EtcdClient) {
         id = lease.id
-        // With a third of the time to live, two renewals may fail.
-        interval = .milliseconds(max(500, lease.ttl * 1000 / 3))
+        seconds = lease.ttl
         self.client = client
     }
 
@@ -179,9 +155,30 @@ private final class HeldLease: Sendable {
         }
     }
 
-    /// Waits for a signal. False: the lease has ended before.
+    /// Waits for a lock or for leadership, and returns the record of the lease's key. Returns nil if the key or the
+    /// lease ends first. Throws after a signal.
+    func acquire(_ name: String, value: String = "") async throws -> Etcdserverpb_RangeResponse? {
+        let work = Task { try await client.acquire(name, value: value, lease: id) }
+        let interruption = Task {
+            _ = await holdUntilInterrupted()
+            work.cancel()
+        }
+        let result = await work.result
+        interruption.cancel()
+        if Interruption.isRaised { throw CommandError.failure("context canceled") }
+        return isGone.load(ordering: .relaxed) ? nil : try result.get()
+    }
+
+    /// Deletes the key that `acquire` has returned.
+    func release(_ record: Etcdserverpb_RangeResponse) async throws {
+        var request = Etcdserverpb_DeleteRangeRequest()
+        request.key = record.kvs[0].key
+        _ = try await client.deleteRange(request)
+    }
+
+    /// Waits for a signal. Returns false if the lease ends first, or is not renewed in time.
     func holdUntilInterrupted() async -> Bool {
-        while !Interruption.isRaised {
+        while !Interruption.isRaised, !Task.isCancelled {
             if isGone.load(ordering: .relaxed) { return false }
             try? await Task.pause(for: .milliseconds(20))
         }
@@ -189,27 +186,13 @@ private final class HeldLease: Sendable {
     }
 
     private func renew() async {
-        var request = Etcdserverpb_LeaseKeepAliveRequest()
-        request.id = id
-        while !Task.isCancelled {
-            // A connection that breaks is no reason to give the lease up.
-            if let stream = try? await client.leaseKeepAliveStream() {
-                try? await stream.send(request)
-                var responses = stream.makeAsyncIterator()
-                while let response = try? await responses.nextMessage() {
-                    if response.ttl == 0 {
-                        isGone.store(true, ordering: .relaxed)
-                        return stream.cancel()
-                    }
-                    try? await Task.pause(for: interval)
-                    try? await stream.send(request)
-                }
-            }
-            try? await Task.pause(for: .milliseconds(200))
-        }
+        try? await client.keepAlive(lease: id, seconds: seconds)
+        isGone.store(true, ordering: .relaxed)
     }
 
     private func revoke(_ renewal: Task<Void, Never>) async {
+        // The cluster may be unreachable, and the user must learn of the lost lock at once.
+        if isGone.load(ordering: .relaxed) { return }
         renewal.cancel()
         var request = Etcdserverpb_LeaseRevokeRequest()
         request.id = id

@@ -150,8 +150,8 @@ private actor KeyMirror {
         var isFirst = true
         while true {
             do {
-                // A unary call renews an expired token, which a stream cannot do.
-                _ = try await source.range(.with { $0.key = keys.key })
+                // A source that is unreachable from the start is an error.
+                if isFirst { _ = try await source.range(.with { $0.key = keys.key }) }
                 isFirst = false
                 try await watch()
             } catch let error as ClientError {

@@ -1,0 +1,48 @@
+package import EtcdAPI
+import NIOCore
+import Transport
+import Wire
+
+/// Renewal of leases. Each renewal is a call of its own, so it has a deadline and a valid token.
+extension EtcdClient {
+    package typealias Renewal = Etcdserverpb_LeaseKeepAliveResponse
+
+    /// Renews a lease once. The response's `ttl` is 0 if the lease does not exist.
+    package func renew(lease: Int64) async throws(ClientError) -> Renewal {
+        try await renew(lease: lease, timeout: configuration.requestTimeout)
+    }
+
+    /// Renews a lease until the cluster reports its end. Throws if the lease's time passes without a renewal.
+    ///
+    /// - Parameter seconds: the time to live, with which the lease has just been granted or renewed.
+    package func keepAlive(lease: Int64, seconds: Int64, each: (Renewal) throws -> Void = { _ in }) async throws {
+        // The limit keeps deadlines from overflowing.
+        let life = TimeAmount.seconds(min(seconds, 1_000_000_000))
+        // After a third of the time to live there is time for two attempts.
+        let interval = max(TimeAmount.milliseconds(500), .nanoseconds(life.nanoseconds / 3))
+        var expiry = NIODeadline.now() + life
+        var pause = interval
+        while true {
+            try await Task.pause(for: .nanoseconds(pause.nanoseconds))
+            let sentAt = NIODeadline.now()
+            do {
+                let timeout = min(interval, configuration.requestTimeout, max(expiry - sentAt, .milliseconds(100)))
+                let renewal = try await renew(lease: lease, timeout: timeout)
+                try each(renewal)
+                guard renewal.ttl > 0 else { return }
+                (expiry, pause) = (sentAt + life, interval)
+            } catch let error as ClientError {
+                pause = .milliseconds(100)
+                if NIODeadline.now() + pause >= expiry { throw error }
+            }
+        }
+    }
+
+    private func renew(lease: Int64, timeout: TimeAmount) async throws(ClientError) -> Renewal {
+        var request = Etcdserverpb_LeaseKeepAliveRequest()
+        request.id = lease
+        return try await unary(
+            .leaseKeepAlive, request, isRead: true, timeout: timeout,
+            leavesSilentMember: configuration.endpoints.count > 1)
+    }
+}
