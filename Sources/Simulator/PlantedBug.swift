@@ -74,6 +74,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case stalePermissions = "stale-permissions"
     /// A client's write is proposed with the rights of the cluster itself.
     case writeAsCluster = "write-as-cluster"
+    /// A member serves clients before it has applied the entries from before its start.
+    case serveEarly = "serve-early"
+    /// A proposal that was refused for lack of a leader is still given to the next leader.
+    case keepRefused = "keep-refused"
 
     /// A description in one line.
     package var summary: String {
@@ -111,6 +115,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .keepDiskFull: "does not notice room on the store's disk once it was full"
         case .stalePermissions: "checks reads without the newest change of users and roles"
         case .writeAsCluster: "proposes the writes of clients with the rights of the cluster"
+        case .serveEarly: "serves clients after a start without catching up"
+        case .keepRefused: "submits proposals that were refused for lack of a leader"
         case .reuseTerms: "uses a term again that a restored disk has forgotten"
         case .forgetFailedCommits: "takes commits for done that found the disk full"
         }
@@ -130,7 +136,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .doubleProposal: ["state machine"]
         case .forgetForwarded: ["answers"]
         case .earlyRenewal, .shortLease: ["leases"]
-        case .timeoutAsRefusal: ["state machine"]
+        case .serveEarly: ["readiness"]
+        case .timeoutAsRefusal, .keepRefused: ["state machine"]
         case .readWithoutIndex: ["linearizability"]
         case .repeatChange: ["answers"]
         case .cutDamage: ["damage", "durability", "faults", "start", "trap"]
@@ -155,6 +162,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .timeoutAsRefusal, .readWithoutIndex, .repeatChange: 4
         case .reuseTerms: 5
         case .stalePermissions, .writeAsCluster: 6
+        case .serveEarly, .keepRefused: 7
         default: 1
         }
     }
@@ -166,6 +174,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .timeoutAsRefusal: .timeoutAsRefusal
         case .readWithoutIndex: .readWithoutIndex
         case .repeatChange: .repeatedChange
+        case .serveEarly: .servesEarly
         case .stalePermissions: .stalePermissions
         default: nil
         }

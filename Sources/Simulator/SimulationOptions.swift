@@ -17,9 +17,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// remains the same run in its own generation. Generation 1: all faults that are not named here. 2: damaged disks,
     /// states that differ, quotas. 3: connections that take time to open, renewals of revoked leases, logs that lose
     /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
-    /// 6: users and roles that change.
+    /// 6: users and roles that change. 7: members publish themselves before they serve, and compare compactions.
     package let generation: Int
-    package static let newestGeneration = 6
+    package static let newestGeneration = 7
 
     var network = NetworkOptions()
     var preVote = true
@@ -246,7 +246,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         nemesisNanoseconds = min(nemesisNanoseconds, 500_000_000)
         switch bug {
         case .skipSync, .voteBeforeSync, .forgetVote: losesPower = true
-        case .readWithoutQuorum, .ignorePreVote, .staleRead, .commitByCount: cutsNetwork = true
+        case .readWithoutQuorum, .ignorePreVote, .staleRead, .commitByCount, .keepRefused: cutsNetwork = true
         case .shortLease:
             usesLeases = true
             transfers = true

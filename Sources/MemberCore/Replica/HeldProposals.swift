@@ -19,6 +19,8 @@ struct HeldProposals {
     private var bytes = 0
     /// Membership changes wait beside the others: one that waits for the end of another must not hold them up.
     private(set) var changes: [Change] = []
+    /// `ReplicaTurn.Fault.keepsRefused`.
+    var keepsRefused = false
 
     var isEmpty: Bool { proposals.isEmpty && changes.isEmpty }
     var hasProposals: Bool { !proposals.isEmpty }
@@ -54,7 +56,7 @@ struct HeldProposals {
     /// Removes the proposals and changes that came at `tick` or before.
     mutating func expire(through tick: UInt64) -> (proposals: [Proposal], changes: [Change]) {
         let old = proposals.filter { $0.tick <= tick }
-        if !old.isEmpty {
+        if !old.isEmpty, !keepsRefused {
             bytes -= old.reduce(0) { $0 + Self.size($1) }
             proposals.removeAll { $0.tick <= tick }
         }

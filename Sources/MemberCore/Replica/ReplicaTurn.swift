@@ -27,6 +27,8 @@ package struct ReplicaTurn {
         case appliesUncommitted
         /// A new leader counts the TTL of leases from before its election.
         case shortensLeases
+        /// A proposal that was refused for lack of a leader is still given to the next leader.
+        case keepsRefused
     }
 
     package struct Options: Sendable {
@@ -68,6 +70,7 @@ package struct ReplicaTurn {
         self.stateMachine = stateMachine
         self.options = options
         self.fault = fault
+        replica.held.keepsRefused = fault == .keepsRefused
         autoCompactor = AutoCompactor(options.autoCompaction)
         nextRequestID = options.firstRequestID
         nextTick = now + options.tickNanoseconds

@@ -67,6 +67,15 @@ package struct MembershipProposal {
         }
     }
 
+    /// The error for a request that arrives at a member without a leader; nil if the request should wait for one.
+    /// Members that never started can be the reason why there is no leader, and a timeout would hide that.
+    package func refusalWithoutLeader(_ situation: MembershipChecks.Situation) -> RequestError? {
+        do throws(MembershipError) { _ = try change(situation) } catch {
+            if error == .notEnoughStarted { return .membership(error) }
+        }
+        return nil
+    }
+
     private func change(_ situation: MembershipChecks.Situation) throws(MembershipError) -> MemberTable.Change {
         let id = MemberID(message.id)
         switch request {

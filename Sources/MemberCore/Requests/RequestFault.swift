@@ -10,4 +10,6 @@ package enum RequestFault: Sendable {
     case unconfirmedRenewal
     /// An event loop overlooks the newest change of users and roles.
     case stalePermissions
+    /// A member serves clients before it has applied the entries from before its start.
+    case servesEarly
 }

@@ -55,9 +55,7 @@ final class CompactionHashCheck: Sendable {
 
     private func compare(_ marks: [MemberID: [StateHashMark]]) {
         let state = stateMachine.published.withLock { $0 }
-        let voters = state.members.filter { !$0.isLearner }.map(\.id)
-        let corrupt = state.members.map(\.id).filter(state.isCorrupt)
-        for suspect in comparison.withLock({ $0.suspects(among: marks, voters: voters, corrupt: corrupt) }) {
+        for suspect in comparison.withLock({ $0.suspects(among: marks, state: state) }) {
             logger.error(
                 "Detected compaction hash mismatch",
                 metadata: [

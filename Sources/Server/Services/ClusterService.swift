@@ -55,10 +55,7 @@ final class ClusterService {
     func change(_ call: RPCCall, _ request: LeaderRequest, _ message: UnsafeRawBufferPointer) {
         let isOwnEnd = request == .memberRemove && (try? MemberRequest.naming(decoding: message))?.id == own.rawValue
         let body = Bytes(copying: message)
-        // Members that never started can be the reason why there is no leader. A timeout would hide that.
-        if raft.leader.load(ordering: .relaxed) == 0, membership.lacksStartedMembers(for: request, body) {
-            return call.fail(RPCStatus(.membership(.notEnoughStarted)))
-        }
+        if let error = membership.refusalWithoutLeader(request, body) { return call.fail(RPCStatus(error)) }
         leader.send(request, body) { [self] result in
             // Answers after this member has applied the change, so that the client's next request sees it. The leader
             // has applied it already. A removed member does not wait.

@@ -78,12 +78,10 @@ final class MembershipChanges {
         }
     }
 
-    /// Returns whether this member's own list has too few started members for a change.
-    func lacksStartedMembers(for request: LeaderRequest, _ body: Bytes) -> Bool {
-        guard var proposal = try? MembershipProposal(request, decoding: body, addresses: addresses),
-            case .refuse(.membership(.notEnoughStarted)) = proposal.next(isLeader: true, situation())
-        else { return false }
-        return true
+    /// See `MembershipProposal.refusalWithoutLeader`. Nil while there is a leader.
+    func refusalWithoutLeader(_ request: LeaderRequest, _ body: Bytes) -> RequestError? {
+        guard raft.leader.load(ordering: .relaxed) == 0 else { return nil }
+        return try? MembershipProposal(request, decoding: body, addresses: addresses).refusalWithoutLeader(situation())
     }
 
     private func goOn(_ proposal: MembershipProposal, then action: @escaping (Result<Bytes, RequestError>) -> Void) {

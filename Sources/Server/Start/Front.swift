@@ -115,10 +115,8 @@ struct Front {
         let (server, first) = (server, loops[0])
         let clientURLs = configuration.advertiseClientURLs.map(\.description)
         first.eventLoop.execute {
-            Publication(
-                requests: first.value.requests, stateMachine: stateMachine, name: configuration.name,
-                clientURLs: clientURLs
-            ) {
+            let publication = Publication(stateMachine: stateMachine, name: configuration.name, clientURLs: clientURLs)
+            Publisher(publication: publication, requests: first.value.requests) {
                 server.beginAccepting()
                 onServing()
                 for url in configuration.listenClientURLs + configuration.listenClientHTTPURLs {

@@ -79,6 +79,7 @@ final class Machine {
     }
 
     var isUp: Bool { status == .running || status == .paused }
+    var acceptsClients: Bool { isUp && front?.startup == nil }
 
     /// Ends the process. With `losesPower` the disk loses its unsynced data.
     func die(losesPower: Bool) {

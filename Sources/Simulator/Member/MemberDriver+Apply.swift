@@ -3,6 +3,7 @@ import MemberCore
 import Primitives
 import RaftCore
 import StateMachine
+import Synchronization
 import Wire
 
 /// Runs `ApplyTurn`, as `ApplyThread` does in production, and decides whether requests are admitted.
@@ -123,6 +124,19 @@ extension MemberDriver {
         let findings = comparison.hear(marks, from: member, at: core.stateMachine, isLeader: isLeader, now: now)
         output.accused += findings.accused
         for alarm in findings.alarms { propose(alarm) }
+    }
+
+    /// Compares the hashes of compactions, as `CompactionHashCheck` does on a leader.
+    ///
+    /// - Parameter store: returns the store of a member; nil if the member is unreachable.
+    func compareCompactions(store: (MemberID) -> Store?) {
+        let state = core.stateMachine.published.withLock { $0 }
+        var marks: [MemberID: [StateHashMark]] = [:]
+        for member in state.members { marks[member.id] = store(member.id).map(CompactionComparison.marks) ?? [] }
+        for suspect in compactionComparison.suspects(among: marks, state: state) {
+            output.accused.append(suspect)
+            propose(AlarmProposal(.raise, Alarm(member: suspect.member, kind: .corrupt)))
+        }
     }
 
     private func propose(_ alarm: AlarmProposal) {

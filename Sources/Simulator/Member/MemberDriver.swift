@@ -119,6 +119,7 @@ package final class MemberDriver {
     var persister: StoreTurn
     var scrubbing: ScrubPacing
     var comparison: StateComparison
+    var compactionComparison = CompactionComparison()
     /// Bytes that count against the quota, as last published.
     var liveBytes = 0
     /// Bytes by which the last write that exceeded the quota would have grown the store.

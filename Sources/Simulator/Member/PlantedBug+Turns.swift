@@ -9,6 +9,7 @@ extension PlantedBug {
         case .staleRead: .readsAtFollower
         case .shortLease: .shortensLeases
         case .applyUncommitted: .appliesUncommitted
+        case .keepRefused: .keepsRefused
         default: nil
         }
     }

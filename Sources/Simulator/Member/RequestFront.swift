@@ -18,9 +18,13 @@ struct RequestFront {
         case client(UInt64)
         /// The leader's part of a `ForwardedCall`, by its number and attempt.
         case leader(UInt64, attempt: Int)
+        /// A step of the `Publication`, by its number.
+        case publication(step: Int)
     }
 
     var pending: PendingRequests<Waiter>
+    /// Nil once the process serves clients.
+    var startup: Startup?
     /// Requests that arrived while the process was suspended.
     var held: [UInt64] = []
     /// True if a check of the waiting proposals is in the event queue.

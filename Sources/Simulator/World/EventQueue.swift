@@ -26,6 +26,8 @@ enum SimulationEvent {
     case backlog(member: Int, life: Int)
     /// A request that only the leader can answer takes its next step.
     case forwardedCall(UInt64, attempt: Int, ForwardedCallStep)
+    /// A process begins its `Publication` anew, unless it has got past this step.
+    case publication(member: Int, life: Int, step: Int)
     case watcher(Int)
     case nemesis
     /// A machine that is down starts its process again.
@@ -47,7 +49,7 @@ extension SimulationEvent {
     var isOfMembers: Bool {
         switch self {
         case .turn, .deliver, .unreachable, .disconnected, .connected, .snapshotChunk, .start, .resume: true
-        case .client, .backlog, .forwardedCall, .watcher, .nemesis, .damage, .operate, .probe, .heal: false
+        case .client, .backlog, .forwardedCall, .watcher, .nemesis, .damage, .operate, .probe, .heal, .publication: false
         }
     }
 }

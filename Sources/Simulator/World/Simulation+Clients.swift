@@ -39,14 +39,14 @@ extension Simulation {
 
     private func ask(_ index: Int) throws(Violation) {
         let isStuck = phase != .safety && !isMember(machines[clients[index].member])
-        if clients[index].random.chance(oneIn: 5) || isStuck || !machines[clients[index].member].isUp {
+        if clients[index].random.chance(oneIn: 5) || isStuck || !machines[clients[index].member].acceptsClients {
             clients[index].member = clients[index].random.next(in: 0..<machines.count)
         }
         if clients[index].revoked != nil, let leader = machines.first(where: { $0.driver?.isPrimary == true }) {
             clients[index].member = leader.index
         }
         let machine = machines[clients[index].member]
-        guard machine.isUp else { return goOn(index, after: time(5_000_000..<100_000_000)) }
+        guard machine.acceptsClients else { return goOn(index, after: time(5_000_000..<100_000_000)) }
         let id = nextRequestID + 1
         let change = options.changesUsers ? clients[index].planAccess(history.access) : nil
         let plan = change ?? clients[index].plan(options, nextID: id)

@@ -179,7 +179,7 @@ extension Simulation {
 
     // MARK: Probes
 
-    /// Sends the hashes of the member's state to the others, once a second.
+    /// Sends the hashes of the member's state to the others, once a second. A leader also compares compactions.
     func probe(_ machine: Machine) throws(Violation) {
         queue.add(.probe(member: machine.index), at: now + Duration.second)
         guard machine.status == .running, let driver = machine.driver, isMember(machine) else { return }
@@ -195,6 +195,15 @@ extension Simulation {
             try absorb(other)
             schedule(other)
         }
+        guard options.generation >= 7, driver.isLeader else { return }
+        driver.compareCompactions { id in
+            guard let other = self.machine(id), other.status == .running,
+                !network.isCut(from: other.index, to: machine.index)
+            else { return nil }
+            return other.driver?.core.store
+        }
+        try absorb(machine)
+        schedule(machine)
     }
 
     func noteAlarm(_ action: Int32, _ member: MemberID, _ kind: AlarmKind) {

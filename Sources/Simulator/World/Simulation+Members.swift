@@ -35,6 +35,7 @@ extension Simulation {
         if phase != .restoration { try checkRestart(machine, core) }
         machine.watchFront.map { _ in scheduleTick(machine) }
         openLinks(of: machine)
+        if options.generation >= 7, phase != .restoration { try beginPublication(machine, core) }
         try absorb(machine)
         schedule(machine)
     }

@@ -94,6 +94,7 @@ extension Simulation {
     private func hasConverged() throws(Violation) -> Bool {
         guard clients.allSatisfy({ $0.pending == nil }), history.model.leases.isEmpty else { return false }
         let members = finalMembers
+        guard members.allSatisfy(\.acceptsClients) else { return false }
         guard let leader = members.first(where: { $0.driver?.isLeader == true })?.driver?.core.replica else {
             return false
         }

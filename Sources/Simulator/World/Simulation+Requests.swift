@@ -82,7 +82,7 @@ extension Simulation {
     // MARK: Time
 
     /// Schedules a check whether there is room for the waiting proposals.
-    private func watchBacklog(_ machine: Machine) {
+    func watchBacklog(_ machine: Machine) {
         guard machine.front?.pending.hasBacklog == true, machine.front?.watchesBacklog == false else { return }
         machine.front?.watchesBacklog = true
         queue.add(.backlog(member: machine.index, life: machine.life), at: now + 2 * Duration.millisecond)
@@ -130,6 +130,7 @@ extension Simulation {
         case (.client(let id), .failed(let error)): try fail(id, error)
         case (.client(let id), .readable): try answerRead(id, at: machine, driver)
         case (.client(let id), .applied(let outcome)): try answer(id, outcome, at: machine)
+        case (.publication(let step), let end): try continuePublication(machine, step: step, end)
         case (.leader(let id, let attempt), let end): try goOn(id, attempt, end, at: machine, driver)
         }
     }

@@ -42,7 +42,7 @@ extension Simulation {
 
     private func open(_ index: Int) {
         let running = machines.filter {
-            $0.status == .running && (phase == .safety || isMember($0)) && !isUnwatchable($0)
+            $0.status == .running && $0.acceptsClients && (phase == .safety || isMember($0)) && !isUnwatchable($0)
         }
         guard !running.isEmpty else { return }
         let machine = running[watchers[index].random.next(in: 0..<running.count)]

@@ -103,6 +103,8 @@ package final class Simulation {
             if options.generation < 5 || options.bug == .reuseTerms { core.firstTermStepMax = 1 }
             core.replica.recentEntriesBytesMax = [0, 2000, 32 << 20][random.next(in: 0..<3)]
             core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]
+            // Few runs are without a leader for the default seven seconds.
+            if options.bug == .keepRefused { core.replica.heldTicksMax = 5 }
             core.hashStride = options.hashStride
             core.leases.checkpointIntervalNanoseconds = options.checkpointSeconds * Duration.second
             let drift = options.driftPermille
@@ -189,6 +191,8 @@ package final class Simulation {
         case .client(let client, let request): try wakeClient(client, request)
         case .backlog(let member, let life): if machines[member].life == life { try proposeWaiting(machines[member]) }
         case .forwardedCall(let id, let attempt, let step): try take(step, of: id, attempt: attempt)
+        case .publication(let member, let life, let step):
+            if machines[member].life == life { try retryPublication(machines[member], step: step) }
         case .watcher(let watcher): try wakeWatcher(watcher)
         case .nemesis: try disturb()
         case .start(let member): if !machines[member].isLeftOut { try start(machines[member]) }

@@ -44,6 +44,15 @@ import Wire
         }
     }
 
+    @Test func withoutALeaderOnlyUnstartedMembersAreAReason() {
+        let unstarted = ClusterMember(id: MemberID(2), name: "", peerURLs: ["http://m2"], isLearner: false)
+        let situation = MembershipChecks.Situation(
+            table: MemberTable(members: [Self.member(1), unstarted]), leader: Self.leader)
+        let refusal = Self.proposal(.memberAdd, ["http://new"]).refusalWithoutLeader(situation)
+        #expect(refusal == RequestError.membership(.notEnoughStarted))
+        #expect(Self.proposal(.memberRemove, id: 77).refusalWithoutLeader(situation) == nil)
+    }
+
     @Test func deposedLeaderRefuses() {
         var proposal = Self.proposal(.memberRemove, id: 3)
         guard case .refuse(.notLeader) = proposal.next(isLeader: false, Self.situation()) else {

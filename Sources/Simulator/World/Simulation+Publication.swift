@@ -1,0 +1,81 @@
+import MVCC
+import MemberCore
+import Primitives
+import StateMachine
+import Synchronization
+import Wire
+
+/// The state of a process that does not serve clients yet.
+struct Startup {
+    let publication: Publication
+    let checker: ReadinessChecker
+    /// The number of the current step. Answers and timers of earlier steps are ignored.
+    var step = 0
+    var isProposing = false
+}
+
+/// Carries out the steps of `Publication`, as `Publisher` does in production.
+extension Simulation {
+    func beginPublication(_ machine: Machine, _ core: MemberParts) throws(Violation) {
+        let name = Self.member(machine.index).name
+        // Every second process has a new URL to publish.
+        let urls = ["http://\(name):\(3000 + (machine.life - 1) / 2)"]
+        let publication = Publication(
+            stateMachine: core.stateMachine, name: name, clientURLs: urls, fault: options.bug?.requestFault)
+        let checker = ReadinessChecker(member: machine.id, clientURLs: urls, floor: linearizability.floorIndex)
+        machine.front?.startup = Startup(publication: publication, checker: checker)
+        try carryOut(publication.begin(), at: machine)
+    }
+
+    func retryPublication(_ machine: Machine, step: Int) throws(Violation) {
+        guard let startup = machine.front?.startup, startup.step == step else { return }
+        try carryOut(machine.status == .running ? startup.publication.begin() : .retry, at: machine)
+    }
+
+    /// Takes the next step after a read or a proposal has ended.
+    func continuePublication(_ machine: Machine, step: Int, _ end: RequestEnd) throws(Violation) {
+        guard let startup = machine.front?.startup, startup.step == step else { return }
+        let succeeded =
+            switch end {
+            case .failed, .applied(.refused): false
+            case .readable, .applied: true
+            }
+        let next = startup.isProposing ? startup.publication.afterProposal : startup.publication.afterRead
+        try carryOut(next(succeeded), at: machine)
+    }
+
+    private func carryOut(_ next: Publication.Step, at machine: Machine) throws(Violation) {
+        guard let driver = machine.driver, let startup = machine.front?.startup else { return }
+        driver.now = machine.clock.now(at: now)
+        let (step, path) = (startup.step + 1, OwnerPath(driver: driver))
+        machine.front?.startup?.step = step
+        // `expireRequests` ends with the faults, so reads and proposals get a time limit here.
+        var patience = RequestFront.timeoutNanoseconds + Duration.second
+        switch next {
+        case .read:
+            machine.front?.startup?.isProposing = false
+            switch machine.front?.pending.read(for: .publication(step: step), through: path, now: driver.now) {
+            case .now: return try continuePublication(machine, step: step, .readable)
+            case .refused(let error): return try continuePublication(machine, step: step, .failed(error))
+            case .waits, nil: break
+            }
+        case .propose(let fieldNumber, let body):
+            machine.front?.startup?.isProposing = true
+            nextRequestID += 1
+            let payload = InternalRaftRequest.encode(id: nextRequestID, fieldNumber: fieldNumber, body: body)
+            history.propose(nextRequestID, .other, payload: payload)
+            let proposal = Proposal(id: nextRequestID, payload: payload)
+            let error = machine.front?.pending.propose(
+                proposal, for: .publication(step: step), through: path, now: driver.now)
+            if let error { return try continuePublication(machine, step: step, .failed(error)) }
+            watchBacklog(machine)
+        case .retry: patience = Publication.retryNanoseconds
+        case .serve:
+            machine.front?.startup = nil
+            let members = driver.core.stateMachine.published.withLock { $0.members }
+            return try startup.checker.check(applied: driver.core.store.appliedIndex, members: members)
+        }
+        queue.add(.publication(member: machine.index, life: machine.life, step: step), at: now + patience)
+        schedule(machine)
+    }
+}
