@@ -57,14 +57,7 @@ final class PeerLink: @unchecked Sendable {
     private var probeTimer: Scheduled<Void>?
     private var random: PRNG
     private var snapshot: SnapshotSending?
-    /// Unused connections that the member has lent.
-    private var borrowed: [PeerConnection] = []
-    /// The connections lent to the member, by number. The value is nil while a connection is being opened, and permanently
-    /// when the member does not support lent connections.
-    private var lendings: [Int: Lending?] = [:]
-    private var lendingsBegun = 0
-    /// Since when the member can be reached but has not dialled this one; nil when it has.
-    private var missedSince: NIODeadline?
+    private let loans = ConnectionLoans()
 
     /// May be called on any thread. The link connects when `start` is called.
     init(core: PeerCore, member: MemberID, urls: [ServerURL], eventLoop: any EventLoop) {
@@ -189,7 +182,7 @@ final class PeerLink: @unchecked Sendable {
 
     /// Passes a connection that the member has lent to `completion`, or dials `url` if there is none.
     func dial(_ url: ServerURL, completion: @escaping @Sendable (Result<PeerConnection, RPCStatus>) -> Void) {
-        guard let connection = borrowed.popLast() else {
+        guard let connection = loans.takeBorrowed() else {
             return core.dialer.dial(url, on: eventLoop, completion: completion)
         }
         completion(.success(connection))
@@ -306,9 +299,7 @@ final class PeerLink: @unchecked Sendable {
             shared.status.messagesDropped += UInt64(shared.queue.removeAll())
         }
         snapshot?.fail("the link to the member was closed")
-        for connection in borrowed { connection.close() }
-        borrowed = []
-        for case let lending? in lendings.values { lending.end() }
+        loans.endAll()
         switch last {
         case .waiting(let timer): timer.cancel()
         case .open(let open): open.connection.close()
@@ -381,7 +372,7 @@ final class PeerLink: @unchecked Sendable {
             let url = open.connection.url?.description ?? "a connection that the peer has lent"
             core.logger.info("peer became active", metadata: ["peer-id": "\(name)", "url": "\(url)"])
         }
-        lend(through: open.connection)
+        loans.lend(for: self, reachedAt: open.connection.url)
         core.delegate?.probed(by: member, bytes: Bytes(copying: result.message))
         probeTimer = eventLoop.scheduleTask(in: core.limits.probeInterval) { self.probe() }
     }
@@ -393,10 +384,7 @@ final class PeerLink: @unchecked Sendable {
     func borrow(_ connection: PeerConnection) {
         eventLoop.execute {
             if case .stopped = self.phase { return connection.close() }
-            self.borrowed.append(connection)
-            connection.channel.closed.hop(to: self.eventLoop).whenComplete { _ in
-                self.borrowed.removeAll { $0 === connection }
-            }
+            self.loans.borrow(connection, on: self.eventLoop)
             switch self.phase {
             case .waiting(let timer):
                 timer.cancel()
@@ -404,39 +392,6 @@ final class PeerLink: @unchecked Sendable {
             // The pending attempt is abandoned, because it may hang behind a firewall.
             case .connecting: self.connect()
             case .open, .stopped: break
-            }
-        }
-    }
-
-    /// Lends two connections to the member, one for messages and one for a snapshot, as long as it does not dial this
-    /// one.
-    private func lend(through connection: PeerConnection) {
-        let now = NIODeadline.now()
-        if core.isDialled(by: member) {
-            missedSince = nil
-            for case let lending? in lendings.values { lending.end() }
-            return
-        }
-        let since = missedSince ?? now
-        missedSince = since
-        guard now - since >= core.limits.lendDelay, let url = connection.url, let server = core.server.current
-        else { return }
-        while lendings.count < 2 {
-            lendingsBegun += 1
-            let number = lendingsBegun
-            lendings[number] = .some(nil)
-            core.dialer.dial(url, on: eventLoop) { result in
-                guard case .success(let connection) = result, !self.isStopped else {
-                    if case .success(let connection) = result { connection.close() }
-                    self.lendings[number] = nil
-                    return
-                }
-                let lending = Lending(connection) { status in
-                    // A member that does not support lent connections is not asked again.
-                    self.lendings[number] = status.code == .unimplemented ? .some(nil) : nil
-                }
-                self.lendings[number] = lending
-                lending.begin(self, server)
             }
         }
     }

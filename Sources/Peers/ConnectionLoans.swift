@@ -1,0 +1,69 @@
+import NIOCore
+import Transport
+
+/// The connections that a `PeerLink` has lent to its member or borrowed from it. Members lend connections when only one
+/// of the two can dial the other.
+///
+/// `@unchecked Sendable`: only the link's event loop uses the object.
+final class ConnectionLoans: @unchecked Sendable {
+    /// Unused connections that the member has lent.
+    private var borrowed: [PeerConnection] = []
+    /// The connections lent to the member, by number. The value is nil while a connection is being opened, and
+    /// permanently when the member does not support lent connections.
+    private var lendings: [Int: Lending?] = [:]
+    private var lendingsBegun = 0
+    /// Since when the member can be reached but has not dialled this one; nil when it has.
+    private var missedSince: NIODeadline?
+
+    /// Keeps a connection of the member until it is taken or closed.
+    func borrow(_ connection: PeerConnection, on eventLoop: any EventLoop) {
+        borrowed.append(connection)
+        connection.channel.closed.hop(to: eventLoop).whenComplete { _ in
+            self.borrowed.removeAll { $0 === connection }
+        }
+    }
+
+    func takeBorrowed() -> PeerConnection? { borrowed.popLast() }
+
+    /// Lends two connections, one for messages and one for a snapshot, as long as the member does not dial this one.
+    ///
+    /// - Parameter url: nil if the link itself uses a borrowed connection.
+    func lend(for link: PeerLink, reachedAt url: ServerURL?) {
+        let (core, now) = (link.core, NIODeadline.now())
+        if core.isDialled(by: link.member) {
+            missedSince = nil
+            return endLendings()
+        }
+        let since = missedSince ?? now
+        missedSince = since
+        guard now - since >= core.limits.lendDelay, let url, let server = core.server.current else { return }
+        while lendings.count < 2 {
+            lendingsBegun += 1
+            let number = lendingsBegun
+            lendings[number] = .some(nil)
+            core.dialer.dial(url, on: link.eventLoop) { result in
+                guard case .success(let connection) = result, !link.isStopped else {
+                    if case .success(let connection) = result { connection.close() }
+                    self.lendings[number] = nil
+                    return
+                }
+                let lending = Lending(connection) { status in
+                    // A member that does not support lent connections is not asked again.
+                    self.lendings[number] = status.code == .unimplemented ? .some(nil) : nil
+                }
+                self.lendings[number] = lending
+                lending.begin(link, server)
+            }
+        }
+    }
+
+    func endAll() {
+        for connection in borrowed { connection.close() }
+        borrowed = []
+        endLendings()
+    }
+
+    private func endLendings() {
+        for case let lending? in lendings.values { lending.end() }
+    }
+}
