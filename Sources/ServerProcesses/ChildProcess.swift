@@ -3,15 +3,18 @@ import Synchronization
 
 /// A command that runs as a child process. The process is killed when this object is released, and at the latest when
 /// this program ends.
+///
+/// swift-subprocess does not fit here: version 1.0 gives access to a process only inside the closure of its `run`. Tests
+/// and benchmarks keep servers in properties, and kill and restart them in any order.
 package final class ChildProcess: Sendable {
     package let pid: pid_t
     private let status = Mutex<Int32?>(nil)
 
     /// Starts `arguments[0]`, which is looked up in `PATH`. Output and errors are appended to files. The child does not
-    /// inherit environment variables that begin with `ETCD`.
+    /// inherit environment variables that begin with `ETCD`. With nil for `errors`, it inherits standard error.
     package init(
         _ arguments: [String], environment extra: [String: String] = [:], input: String = "/dev/null",
-        output: String, errors: String
+        output: String, errors: String?
     ) throws(ProcessFailure) {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -20,7 +23,7 @@ package final class ChildProcess: Sendable {
         posix_spawn_file_actions_addopen(&actions, 1, output, O_WRONLY | O_CREAT | O_APPEND, 0o600)
         if errors == output {
             posix_spawn_file_actions_adddup2(&actions, 1, 2)
-        } else {
+        } else if let errors {
             posix_spawn_file_actions_addopen(&actions, 2, errors, O_WRONLY | O_CREAT | O_APPEND, 0o600)
         }
         // The calling thread may block signals that the child needs.
@@ -73,6 +76,14 @@ package final class ChildProcess: Sendable {
     package func signal(_ number: Int32) {
         status.withLock { status in
             if status == nil { kill(pid, number) }
+        }
+    }
+
+    /// Blocks the thread until the process ends, and returns `exitStatus`.
+    package func waitBlocking() -> Int32 {
+        while true {
+            if let exitStatus { return exitStatus }
+            usleep(1000)
         }
     }
 

@@ -5,6 +5,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import Primitives
 import RaftCore
+import ServerProcesses
 import Testing
 import Transport
 import TransportSecurity
@@ -63,35 +64,25 @@ final class PeerFiles {
     }
 }
 
-/// An `openssl` process with a time limit. Collects its output.
-final class OpenSSL: @unchecked Sendable {
-    // Only the test's task uses the process and its pipes. A lock protects the text from the reading thread.
-    private let process = Process()
-    private let input = Pipe()
-    private let output = Pipe()
-    private let collected = NIOLockedValueBox("")
+/// An `openssl` process that is killed when this object is released.
+final class OpenSSL: Sendable {
+    private let process: ChildProcess
+    private let directory: TemporaryDirectory
+    /// Keeps the process's standard input open, because `openssl` ends with its input.
+    private let input: Int32
 
     init(list arguments: [String]) throws {
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/openssl")
-        process.arguments = arguments
-        process.standardInput = input
-        process.standardOutput = output
-        process.standardError = output
-        output.fileHandleForReading.readabilityHandler = { [collected] handle in
-            let data = handle.availableData
-            if data.isEmpty { handle.readabilityHandler = nil }
-            collected.withLockedValue { $0 += String(decoding: data, as: UTF8.self) }
-        }
-        try process.run()
+        let directory = try TemporaryDirectory("openssl")
+        let (pipe, output) = (directory.path("in"), directory.path("out"))
+        _ = mkfifo(pipe, 0o600)
+        self.directory = directory
+        input = open(pipe, O_RDWR | O_CLOEXEC)
+        process = try ChildProcess(["/usr/bin/openssl"] + arguments, input: pipe, output: output, errors: output)
     }
 
-    deinit {
-        output.fileHandleForReading.readabilityHandler = nil
-        // `terminate` does not work, because the process inherits the blocked signals of our threads.
-        if process.isRunning { kill(process.processIdentifier, SIGKILL) }
-    }
+    deinit { close(input) }
 
-    var text: String { collected.withLockedValue { $0 } }
+    var text: String { Shell.read(directory.path("out")) }
 
     /// Starts a TLS server with a certificate of `files`. Returns the server and its port.
     static func server(_ files: PeerFiles, _ name: String) async throws -> (OpenSSL, port: Int) {

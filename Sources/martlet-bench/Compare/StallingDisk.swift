@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import ServerProcesses
 import ToolSupport
 
 /// A file system in a file for a member's data. While it is frozen, its writes and syncs wait; other disks are not
@@ -55,16 +56,13 @@ final class StallingDisk {
     }
 
     private static func run(_ tool: String, _ arguments: [String]) throws(CommandError) {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = [tool] + arguments
-        process.standardInput = FileHandle.nullDevice
-        process.standardOutput = FileHandle.nullDevice
-        process.environment = ProcessInfo.processInfo.environment.merging(
-            ["PATH": "/usr/sbin:/usr/bin:/sbin:/bin"]) { _, new in new }
-        do { try process.run() } catch { throw .failure("cannot run \(tool): \(error.localizedDescription)") }
-        process.waitUntilExit()
-        guard process.terminationStatus == 0 else {
+        let process: ChildProcess
+        do throws(ProcessFailure) {
+            process = try ChildProcess(
+                ["/usr/bin/env", tool] + arguments, environment: ["PATH": "/usr/sbin:/usr/bin:/sbin:/bin"],
+                output: "/dev/null", errors: nil)
+        } catch { throw .failure(error.description) }
+        guard process.waitBlocking() == 0 else {
             throw .failure("\(tool) \(arguments.joined(separator: " ")) failed")
         }
     }

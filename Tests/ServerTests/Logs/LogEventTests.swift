@@ -14,6 +14,14 @@ extension ServerTests {
             #expect(result.exitStatus == 0 && result.output.hasPrefix("etcd Version: 3.7.1\nMartlet Version: "))
         }
 
+        @Test("martletctl has the server's version")
+        func toolVersion() async throws {
+            let server = try await Shell.run([try Binaries.martlet(), "--version"], atMost: .seconds(90)).output
+            let tool = try await Tool.succeed(["version"])
+            let version = try #require(tool.split(separator: "\n").first?.split(separator: " ").last)
+            #expect(server.contains("Martlet Version: \(version)\n"))
+        }
+
         @Test("slow requests, compactions and defragmentations are logged and counted, and no value is logged")
         func events() async throws {
             let flags = ["--warning-apply-duration=1ns", "--warning-unary-request-duration=1us", "--max-wals=7"]
