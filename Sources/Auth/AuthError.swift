@@ -1,5 +1,6 @@
-/// Why a request is refused for its user, or a change of users and roles for its content. `description` is etcd's text,
-/// without its `etcdserver: ` (which `passwordNotExpected` lacks). Source: docs/etcd-behaviour.md, section 2.
+/// An error of authentication, of a permission check, or of a change of users and roles. `description` is etcd's
+/// text without the prefix `etcdserver: `; `passwordNotExpected` never has that prefix. Source:
+/// docs/etcd-behaviour.md, section 2.
 package enum AuthError: Error, Sendable, Hashable, CaseIterable, CustomStringConvertible {
     case rootUserMissing
     case rootRoleMissing

@@ -14,11 +14,11 @@ package struct Caller: Sendable, Hashable {
 
     /// A request without a token.
     package static let anonymous = Caller(name: Bytes(), revision: 0)
-    /// The cluster itself, which ends leases that have run out. It may do everything, and no change makes it old.
+    /// The cluster itself, which revokes expired leases. This caller may do everything, at any auth revision.
     package static let cluster = Caller(name: AuthTable.root, revision: .max)
 }
 
-/// Answers whether a user may do something, at one state of the table. The caller has seen that authentication is enabled.
+/// Checks permissions against one state of the table. Use it only while authentication is enabled.
 ///
 /// The permissions of a user are merged at the first question, and kept until the table changes.
 /// Owner: one thread.
@@ -35,13 +35,13 @@ package struct Authorizer {
 
     package init(_ table: AuthTable) { self.table = table }
 
-    /// Goes on with another state of the table.
+    /// Replaces the table.
     package mutating func adopt(_ table: AuthTable) {
         if table.revision != self.table.revision { accesses = [:] }
         self.table = table
     }
 
-    /// Changes the table, and keeps it when the change is refused.
+    /// Applies a change to the table. A refused change leaves the table as it was.
     package mutating func change<E: Error>(_ body: (inout AuthTable) throws(E) -> Void) throws(E) {
         let before = table.revision
         try body(&table)
@@ -70,7 +70,7 @@ package struct Authorizer {
         if !access.isRoot, !access.writable.contains(key: key, end: end) { throw .permissionDenied }
     }
 
-    /// Checks that `caller` has the role `root`. An old token will do, as in etcd.
+    /// Checks that `caller` has the role `root`. As in etcd, the token's auth revision may be outdated.
     package func checkRoot(_ caller: Caller) throws(AuthError) {
         if caller.name.isEmpty { throw .userEmpty }
         guard let user = table.user(caller.name) else { throw .userNotFound }

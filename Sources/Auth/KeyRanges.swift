@@ -1,7 +1,7 @@
 import Primitives
 import Wire
 
-/// A set of keys: disjoint ranges in ascending order. Made once for a user, asked for every request.
+/// A set of keys: disjoint ranges in ascending order. The set is built once per user and searched for every request.
 struct KeyRanges: Sendable, Equatable {
     private struct Range: Sendable, Equatable {
         var start: Bytes

@@ -3,9 +3,9 @@ package import Synchronization
 /// The users and roles of a member for its other threads, and the tokens that it knows. The apply thread publishes; any
 /// thread reads.
 package final class PublishedAuth: Sendable {
-    /// Authentication is enabled. Without it, this is all that a request looks at.
+    /// True if authentication is enabled. While it is false, requests read nothing else of this object.
     package let isEnabled: Atomic<Bool>
-    /// The revision of `table`. A thread with a copy of that revision needs no other.
+    /// The revision of `table`. Threads compare it with that of their copy to notice changes.
     package let revision: Atomic<UInt64>
     package let tokens = SimpleTokens()
     private let current: Mutex<AuthTable>
@@ -18,7 +18,7 @@ package final class PublishedAuth: Sendable {
 
     package var table: AuthTable { current.withLock { $0 } }
 
-    /// Publishes a state of the table. It is to be called before anything can be read that is newer than the state.
+    /// Publishes the table. Call this before the writes of later entries become readable.
     package func publish(_ table: AuthTable) {
         current.withLock { $0 = table }
         revision.store(table.revision, ordering: .releasing)

@@ -3,8 +3,8 @@ package import Synchronization
 
 /// The tokens of kind `simple` that this member knows.
 ///
-/// Tokens are given through the log, so that every member knows them. A token runs out on each member by itself, when it was
-/// not used there for `timeToLive`; after a restart the member knows only those that it applies again. Source: etcd.
+/// Tokens are replicated through the log. Each member expires a token that was not used at that member for
+/// `timeToLive`. After a restart a member knows only the tokens in the entries that it replays. Source: etcd.
 ///
 /// Any thread. Times are nanoseconds of the monotonic clock that leases use.
 package final class SimpleTokens: Sendable {
@@ -30,7 +30,7 @@ package final class SimpleTokens: Sendable {
 
     package init() {}
 
-    /// Makes `token` known as one of `user`.
+    /// Registers a token of `user`.
     package func add(_ token: Bytes, of user: Bytes, now: UInt64) {
         let deadline = now &+ timeToLive.load(ordering: .relaxed)
         state.withLock { state in

@@ -1,7 +1,7 @@
 package import Transport
 
-/// The address of a server as users of clients write it: a `ServerURL` whose scheme and port may be missing. The default
-/// port is 2379. A path after the port is ignored.
+/// A server's address as given in `--endpoints`: a `ServerURL` whose scheme and port may be missing. The default port
+/// is 2379. A path after the port is ignored.
 package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// The use of TLS that the scheme demands. For an endpoint without a scheme it is `configured`: the client's
     /// settings decide.

@@ -29,7 +29,7 @@ package enum HTTPClient {
         package var text: String { String(decoding: body, as: UTF8.self) }
     }
 
-    /// A longer body is an error, in bytes.
+    /// The limit of a response body, in bytes.
     private static let bodyBytesMax = 16 << 20
 
     /// Sends a request and returns the answer. Throws UNAVAILABLE if there is no whole answer within `timeout`.

@@ -4,7 +4,7 @@ import Synchronization
 /// A command that runs as a child process. The process is killed when this object is released, and at the latest when
 /// this program ends.
 ///
-/// swift-subprocess does not fit here: version 1.0 gives access to a process only inside the closure of its `run`. Tests
+/// swift-subprocess does not fit: version 1.0 gives access to a process only inside the closure of its `run`. Tests
 /// and benchmarks keep servers in properties, and kill and restart them in any order.
 package final class ChildProcess: Sendable {
     package let pid: pid_t

@@ -17,7 +17,7 @@ extension GlobalOptions {
     ) async throws -> Result {
         try await withClient(endpoints: endpoints) { client in
             do { return try await body(client) } catch let error as ClientError {
-                // etcdctl authenticates before the command begins.
+                // A wrong password gives the exit code of a failed connection, as in etcdctl.
                 let isOfUser = error.message.hasPrefix("etcdserver: authentication failed")
                 throw CommandError(isOfUser ? .badConnection : .failure, error.description)
             }

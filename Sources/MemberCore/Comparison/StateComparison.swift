@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// Owner: one thread at a time; the server guards it with a lock.
 package struct StateComparison {
-    /// Differences without a majority wait so long for voters that have not been heard, in nanoseconds.
+    /// The time to wait for the hashes of missing voters when no hash has a majority, in nanoseconds.
     package static let patienceNanoseconds: UInt64 = 10_000_000_000
 
     /// Results of one comparison.
@@ -30,7 +30,7 @@ package struct StateComparison {
     /// The newest difference for which each member had the alarm. An alarm that an operator has cleared comes back only for
     /// a newer difference.
     private var handled: [MemberID: LogIndex] = [:]
-    /// Members that the log has reported already.
+    /// Suspects that this member has already written a log message about.
     private var logged: Set<MemberID> = []
     private let ignoresDifferences: Bool
 

@@ -18,7 +18,7 @@ extension StateHashMark {
         }
     }
 
-    /// Nil when the bytes are no marks, or too many.
+    /// Returns nil for malformed bytes, and for too many marks.
     package static func decode(_ bytes: Bytes) -> [StateHashMark]? {
         guard bytes.count % encodedBytes == 0, bytes.count <= StateHashes.marksMax * encodedBytes else { return nil }
         return bytes.withUnsafeBytes { buffer in

@@ -1,7 +1,7 @@
 package import Primitives
 package import StateMachine
 
-/// A member whose state differs from the state that the log makes, or may differ.
+/// A member whose state hash differs from that of other members.
 package struct StateSuspect: Sendable, Hashable {
     package let member: MemberID
     /// The first and the newest index at which it is known to differ.
@@ -34,7 +34,7 @@ package struct StateSuspect: Sendable, Hashable {
             let votes = groups.mapValues { members in members.count { voters.contains($0) } }
             var right = votes.first { $0.value * 2 > voters.count }?.key
             if right == nil {
-                // A member that is proven wrong explains its difference here too.
+                // Members that are already proven wrong do not count as a disagreement.
                 let open = groups.filter { !$0.value.allSatisfy { suspects[$0]?.isProven == true } }
                 guard open.count > 1 else { continue }
                 isDecided = votes.values.reduce(0, +) == voters.count

@@ -114,8 +114,7 @@ package final class LogWriter {
     ///
     /// - Parameter now: in nanoseconds.
     /// - Returns: whether there is room ahead. Else writes should be refused while the current segment still has room
-    ///   for
-    ///   what must pass.
+    ///   for the entries that cannot be refused.
     package func reserve(now: UInt64) throws(WALError) -> Bool {
         let begun = log.statistics.segmentsStarted
         if lookedAfter != begun || now >= looksAgainAt {

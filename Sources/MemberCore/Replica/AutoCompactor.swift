@@ -38,8 +38,8 @@ extension HistorySpace {
 /// everything older than one period. Revisions: every five minutes compacts all but the newest revisions. Source:
 /// etcd's auto-compaction.
 ///
-/// Unlike etcd's, it also compacts when history takes much of the free space. It then still keeps what the retention
-/// promises. When writes would be refused all the same, it also compacts the older half of that.
+/// Unlike etcd, the leader also compacts early when history takes much of the free space. Such a compaction respects
+/// the retention. If writes would still be refused, the older half of the retained history is compacted too.
 package struct AutoCompactor {
     package enum Policy: Sendable, Equatable {
         case off

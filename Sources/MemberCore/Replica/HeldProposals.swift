@@ -9,7 +9,7 @@ struct HeldProposals {
         let kind: EntryKind
         let payload: Bytes
         var tick: UInt64
-        /// Why it was not proposed when it was last tried.
+        /// The error of the last attempt to propose the change.
         var reason = ProposalError.noLeader
     }
 
@@ -17,7 +17,7 @@ struct HeldProposals {
 
     private var proposals: [Proposal] = []
     private var bytes = 0
-    /// Membership changes wait beside the others: one that waits for the end of another must not hold them up.
+    /// Membership changes have their own queue, so that a waiting change does not delay ordinary proposals.
     private(set) var changes: [Change] = []
     /// `ReplicaTurn.Fault.keepsRefused`.
     var keepsRefused = false

@@ -1,8 +1,8 @@
 import Primitives
 import RaftCore
 
-/// The part of the log that Raft no longer has in memory. Terms are known at once. Entries are read by the log's owner
-/// first. The snapshot is the one that the backend could send now.
+/// The part of the log that Raft no longer has in memory. This object knows the terms, but must ask the log's owner to
+/// read entries from disk.
 ///
 /// Owner: the replica's thread.
 final class LogHistory: LogStorage {

@@ -8,7 +8,7 @@ package enum MessageCodec {
     package enum Failure: Error, Sendable, Hashable, CustomStringConvertible {
         /// Not protobuf.
         case encoding(String)
-        /// Protobuf, but no message that members of this kind send: the field.
+        /// Valid protobuf in which the named field has a value that Martlet never sends.
         case field(String)
 
         package var description: String {

@@ -8,7 +8,7 @@ import RaftCore
 /// echo.
 ///
 /// A message without the right echo can also come from a process that has just started, or from an earlier version,
-/// which has no nonce. Such a message is processed only while nothing better is known.
+/// which has no nonce. `judge` decides whether such a message is processed.
 struct PeerNonces {
     enum Verdict {
         /// The message echoes this process's nonce.
@@ -29,10 +29,10 @@ struct PeerNonces {
 
     /// This process's nonce; 0 switches all checks off.
     private let own: UInt64
-    /// For so long after a leader's last confirmed message no unconfirmed leader is followed.
+    /// Unconfirmed leaders are ignored for this many ticks after a confirmed message from a leader.
     private let leaderTicksMax: UInt64
     private var peers: [MemberID: Peer] = [:]
-    /// The last leader that is certain, and when it was. It can be this member.
+    /// The last confirmed leader, which can be this member, and the tick of the confirmation.
     private var leader: (member: MemberID, tick: UInt64)?
 
     init(own: UInt64, electionTicks: Int) {
@@ -40,7 +40,7 @@ struct PeerNonces {
         leaderTicksMax = UInt64(electionTicks)
     }
 
-    /// Returns whether a leader was certain a short time ago.
+    /// Returns whether a leader was confirmed within the last `leaderTicksMax` ticks.
     func hasLeader(tick: UInt64) -> Bool { leader.map { tick <= $0.tick + leaderTicksMax } ?? false }
 
     /// Writes both nonces into a message that leaves.
@@ -52,7 +52,7 @@ struct PeerNonces {
     /// Judges a message that has arrived, and learns its sender's nonce.
     mutating func judge(_ message: Message, tick: UInt64) -> Verdict {
         if own == 0 { return .confirmed }
-        // A wish for leadership bears the name of the member that is to lead, not of its sender.
+        // A transfer request has the new leader in its `from` field, so its real sender is unknown.
         if message.type == .transferLeader { return .unconfirmed }
         let sender = message.from
         if message.echo == own {
@@ -64,12 +64,12 @@ struct PeerNonces {
         if message.nonce != 0, known?.hasEchoed != true { peers[sender] = Peer(nonce: message.nonce) }
         // A candidate may have restarted. Its request is judged by its term and its log.
         if message.type == .vote || message.type == .preVote { return .unconfirmed }
-        // This process's messages have told a member of this version the nonce.
+        // A member of this version has received the nonce, and would have echoed it.
         if known?.isCurrent == true { return .refused }
         return message.type.isFromLeader && hasLeader(tick: tick) ? .refused : .unconfirmed
     }
 
-    /// This member leads.
+    /// Records this member as the confirmed leader.
     mutating func noteLeading(_ id: MemberID, tick: UInt64) { leader = (id, tick) }
 
     /// The connection to a member broke or is new: its next process may be of an earlier version.

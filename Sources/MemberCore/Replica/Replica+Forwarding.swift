@@ -9,7 +9,7 @@ import Wire
 /// context and no entries. `reject` says that none of the proposals is in the log. The sender repeats messages without
 /// an answer: when the connection to the leader is new, when a later message was answered, and from time to time.
 extension Replica {
-    /// Most payload bytes of one forwarded message.
+    /// The limit of payload bytes in one forwarded message.
     private static let messageBytesMax = 1 << 20
 
     /// The identity of the request in an entry; nil for an entry without one.

@@ -9,7 +9,7 @@ extension Replica {
             proposals.append(proposal)
             return
         }
-        // Order between proposals and other events is kept: a transfer or a lost leadership concerns earlier ones.
+        // Earlier proposals are submitted first, because this event may end or transfer the leadership.
         submitProposals()
         switch event {
         case .tick: timePasses()
@@ -87,12 +87,12 @@ extension Replica {
             return
         }
         let isConfirmed = verdict == .confirmed
-        // Only members are asked, so nobody else answers. Leaders and candidates may be members that this one does not
-        // know yet.
+        // Responses can only come from known members. A leader or a candidate may have been added by an entry that this
+        // member has not applied yet.
         let mayBeUnknown = message.type.isFromLeader || message.type == .vote || message.type == .preVote
         if !isConfirmed, !mayBeUnknown, !raft.isMember(message.from) { return }
         if message.type == .propose {
-            // Members forward no proposals without an identity. A follower would pass them on in its own name.
+            // A proposal without an identity is forged and is dropped. Raft would forward it in this member's name.
             if let identity = ForwardIdentity(message.context) { receiveForwarded(message, identity) }
             return
         }
@@ -122,11 +122,10 @@ extension Replica {
         }
     }
 
-    /// Answers a message of a leader that may be forged, so that a true leader learns this process's nonce and echoes
-    /// it with its next message. The answer says nothing else. It has no founding, and repeats no term that may be
-    /// forged.
+    /// Replies to an unconfirmed message from a leader, so that a real leader learns this process's nonce and echoes
+    /// it. The reply carries no founding, and does not repeat the message's term, which may be forged.
     ///
-    /// A leader answers at once. One of an earlier version never echoes, so it is asked only once per tick.
+    /// A leader of an earlier version never echoes. To avoid an endless exchange, a leader is asked once per tick.
     private func askForEcho(_ message: Message) {
         guard message.from != raft.id, message.from != .none else { return }
         if let echoRequest, echoRequest.member == message.from, echoRequest.tick == tick { return }
@@ -148,7 +147,7 @@ extension Replica {
             }
             if campaignsWhenSole { campaignIfSole() }
             if !held.isEmpty { handOver() }
-            // A leader that lacks committed entries would answer with a read index before them.
+            // Reads wait while the leader is suspected of lacking committed entries: its read index would be too low.
             if reads.hasWaiting || reads.isAsking, !suspicion.isRaised { askForReads() }
         } while hasReady
         if !outbox.isEmpty {
@@ -184,7 +183,7 @@ extension Replica {
         @inline(never) get { raft.hasReady }
     }
 
-    /// Frees applied entries: all of them without peers, else all but the newest, from which slow followers are served.
+    /// Frees applied entries. A member with peers keeps the newest ones for slow followers.
     private func forgetEntries() {
         if hasPeers {
             raft.evict(keepingBytes: options.recentEntriesBytesMax)
@@ -196,7 +195,7 @@ extension Replica {
     private func campaignIfSole() {
         guard isSoleVoter else { return }
         if raft.role == .follower, raft.leader == .none { raft.campaign() }
-        // Entries of the log that are not applied yet may change the membership: once more then.
+        // Raft does not campaign while a membership change is unapplied. The next round then tries again.
         if raft.role != .follower { campaignsWhenSole = false }
     }
 
@@ -204,7 +203,7 @@ extension Replica {
         invariant(ready.snapshot == nil, "Raft installs a snapshot that no message brought")
         if !ready.committed.isEmpty {
             follow(committed: ready.committed)
-            // Nearly always the first ones of this round: the array is shared, not copied.
+            // Usually this round has no committed entries yet, and assigning the array avoids a copy.
             if actions.committed.isEmpty {
                 actions.committed = ready.committed
             } else {

@@ -3,7 +3,7 @@ import RaftCore
 
 /// Proposals and reads on their way to the leader, which may be this member. `Replica+Forwarding` has the messages.
 extension Replica {
-    /// True if proposals can be given to a leader: this member leads and stays, or knows the leader.
+    /// True if this member knows another leader, or leads and is not transferring its leadership.
     private var canPropose: Bool {
         raft.role == .leader ? raft.transferTarget == .none : raft.leader != .none
     }
@@ -30,7 +30,7 @@ extension Replica {
         if raft.role == .leader { submitOwn(proposals) } else { forward(proposals) }
     }
 
-    /// On a leader: all at once, or one by one when they do not fit together.
+    /// Appends proposals to this leader's log: as one batch, or one by one if the batch exceeds Raft's limit.
     private func submitOwn(_ proposals: ArraySlice<Proposal>) {
         do throws(ProposalError) {
             _ = try raft.propose(proposals.map(\.payload))
@@ -49,13 +49,13 @@ extension Replica {
         }
     }
 
-    /// Notes proposals that a change of leaders could lose. Without peers there is none.
+    /// Records proposals that a leader change could lose. A member without peers has no leader changes.
     private func noteSubmitted(_ proposals: ArraySlice<Proposal>) {
         if hasPeers || raft.hasUnappliedChange { submitted.add(proposals, term: raft.term) }
     }
 
-    /// Proposes a membership change, or keeps it until that is possible. Only a leader does: it has compared the change
-    /// with the state of the cluster.
+    /// Proposes a membership change, or holds it until that is possible. A change is never forwarded, because it was
+    /// checked against this leader's view of the cluster.
     func propose(_ change: HeldProposals.Change) {
         do throws(ProposalError) {
             guard raft.role == .leader else { throw .notLeader }
@@ -102,7 +102,7 @@ extension Replica {
         submittedChanges.removeAll { $0.term < entry.term }
     }
 
-    /// Asks for the index of all reads that wait: this leader itself, or the leader there is, one question at a time.
+    /// Requests a read index for all waiting reads. A follower has at most one such request in flight.
     func askForReads() {
         let leads = raft.role == .leader
         let retry = UInt64(options.readRetryTicks)
@@ -111,7 +111,7 @@ extension Replica {
         guard reads.hasWaiting else { return }
         if leads {
             let number = reads.ask(leader: .none, term: raft.term, tick: tick)
-            // Raft's own limit is not below ours; if it were, they would wait for the next round.
+            // If Raft refuses the request, the reads wait for the next round.
             do throws(ReadIndexError) { try raft.readIndex(context: number) } catch { reads.takeBack(number) }
         } else if raft.leader != .none, !reads.isAsking {
             let number = reads.ask(leader: raft.leader, term: raft.term, tick: tick)

@@ -49,7 +49,7 @@ package final class Replica {
     var cut: LogIndex
     /// The first entry on disk.
     var logStart: LogIndex
-    /// The last entry from before this leader's term, or its first one. When it is applied, the state is complete.
+    /// A new leader has all committed state once it has applied this index.
     var readyIndex: LogIndex?
     /// Derived from the configuration, whenever it changes.
     package private(set) var isSoleVoter = false
@@ -92,7 +92,7 @@ package final class Replica {
     package var lastIndex: LogIndex { raft.lastIndex }
     package var isLeader: Bool { raft.role == .leader }
     package var role: Role { raft.role }
-    /// As far as known, or `.none`.
+    /// The known leader, or `.none`.
     package var leader: MemberID { raft.leader }
     /// The member to which a leader is handing leadership over, or `.none`.
     package var transferTarget: MemberID { raft.transferTarget }
@@ -100,8 +100,7 @@ package final class Replica {
     package var configuration: ConfigurationState { raft.configurationState }
     /// A leader's knowledge of every member, itself included, in order of identity; meaningful on a leader only.
     package var progress: [(member: MemberID, progress: Progress)] { raft.progress }
-    /// The best successor of this leader: the voter that has most of its log; `.none` on a sole
-    /// voter.
+    /// The best successor of this leader: the most up-to-date other voter; `.none` on a sole voter.
     package var transferCandidate: MemberID { raft.transferCandidate }
 
     /// True when this member is the only voter and leads. Without learners (`hasPeers`), its published state is the
@@ -149,7 +148,7 @@ package final class Replica {
             || state.learners.contains { $0 != raft.id }
     }
 
-    /// Tells Raft's storage where the backend's image stands: at the persisted index or later.
+    /// Tells Raft which snapshot it can offer. The image that is sent later may be newer.
     func offerSnapshot() {
         let index = min(persisted, raft.applied)
         guard index > .zero, let term = raft.logTerm(at: index) else { return }

@@ -23,7 +23,7 @@ package struct RaftView: Equatable, Sendable {
     package var commitIndex = LogIndex.zero
     /// The term of the entry at `commitIndex`.
     package var commitTerm = Term.zero
-    /// The leader echoes this process's nonce. A snapshot that does not is forged.
+    /// True if the leader echoes this process's nonce. A snapshot without the echo is then forged.
     package var hasConfirmedLeader = false
     package var lastIndex = LogIndex.zero
     /// `.none` while no leader is known.
@@ -33,8 +33,8 @@ package struct RaftView: Equatable, Sendable {
     package var isLeader = false
     /// This member leads alone and has applied everything from before its term: linearizable reads need no read index.
     package var servesReadsLocally = false
-    /// Leases may run out faster than one tick can end them: the next ones are due as soon as the last ones are
-    /// applied.
+    /// True while leases are revoked in batches. The next batch follows when the last is applied, without waiting
+    /// for a tick.
     package var isRevokingLeases = false
 
     package init() {}
@@ -42,7 +42,7 @@ package struct RaftView: Equatable, Sendable {
 
 /// An event for the operator's log. The server has the texts.
 package enum ReplicaNote: Sendable {
-    /// Another leader is known, or none, or this member has another role.
+    /// The leader or this member's role has changed.
     case roleChanged(SoftState, term: Term)
     /// The leader's heartbeats to this many members were late by more than one interval.
     case lateHeartbeats(members: Int, nanoseconds: UInt64)
@@ -50,7 +50,7 @@ package enum ReplicaNote: Sendable {
     case handsOverToStop(to: MemberID)
     /// Leadership goes to another member because this member's state is wrong.
     case handsOverCorrupt(to: MemberID)
-    /// Leadership is given up because the log's disk has not answered for so long.
+    /// The leader gives up leadership because the log's disk has stalled for `nanoseconds`.
     case abdicatesStalled(nanoseconds: UInt64)
     /// Another member sent a message that cannot be true.
     case refusedMessage(RaftError)
@@ -95,7 +95,7 @@ package struct ReplicaActions: Sendable {
     package mutating func removeAll() {
         matchIndexes = nil
         messages.removeAll(keepingCapacity: true)
-        // The state machine's owner has the array.
+        // The apply thread still holds the old array, so its memory cannot be reused.
         committed = []
         logItems.removeAll(keepingCapacity: true)
         reads.removeAll(keepingCapacity: true)

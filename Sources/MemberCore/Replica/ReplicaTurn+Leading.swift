@@ -42,7 +42,7 @@ extension ReplicaTurn {
         let numbers = stateMachine.store.numbers()
         let hasRoom = options.quota.hasRoom(liveBytes: numbers.liveBytes, refusedGrowth: view.refusedGrowth)
         let alarms = stateMachine.published.withLock { $0.alarms }
-        // An alarm NOSPACE that an operator raised takes no history.
+        // An alarm NOSPACE that an operator raised causes no early compaction.
         let isOutOfSpace =
             view.isDiskFull || alarms.contains { $0.kind == .diskFull || $0.kind == .noSpace && !hasRoom }
         let space = HistorySpace(numbers, quota: options.quota, isOutOfSpace: isOutOfSpace)

@@ -145,7 +145,7 @@ package struct ReplicaTurn {
         published.leader = replica.leader
         if published.isLeader, !replica.isLeader { actions.matchIndexes = [:] }
         published.isLeader = replica.isLeader
-        // A learner may have applied, and told its clients, what this member commits and has not applied yet.
+        // Local reads are unsafe beside a learner, which may apply and serve an entry before this leader does.
         published.servesReadsLocally =
             switch fault {
             case .readsWithoutQuorum: replica.isLeader

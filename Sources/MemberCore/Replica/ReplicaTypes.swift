@@ -7,10 +7,10 @@ import Wire
 package struct Proposal: Sendable {
     package let id: UInt64
     package let payload: Bytes
-    /// A request that only the leader may make: the end or a checkpoint of a lease. It is dropped, and neither waits nor is
-    /// forwarded, when this member does not lead at that moment, because a new leader may have renewed the lease.
+    /// True for the expiry or the checkpoint of a lease. Such a request is dropped if this member no longer leads,
+    /// because a new leader may have renewed the lease.
     package let isLeaderOnly: Bool
-    /// When it came to the replica.
+    /// The tick at which the replica received the proposal.
     var tick: UInt64 = 0
 
     package init(id: UInt64, payload: Bytes, isLeaderOnly: Bool = false) {
@@ -35,14 +35,14 @@ package struct Proposal: Sendable {
 package enum ReplicaEvent: Sendable {
     /// One heartbeat interval has passed.
     case tick
-    /// Waits while no leader is known, then goes to the leader, and to the next one if that has lost it; or comes back in
-    /// `ReplicaActions.dropped`.
+    /// A request for the log. The replica holds it until a leader is known, and submits it again if a leader change
+    /// loses it. A refusal appears in `ReplicaActions.dropped`.
     case propose(Proposal)
     /// A change of the membership, see `StateMachine.MemberChange`. Waits while another change is not applied yet; comes
     /// back in `ReplicaActions.dropped` when this member does not lead, or ceases to before the change is committed.
     case proposeChange(id: UInt64, change: ConfigurationChange, kind: EntryKind, payload: Bytes)
-    /// The state machine has applied the entry at `index`, which is of a kind that changes the configuration: for every
-    /// such entry, in log order, before the `.applied` that covers it. A nil change has no effect: it was refused.
+    /// The state machine has applied the membership change at `index`; `change` is nil if it was refused. These events
+    /// come in log order, each before the `.applied` that covers its entry.
     case changeApplied(index: LogIndex, change: ConfigurationChange?)
     /// Everything up to this append number is on disk.
     case appendDurable(through: UInt64)
@@ -61,15 +61,15 @@ package enum ReplicaEvent: Sendable {
     case logUnavailable
     /// A linearizable read asks for its index. Contexts do not repeat while one is waiting.
     case read(context: UInt64)
-    /// From another member. Of a `.snapshot` message only the sender's term and leadership count: its image is the
-    /// shell's concern (`SnapshotInstall`).
+    /// A message from another member. The replica takes only the term and the leader from a `.snapshot` message;
+    /// `SnapshotInstall` handles the image.
     case message(Message)
-    /// A client, or the end of the process, wants another leader. Without effect when that is no voter.
+    /// Requests a leadership transfer. Has no effect if the target is not a voter.
     case transferLeadership(to: MemberID)
     /// Messages to this member are probably lost.
     case unreachable(MemberID)
-    /// The connection to this member, which had been answering, broke: its process has probably ended. When it is the
-    /// leader, an election is not waited for as long as otherwise.
+    /// A working connection to this member broke, so its process has probably ended. If the member was the leader, the
+    /// election timeout is shortened.
     case disconnected(MemberID)
     /// The connection to this member is open, and was not before: messages sent until now may be lost.
     case connected(MemberID)
@@ -123,8 +123,8 @@ package struct ReplicaOptions: Sendable {
     package var readRetryTicks = 5
     /// Payload bytes of one `LogRead`.
     package var logReadBytesMax = 4 << 20
-    /// The number of the first question to a leader, and the name of this process among this member's in its messages of
-    /// proposals. Another one for each process: from the wall clock in production.
+    /// The number of the first ReadIndex request. The value also identifies this process in forwarded proposals, so it
+    /// must change with each restart. Production takes it from the wall clock.
     package var firstContext: UInt64 = 1
     /// A random number that only members of the cluster get to know, another one for each process; 0 for none. See
     /// `PeerNonces`.

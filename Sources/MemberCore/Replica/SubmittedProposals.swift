@@ -8,9 +8,9 @@ import RaftCore
 /// and can be proposed again without being applied twice. The Raft paper, section 5.4: committed entries have ascending
 /// terms.
 struct SubmittedProposals {
-    /// Proposals on their way to the leader, as one message, until that has acknowledged them.
+    /// One message of forwarded proposals. The message is kept until the leader acknowledges it.
     struct Forward {
-        /// Greater than that of every earlier one.
+        /// Numbers increase with each message.
         let number: UInt64
         let leader: MemberID
         let term: Term
@@ -35,7 +35,7 @@ struct SubmittedProposals {
 
     var isEmpty: Bool { items.isEmpty }
 
-    /// Everything below has been acknowledged, or is not sent any more.
+    /// Messages with lower numbers are acknowledged or abandoned.
     var lowestNumber: UInt64 { forwards.reduce(nextNumber) { min($0, $1.number) } }
 
     // MARK: Submission
@@ -48,7 +48,7 @@ struct SubmittedProposals {
         }
     }
 
-    /// Notes proposals that go to another leader; nil when too much is on its way.
+    /// Records proposals that are forwarded to the leader. Returns nil if too much is unacknowledged.
     mutating func forward(
         _ proposals: [Proposal], to leader: MemberID, term: Term, tick: UInt64, bytesMax: Int
     ) -> Forward? {
@@ -65,8 +65,8 @@ struct SubmittedProposals {
 
     // MARK: Acknowledgement
 
-    /// Removes the message that the leader has answered. Those sent before it, and not answered, were lost: messages
-    /// stay in order on their way.
+    /// Removes the message that the leader has answered. Messages arrive in order, so earlier unanswered
+    /// ones were lost.
     mutating func acknowledge(_ number: UInt64, tick: UInt64) -> (answered: Forward, lost: [Forward])? {
         guard let position = forwards.firstIndex(where: { $0.number == number }) else { return nil }
         let answered = forwards.remove(at: position)
@@ -85,7 +85,8 @@ struct SubmittedProposals {
         return resend(count: forwards.count, tick: tick)
     }
 
-    /// The first message for `leader`, when it was sent at `sentThrough` or before: its answer tells of the others.
+    /// Returns the oldest message for `leader` if it was last sent at or before `sentThrough`. The answer to it shows
+    /// which other messages were lost.
     mutating func resendFirst(to leader: MemberID, term: Term, sentThrough: UInt64, tick: UInt64) -> [Forward] {
         dropForwards { $0.leader != leader || $0.term != term }
         guard let first = forwards.first, first.sentTick <= sentThrough else { return [] }
@@ -111,8 +112,8 @@ struct SubmittedProposals {
     /// Forgets a proposal that is committed.
     mutating func committed(_ id: UInt64) { items[id] = nil }
 
-    /// Removes the proposals of earlier terms than `term`, of which an entry was just committed: they are in no log
-    /// that counts. In the order in which they were submitted.
+    /// Removes and returns the proposals of terms before `term`, in the order of submission. They can never be
+    /// committed, because an entry of `term` was just committed.
     mutating func takeLost(before term: Term) -> [Proposal] {
         let lost = items.values.filter { $0.term < term }.sorted { $0.place < $1.place }
         for item in lost { items[item.proposal.id] = nil }

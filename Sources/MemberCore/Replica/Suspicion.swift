@@ -3,13 +3,13 @@ import RaftCore
 /// Notes that the leader's log and this member's cannot both be right. Only a confirmed message proves it, because anybody
 /// can write an unconfirmed one (`PeerNonces`).
 struct Suspicion {
-    /// An unconfirmed message is doubted for this many ticks.
+    /// A contradiction in an unconfirmed message keeps the suspicion raised for this many ticks.
     private static let ticksMax: UInt64 = 20
 
     private var lastTick: UInt64?
     private(set) var proven: RaftError?
 
-    /// Something speaks against following the leader.
+    /// True while a contradiction is suspected or proven.
     var isRaised: Bool { lastTick != nil || proven != nil }
 
     mutating func note(_ fault: RaftError, isConfirmed: Bool, tick: UInt64) {

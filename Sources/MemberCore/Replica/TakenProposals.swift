@@ -8,7 +8,7 @@ struct TakenProposals {
 
     enum Verdict { case new, taken, refused, ignored }
 
-    /// Processes of one member that are remembered, the newest ones: messages of earlier ones may still arrive.
+    /// The number of processes that are remembered for each member. Messages from before a restart may still arrive.
     private static let livesMax = 16
 
     /// One process of a member.
@@ -57,7 +57,7 @@ struct TakenProposals {
 struct ForwardIdentity {
     private static let encodedBytes = 24
 
-    /// Another one for each process of a member.
+    /// Identifies the sender's process, and changes with each restart.
     let life: UInt64
     /// Counts the messages of a process.
     let number: UInt64
@@ -78,7 +78,7 @@ struct ForwardIdentity {
         self.lowestNumber = lowestNumber
     }
 
-    /// Nil for other bytes.
+    /// Returns nil if the bytes are not an encoded identity.
     init?(_ bytes: Bytes) {
         guard bytes.count == Self.encodedBytes else { return nil }
         let values = bytes.withUnsafeBytes { buffer in

@@ -1,8 +1,8 @@
 import Primitives
 import RaftCore
 
-/// Reads that wait for their index. They are asked for together: a question carries a number of its own and stands for
-/// all reads that had come by then.
+/// Linearizable reads that wait for a read index. Reads share one numbered ReadIndex request, called a question, if
+/// they arrived before it was sent.
 struct WaitingReads {
     struct Read {
         let context: UInt64
@@ -19,7 +19,7 @@ struct WaitingReads {
     }
 
     private var waiting: [Read] = []
-    /// Oldest first. Of questions to another member there is one at most.
+    /// Unanswered questions, oldest first. At most one of them is addressed to another member.
     private var questions: [Question] = []
     private var nextNumber: UInt64
     private var count = 0
@@ -37,7 +37,7 @@ struct WaitingReads {
         return true
     }
 
-    /// Makes a question of all that wait and gives its number.
+    /// Moves all waiting reads into a new question, and returns its number.
     mutating func ask(leader: MemberID, term: Term, tick: UInt64) -> UInt64 {
         let question = Question(number: nextNumber, reads: waiting, tick: tick, leader: leader, term: term)
         nextNumber += 1
@@ -46,7 +46,7 @@ struct WaitingReads {
         return question.number
     }
 
-    /// Removes the question and gives its reads; nothing for one that is not asked any more.
+    /// Removes an answered question and returns its reads. The result is empty for a question that was taken back.
     mutating func answer(_ number: UInt64) -> [Read] {
         guard let position = questions.firstIndex(where: { $0.number == number }) else { return [] }
         let reads = questions.remove(at: position).reads
@@ -54,14 +54,14 @@ struct WaitingReads {
         return reads
     }
 
-    /// Lets the reads of a question wait again.
+    /// Abandons a question. The next question includes its reads.
     mutating func takeBack(_ number: UInt64) {
         guard let position = questions.firstIndex(where: { $0.number == number }) else { return }
         waiting = questions.remove(at: position).reads + waiting
     }
 
-    /// Takes back the question to another member if it does not lead (in that term) any more, or has not answered since
-    /// `tick`.
+    /// Abandons the question to another member if the leader or the term has changed, or if the question was sent
+    /// at or before `tick`.
     mutating func takeBackStale(leader: MemberID, term: Term, askedThrough tick: UInt64?) {
         let stale = questions.filter { question in
             guard question.leader != .none else { return false }
@@ -71,7 +71,7 @@ struct WaitingReads {
         for question in stale { takeBack(question.number) }
     }
 
-    /// Removes the waiting reads that came at `tick` or before and gives their contexts.
+    /// Times out the reads that arrived at or before `tick` and are in no question. Returns their request IDs.
     mutating func expire(through tick: UInt64) -> [UInt64] {
         let expired = waiting.filter { $0.tick <= tick }
         if expired.isEmpty { return [] }

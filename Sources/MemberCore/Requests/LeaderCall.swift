@@ -1,8 +1,8 @@
 package import Primitives
 package import StateMachine
 
-/// The way of one `LeaderRequest` from the member that a client asked to the leader: which member to ask, when to ask
-/// again, and with which error to give up.
+/// Routes one `LeaderRequest` from the member that received it to the leader. Decides which member to ask, when to
+/// retry, and with which error to give up.
 ///
 /// Run by the event loop of that member, and by the simulator.
 package struct LeaderCall {
@@ -41,7 +41,7 @@ package struct LeaderCall {
     package static let retryNanoseconds: UInt64 = 50_000_000
 
     package let request: LeaderRequest
-    /// The end of the client's patience, in nanoseconds of the caller's monotonic clock.
+    /// The request's deadline, in nanoseconds of the caller's monotonic clock.
     package let deadline: UInt64
     private let fault: RequestFault?
 

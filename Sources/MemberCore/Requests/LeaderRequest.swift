@@ -25,7 +25,7 @@ package enum LeaderRequest: UInt32, Sendable {
         }
     }
 
-    /// Integers as `leaseRenew` has them.
+    /// Encodes the integers of a `leaseRenew` request or answer.
     package static func pack(_ values: some Collection<Int64>) -> Bytes {
         Bytes(count: values.count * 8) { buffer in
             for (place, value) in values.enumerated() {

@@ -51,8 +51,8 @@ package struct LeaseAnswers {
         }
     }
 
-    /// The confirmation is newer than the request. A leader that replaces this one in the meantime counts the full TTL
-    /// from its own beginning, which is later still.
+    /// Renews leases after the read has confirmed this leader. A later leader cannot end them early, because it counts
+    /// the full TTL from its election.
     private func renew(_ body: Bytes, now: UInt64) throws(RequestError) -> Bytes {
         guard let ids = LeaderRequest.unpack(body) else { throw .malformed }
         var answers: [Int64] = []

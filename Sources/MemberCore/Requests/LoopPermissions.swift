@@ -49,7 +49,7 @@ package struct LoopPermissions {
     }
 
     private mutating func refresh() {
-        // Enabling alone does not raise the revision, and nothing here depends on it.
+        // Enabling authentication does not raise the revision. The checks here do not use the copy's `isEnabled`.
         let revision = auth.revision.load(ordering: .acquiring)
         guard revision != authorizer.table.revision else { return }
         if fault == .stalePermissions, revision == authorizer.table.revision + 1 { return }

@@ -33,7 +33,7 @@ package struct MemberCondition {
             }
         }
         if isCorrupt {
-            // Alarms and members stay manageable. Another member leads and answers about leases.
+            // A corrupt member still serves calls about alarms and members. Lease calls go to the leader.
             switch method {
             case .range, .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke: return .corrupt
             default: break

@@ -19,11 +19,11 @@ package struct MembershipProposal {
         case refuse(RequestError)
     }
 
-    /// Functions that need a parser of URLs and a digest.
+    /// Functions that the caller supplies, because this target has no URL parser and no SHA-1.
     package struct Addresses: Sendable {
-        /// The URL in its one form, so that equal addresses have equal texts; nil when it is none.
+        /// Returns the canonical form of a URL; nil for an invalid URL.
         package let normalize: @Sendable (String) -> String?
-        /// The identity of a new member with these URLs. A member that was removed may come again as another one.
+        /// Returns the ID of a new member with these URLs. A removed member that is added again gets a new ID.
         package let makeIdentity: @Sendable ([String]) -> MemberID
 
         package init(

@@ -5,7 +5,7 @@ package import StateMachine
 /// The way from an event loop to the replica. The event loop implements it with the owners' inboxes, the simulator with
 /// its member's.
 package protocol RequestPath {
-    /// The store takes more: not too many revisions wait to be persisted.
+    /// False while too many revisions wait to be persisted.
     var storeHasRoom: Bool { get }
     /// The member stops: it takes no new requests.
     var isStopping: Bool { get }
@@ -103,7 +103,7 @@ package struct PendingRequests<Waiter> {
     )] {
         var refused: [(Waiter, RequestError)] = []
         while path.storeHasRoom, let proposal = backlog.popFirst() {
-            // The client of a request whose time is over has been told so.
+            // A request that has timed out is not proposed any more.
             guard waiters[proposal.id] != nil else { continue }
             if path.send(.propose(proposal)) {
                 backlog.proposed(proposal)
@@ -131,7 +131,7 @@ package struct PendingRequests<Waiter> {
         waiters[id] = waiter
     }
 
-    /// Why the replica's inbox takes nothing.
+    /// The error for a request that the replica's inbox has refused.
     @inlinable package func refusal(_ path: some RequestPath) -> RequestError {
         path.isStopping ? .stopped : .tooManyRequests
     }

@@ -15,9 +15,10 @@ package struct ProposalBacklog {
 
     /// The limit of `WaitingBytes`. Beyond it requests are refused.
     private static let waitingBytesMax = 256 << 20
-    /// Large payloads proposed and not answered, over all loops: less than Raft's `uncommittedBytesMax`, which refuses.
+    /// The limit of large payloads in flight on all loops. Raft refuses proposals only at
+    /// the higher `uncommittedBytesMax`.
     private static let proposedBytesMax = 40 << 20
-    /// Smaller payloads are not counted: there are never enough of them at once.
+    /// Smaller payloads do not count towards `proposedBytesMax`.
     private static let largeBytes = 16 << 10
 
     private var waiting = Deque<Proposal>()
@@ -41,7 +42,7 @@ package struct ProposalBacklog {
         bytes < Self.largeBytes || proposed.isEmpty || proposedBytes + bytes <= proposedBytesShare
     }
 
-    /// False, and the proposal is not kept, when too much waits.
+    /// Queues a proposal. Returns false if the queue is full.
     package mutating func append(_ proposal: Proposal) -> Bool {
         let bytes = waitingBytes.total.add(proposal.payload.count, ordering: .relaxed).newValue
         guard bytes <= Self.waitingBytesMax else {
@@ -52,7 +53,7 @@ package struct ProposalBacklog {
         return true
     }
 
-    /// The first that waits, if there is room for it.
+    /// Removes the oldest waiting proposal if there is room to propose it.
     package mutating func popFirst() -> Proposal? {
         guard let first = waiting.first, fits(first.payload.count) else { return nil }
         waitingBytes.total.subtract(first.payload.count, ordering: .relaxed)

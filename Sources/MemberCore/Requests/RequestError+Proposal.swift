@@ -6,7 +6,7 @@ extension RequestError {
     package init(_ dropped: ProposalError) {
         self =
             switch dropped {
-            // The proposal has waited for a leader as long as a request may. As etcd, which does not name the leader then.
+            // The proposal has waited in vain for a leader. etcd reports this as a plain timeout, too.
             case .noLeader, .notMember: .timeout
             case .leadershipTransferring: .leaderChanged
             case .notLeader: .notLeader

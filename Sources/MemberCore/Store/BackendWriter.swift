@@ -35,8 +35,7 @@ package final class BackendWriter {
     /// - Parameter bytesMax: bytes of records, about; one entry's effects are not divided.
     /// - Returns: the index of the last entry whose effects are now on disk.
     /// - Throws: the backend's error. After `.noSpace` the next call tries the same batch again. Any other failure
-    ///   poisons the
-    ///   backend and is never tried again: the process must stop, and the log applies the entries once more.
+    ///   poisons the backend and is never tried again: the process must stop, and the log applies the entries again.
     package func persist(bytesMax: Int = commitBytesMax) throws(StoreError) -> LogIndex? {
         guard let batch = unfinished ?? store.nextBatch(maxBytes: bytesMax) else { return nil }
         unfinished = batch

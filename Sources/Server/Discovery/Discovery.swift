@@ -23,8 +23,8 @@ enum Discovery {
         return complete
     }
 
-    /// Each SRV record is a member, also one whose host has no address yet: all founders must count the same members.
-    /// Records have no member names, so the others are called by their URLs. Blocks.
+    /// Looks up the members, and blocks meanwhile. Every SRV record counts, even if its host has no address yet,
+    /// because all founders must get the same list. Records have no names, so other members are named by their URLs.
     private static func clusterInDNS(_ configuration: ServerConfiguration) throws -> String {
         let dns = configuration.discovery
         let records = try NameLookup.servers(of: .peers, name: dns.serviceName, domain: dns.domain)

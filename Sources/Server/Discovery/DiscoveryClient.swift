@@ -76,7 +76,7 @@ final class DiscoveryClient {
             do throws(RPCStatus) {
                 return try await connected().unary(path, request.array, metadata: metadata, deadline: deadline)
             } catch {
-                // On an older connection, the reason of a refusal can be an outdated token.
+                // A refusal is final only on a new connection. On an older one, the token may have expired.
                 if isNewConnection, [.invalidArgument, .permissionDenied, .unimplemented].contains(error.code) {
                     throw ConfigurationError("discovery: \(urls[0]): \(error.message)")
                 }

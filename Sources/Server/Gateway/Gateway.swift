@@ -8,7 +8,7 @@ import Wire
 struct Gateway {
     let dispatcher: any RPCDispatcher
 
-    /// The path of a request in the gateway; nil for one outside. `/v3beta/` is an older name.
+    /// Returns the path with the prefix `/v3/`, which replaces the older `/v3beta/`. Nil if it has neither prefix.
     static func path(_ path: String) -> String? {
         for prefix in ["/v3/", "/v3beta/"] where path.hasPrefix(prefix) { return "/v3/" + path.dropFirst(prefix.count) }
         return nil
@@ -61,7 +61,7 @@ enum GatewayError {
         return json.text
     }
 
-    /// The last line of a stream.
+    /// Encodes an error as the last line of a stream.
     static func line(_ status: RPCStatus) -> String {
         var json = JSONText()
         json.object { json in

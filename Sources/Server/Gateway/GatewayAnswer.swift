@@ -34,7 +34,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
         if self.call != nil { call.begin(nextRequest) }
     }
 
-    /// Takes what there is of the answer, as far as the client takes it.
+    /// Writes the available parts of the answer until the client's connection is full.
     func advance() {
         while reply.isWritable, let part = call?.next() {
             switch part {
@@ -58,7 +58,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
             writer = nil
             if isStream { text += "}\n".utf8 }
         }
-        // A small answer waits for the end of its call: it goes with its length, or is an error after all.
+        // The last part of a unary answer waits for the call's status. A small answer then gets a Content-Length.
         if isStream ? isLast : !isLast { send() }
     }
 
@@ -74,7 +74,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
     private func end(_ status: RPCStatus) {
         call = nil
         if !hasStarted, !status.isOK {
-            // A stream that was refused has its one line, and the status as well.
+            // A stream that fails before its first message gets an HTTP error status and one error line.
             var response = GatewayError.response(status)
             if isStream { response.body = ByteBuffer(string: GatewayError.line(status)) }
             return reply.send(response)

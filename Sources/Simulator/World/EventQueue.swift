@@ -49,7 +49,8 @@ extension SimulationEvent {
     var isOfMembers: Bool {
         switch self {
         case .turn, .deliver, .unreachable, .disconnected, .connected, .snapshotChunk, .start, .resume: true
-        case .client, .backlog, .forwardedCall, .watcher, .nemesis, .damage, .operate, .probe, .heal, .publication: false
+        case .client, .backlog, .forwardedCall, .watcher, .nemesis, .damage, .operate, .probe, .heal, .publication:
+            false
         }
     }
 }

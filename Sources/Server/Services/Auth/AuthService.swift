@@ -5,8 +5,8 @@ import StateMachine
 import Transport
 import Wire
 
-/// `etcdserverpb.Auth`. Changes go through the log, and need the role `root` once authentication is enabled. Questions are
-/// answered here. Owner: the event loop.
+/// `etcdserverpb.Auth`. Changes go through the log, and need the role `root` once authentication is enabled. Queries
+/// are answered from this member's state. Owner: the event loop.
 final class AuthService {
     private let requests: LoopRequests
     private let authorization: Authorization
@@ -28,7 +28,7 @@ final class AuthService {
 
     // MARK: Changes
 
-    /// Proposes a change that needs nothing of this member.
+    /// Proposes the client's request unchanged. Requests with a password use `hashAndPropose`.
     func change(_ call: RPCCall, _ method: Wire.RPCMethod, _ message: UnsafeRawBufferPointer) {
         typealias Field = InternalRaftRequest.FieldNumber
         let fieldNumber: UInt32 =
@@ -92,7 +92,7 @@ final class AuthService {
                 }
             }
         }
-        // Only those who may change passwords are worth the work.
+        // Hashing is expensive, so the permission is checked first.
         guard authorization.isEnabled else { return hash() }
         requests.linearize { [authorization] error in
             do throws(RequestError) {

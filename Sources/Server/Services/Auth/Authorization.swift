@@ -8,7 +8,7 @@ import Transport
 import TransportSecurity
 import Wire
 
-/// Knows the users behind the calls of one event loop, and what they may do.
+/// Identifies the users of one event loop's calls, and checks their permissions.
 ///
 /// Without authentication a call costs one look at `isEnabled`. Writes are checked when they are applied
 /// (`StateMachine.authorize`). Owner: the event loop.
@@ -27,9 +27,7 @@ final class Authorization {
     private var permissions: LoopPermissions
     private var knownJWTs = KnownJWTs()
 
-    /// - Parameter acceptsCertificates: `--client-cert-auth`: a call without a token is of the user that its
-    ///   connection's
-    ///   certificate names.
+    /// - Parameter acceptsCertificates: `--client-cert-auth`. The certificate names the user of a call without a token.
     init(auth: PublishedAuth, tokens: TokenKind, acceptsCertificates: Bool, applied: AppliedStatus) {
         self.auth = auth
         self.tokens = tokens
@@ -89,8 +87,7 @@ final class Authorization {
         return text.starts(with: prefix) ? UnsafeRawBufferPointer(rebasing: text[prefix.count...]) : text
     }
 
-    /// Returns whether the token of a call comes with an entry that this member has not applied yet. The call has to
-    /// wait for it.
+    /// Returns whether the call must wait, because this member has not yet applied the entry that created its token.
     func mustWait(_ call: RPCCall) -> Bool {
         guard case .simple = tokens, let token = Self.token(of: call) else { return false }
         guard let point = token.lastIndex(of: UInt8(ascii: ".")) else { return false }
@@ -104,7 +101,7 @@ final class Authorization {
 
     // MARK: Permissions
 
-    /// Checks the permission that a method needs whatever its request says. Called while authentication is enabled.
+    /// Checks the permissions that do not depend on keys. Called while authentication is enabled.
     func admit(_ call: RPCCall, to method: Wire.RPCMethod, _ message: UnsafeRawBufferPointer) throws(RequestError) {
         switch method {
         case .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment, .hash, .hashKV, .snapshot,
@@ -131,8 +128,7 @@ final class Authorization {
 
     func isRoot(_ call: RPCCall) -> Bool { (try? requireRoot(call)) != nil }
 
-    /// Checks that the user of a call may read a range, given as in requests. `confirm` is to follow when the revision
-    /// that is read is fixed.
+    /// Checks that the user of a call may read a range. Call `confirm` once the revision of the read is chosen.
     func permitRead(
         _ call: RPCCall, key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer = .empty
     ) throws(RequestError) -> ReadPermit {
@@ -141,7 +137,7 @@ final class Authorization {
         return ReadPermit(revision: try permissions.checkRead(caller, key: key, end: end))
     }
 
-    /// Checks that users and roles have not changed between the permission and the revision that is read.
+    /// Checks that users and roles have not changed since `permitRead`.
     func confirm(_ permit: ReadPermit) throws(RequestError) {
         if isEnabled, auth.revision.load(ordering: .acquiring) != permit.revision { throw .auth(.oldRevision) }
     }

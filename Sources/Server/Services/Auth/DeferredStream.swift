@@ -2,10 +2,10 @@ import Primitives
 import StateMachine
 import Transport
 
-/// A stream whose user is not known yet: its token comes with an entry that this member is about to apply. The client's
-/// messages wait. Owner: the event loop.
+/// Holds a stream's messages until this member has applied the entry that created the stream's token. Owner:
+/// the event loop.
 final class DeferredStream: RPCStreamHandler {
-    /// The member is milliseconds behind. A client that sends more in that time is refused.
+    /// A client that sends more messages during the wait is refused. The wait usually takes milliseconds.
     private static let messagesMax = 16
 
     private let call: RPCCall

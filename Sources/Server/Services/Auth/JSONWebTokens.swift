@@ -42,7 +42,7 @@ final class JSONWebTokens: Sendable {
         return Bytes(signed + [UInt8(ascii: ".")] + Base64.url.encode(signature))
     }
 
-    /// The user of a token, and the second since 1970 at which it runs out. Nil for a token that is not valid.
+    /// Returns the token's user and its expiry in seconds since 1970; nil for an invalid token.
     func read(_ token: Bytes, now: Int64) -> (caller: Caller, expiry: Int64)? {
         let parts = token.array.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, let signature = Base64.url.decode(parts[2]),
@@ -62,7 +62,7 @@ final class JSONWebTokens: Sendable {
         case number(Double)
     }
 
-    /// The texts and numbers of a JSON object in base64; nil for anything else.
+    /// Decodes a base64 JSON object and returns its string and number fields; nil for malformed input.
     private static func values(_ text: ArraySlice<UInt8>) -> [String: Value]? {
         guard let bytes = Base64.url.decode(text) else { return nil }
         var json = JSONScanner(bytes)

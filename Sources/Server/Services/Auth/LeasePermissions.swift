@@ -21,7 +21,7 @@ struct LeasePermissions {
 
     /// Ends a call with the leader's answer, if its user may see that.
     ///
-    /// - Parameter check: looks at the answer, with a state that holds everything acknowledged before.
+    /// - Parameter check: throws if the user may not see the answer. Runs after a linearizable read.
     func end(
         _ call: RPCCall, _ result: Result<Bytes, RPCStatus>,
         check: @escaping (RPCCall, UnsafeRawBufferPointer) throws(RequestError) -> Void
@@ -57,7 +57,7 @@ struct LeasePermissions {
         }
     }
 
-    /// Hands over each embedded message or byte string of a message that has this number.
+    /// Calls `body` with each length-delimited field of `message` that has this field number.
     private func forEach(
         _ number: UInt32, in message: UnsafeRawBufferPointer,
         _ body: (UnsafeRawBufferPointer) throws(RequestError) -> Void

@@ -4,7 +4,7 @@ import Primitives
 /// Hashes and checks passwords with bcrypt. One hash takes tens of milliseconds: see `PasswordQueue`.
 struct PasswordHasher: Sendable {
     static let costDefault = 10
-    /// bcrypt looks at no more bytes of a password.
+    /// bcrypt ignores the bytes of a password beyond this length.
     static let passwordBytesMax = 72
 
     /// `--bcrypt-cost`: the work doubles with each step.
@@ -19,16 +19,16 @@ struct PasswordHasher: Sendable {
         return Self.hash(password, setting)
     }
 
-    /// Returns whether a password is the one behind a hash, which this server or an etcd has made.
+    /// Returns whether a password matches a hash that Martlet or etcd has made.
     static func matches(_ password: Bytes, _ hash: Bytes) -> Bool {
-        // The variants of bcrypt differ by mistakes of old programs. `2b` has none, and neither has etcd's `2a`.
+        // etcd labels its hashes `2a`, but computes the variant that the system's library calls `2b`.
         guard hash.count == 60, hash.array.starts(with: Array("$2".utf8)), hash[3] == UInt8(ascii: "$") else {
             return false
         }
         var setting = hash.array.map { CChar(truncatingIfNeeded: $0) } + [0]
         setting[2] = CChar(truncatingIfNeeded: UInt8(ascii: "b"))
         guard let result = Self.hash(password, setting), result.count == hash.count else { return false }
-        // The time does not tell how much of a hash is right.
+        // The comparison takes constant time, so that timing reveals nothing about the hash.
         return zip(result.array, hash.array).dropFirst(3).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0
     }
 

@@ -2,7 +2,7 @@
 enum TokenKind: Sendable {
     /// Random texts that the members remember.
     case simple
-    /// JSON Web Tokens, which need no memory.
+    /// Signed JSON Web Tokens, which the members need not store.
     case jwt(JSONWebTokens)
 
     /// Reads the options, and the keys that they name.

@@ -7,7 +7,7 @@ import Wire
 ///
 /// Each key watches only the key before it. Source: etcd's client/v3/concurrency. Owner: the event loop.
 final class Contender {
-    /// The key with which the client takes part.
+    /// The result of `enter`.
     struct Entry {
         let header: ResponseHeader
         /// The value of the key, which existed already with this lease; nil for a new key.
@@ -101,14 +101,14 @@ final class Contender {
 
     // MARK: Waiting
 
-    /// Looks for the key before this one. A local read suffices: this member has applied the creation of all older keys.
+    /// Looks for the key before this one. A local read suffices, because this member has all older keys.
     ///
     /// - Parameter atEntry: reads at `entryRevision`, the only revision at which this key is known to exist.
     private func findOlder(atEntry: Bool = false) {
         prefix.withBytes { start, end in
             let request = RangeRequestView(
                 key: start, rangeEnd: end, limit: 1, revision: atEntry ? entryRevision : 0, sortOrder: 2, sortTarget: 2,
- serializable: true, keysOnly: true,                maxCreateRevision: createRevision - 1)
+                serializable: true, keysOnly: true, maxCreateRevision: createRevision - 1)
             client.unary(.range, request) { [self] result in
                 guard action != nil else { return }
                 switch result {

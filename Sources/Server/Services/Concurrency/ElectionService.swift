@@ -13,7 +13,7 @@ struct ElectionService {
 
     func campaign(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         guard let request = try? CampaignRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
-        // etcd answers a candidate whose lease has ended as if it led.
+        // A candidate whose lease ends while it waits gets an error. etcd would report it as the leader.
         let contest = ContestCall(
             call, name: request.name, value: request.value, lost: Self.notLeader, dispatcher: dispatcher)
         contest.begin(lease: request.lease) { contender, entry, _ in

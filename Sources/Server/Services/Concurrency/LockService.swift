@@ -87,7 +87,8 @@ final class ContestCall: RPCStreamHandler {
         }
     }
 
-    /// The result while the client waits for it. Else nil, and the call has ended.
+    /// Returns the value of a successful step. Returns nil if the call has ended, or after failing it with
+    /// the step's error.
     private func succeed<T>(_ result: Result<T, RPCStatus>) -> T? {
         guard call.isLive else { return nil }
         switch result {

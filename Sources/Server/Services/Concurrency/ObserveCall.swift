@@ -76,7 +76,7 @@ final class ObserveCall: RPCStreamHandler {
         }
     }
 
-    /// Reads one response. True: the stream watches something else from now on.
+    /// Handles one watch response. Returns true if the watch was stopped or replaced.
     private func read(_ response: WatchResponseView) -> Bool {
         if response.canceled {
             findLeader(at: 0)
@@ -85,7 +85,7 @@ final class ObserveCall: RPCStreamHandler {
         for event in response.events {
             guard let keyValue = event.keyValue else { continue }
             if event.isDelete {
-                // Without a leader no key was there to be deleted, except by the same client in one revision.
+                // A deletion changes nothing while there is no leader.
                 if leader == nil { continue }
                 findLeader(at: keyValue.modRevision)
                 return true

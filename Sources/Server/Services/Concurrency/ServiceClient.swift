@@ -3,8 +3,7 @@ import Primitives
 import Transport
 import Wire
 
-/// Calls to the services of this event loop on behalf of a client's call, with its credentials. They pass the checks that
-/// the client's own calls pass.
+/// Calls the services of this event loop with a client's credentials, so that the client's permissions apply.
 ///
 /// Every error has the code UNKNOWN and the service's text, as in etcd. Owner: the event loop.
 final class ServiceClient {
@@ -22,7 +21,7 @@ final class ServiceClient {
 
     /// Makes a unary call.
     ///
-    /// - Parameter action: gets the response, later on the same loop, whatever has become of the client meanwhile.
+    /// - Parameter action: gets the response later on the same loop, even if the client has gone.
     func unary(
         _ method: Wire.RPCMethod, _ request: some WireEncodable,
         then action: @escaping (Result<Bytes, RPCStatus>) -> Void
@@ -70,10 +69,10 @@ final class ServiceClient {
 
 /// The requests of locks and elections.
 extension ServiceClient {
-    /// Seconds that a lease lives that the server grants for a client without one. Source: etcd's sessions.
+    /// The TTL of the lease that the server grants when a request names none. Source: etcd's sessions.
     private static let leaseSeconds: Int64 = 60
 
-    /// Passes the lease on, or a new one when it is 0.
+    /// Calls `action` with `lease`, or with a newly granted lease if `lease` is 0.
     func lease(_ lease: Int64, then action: @escaping (Result<Int64, RPCStatus>) -> Void) {
         guard lease == 0 else { return action(.success(lease)) }
         unary(.leaseGrant, LeaseGrantRequest(timeToLiveSeconds: Self.leaseSeconds)) { result in
