@@ -51,7 +51,7 @@ class BrokenClusters(DoctorCase):
         self.says(m1, "CRITICAL: The cluster cannot be examined: *", "martletctl doctor --endpoints *",
                   "--command-timeout=100ms")
         m1.launch()
-        self.says(m1, "CRITICAL: m*, m* do not answer; 1 of 3 voting members is left.", "systemctl restart martlet",
+        self.says(m1, "CRITICAL: m*, m* do not answer; 1 of 3 voting members is left.", "systemctl start martlet",
                   f"--endpoints=127.0.0.1:{m1.metrics_port}", "--command-timeout=2s")
 
     def test_clocks_apart(self):
@@ -172,6 +172,11 @@ class StoppedMembers(DoctorCase):
     def test_damaged_store(self):
         self.damage("store/data.mdb")
         self.says(self.member, "CRITICAL: The store is damaged: revision 3: *", "* restore BACKUP *", self.flag)
+
+    def test_log_in_another_place(self):
+        (self.member.directory / "wal").rename(self.member.directory / "moved")
+        self.assertIn("name a separate log with --wal-dir", martletctl("doctor", self.flag).stderr)
+        self.assertEqual(self.rules(self.member, self.flag, f"--wal-dir={self.member.directory}/moved"), set())
 
     def test_damaged_log(self):
         self.damage("wal/*.wal")

@@ -62,6 +62,12 @@ struct ExaminationTests {
         #expect(found == ["corrupt", "disk-stalled", "quota", "frequent-elections", "member-lags", "versions-differ"])
     }
 
+    @Test(arguments: [(1, ["1"], false), (3, ["1"], true), (3, ["1", "2"], false)])
+    func corruptMemberIsReplacedOnlyBesideSoundMajority(size: Int, named: [String], isReplaced: Bool) {
+        let found = findings(size: size) { $0.report?.alarms = named.map { AlarmReport(member: $0, kind: "CORRUPT") } }
+        #expect(found.map { $0.command.hasPrefix("martletctl member remove") } == named.map { _ in isReplaced })
+    }
+
     @Test func fullDiskIsNoFullQuota() {
         let found = rules {
             $0.report?.disk.isFull = true

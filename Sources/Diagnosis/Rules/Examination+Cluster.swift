@@ -8,13 +8,13 @@ extension Examination {
         let problem =
             silent.map { $0.title }.joined(separator: ", ") + (silent.count == 1 ? " does" : " do")
             + " not answer; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
-        let start = "systemctl restart \(service)"
         guard answering >= needed else {
             return add(
                 .critical, "quorum-lost", problem,
                 why: "Writes and linearizable reads fail until \(needed) members reach each other.",
-                remedy: "If their data is lost, restore a backup. Otherwise check the network, and run on their hosts:",
-                command: start)
+                remedy: "Check the network first: they may have a quorum without this side. If their data is lost, "
+                    + "restore a backup. If they are stopped, run on their hosts:",
+                command: "systemctl start \(service)")
         }
         if cluster.newest?.leader == "" {
             add(
@@ -31,7 +31,7 @@ extension Examination {
                 remedy: isUnstarted
                     ? "\(first.id) has never started. Start it, or remove it:"
                     : "Replace the member if its disk is lost. Otherwise run on its host:",
-                command: isUnstarted ? "martletctl member remove \(first.id)" : start)
+                command: isUnstarted ? "martletctl member remove \(first.id)" : "systemctl restart \(service)")
         } else if voters == 2 {
             add(
                 .warning, "quorum-at-risk", "The cluster has two voting members.",

@@ -12,7 +12,7 @@ extension Examination {
 
     mutating func checkDiskSpeed(_ member: ObservedMember, _ report: MemberReport) {
         let disk = report.disk
-        var remedy = "Give the log a disk of its own with --wal-dir, or put it before other users of the disk:"
+        var remedy = "Give the log a disk of its own with --wal-dir, or give the running member priority on the disk:"
         var command = "ionice -c2 -n0 -p $(ls /proc/$(pidof -s \(service))/task)"
         let faster = cluster.members.first { !$0.isLearner && $0.id != member.id && $0.report?.disk.isSlow == false }
         if report.leader == member.id, let faster {

@@ -1,15 +1,26 @@
 /// The rules for the contents of the store, which all members share.
 extension Examination {
+    private static let compaction = "This drops it for ever, and clients that lag must list again:"
+
     mutating func checkCorruption(_ newest: MemberReport) {
-        for alarm in newest.alarms where alarm.kind == "CORRUPT" {
-            let member = cluster.members.first { $0.id == alarm.member }
+        let named = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)
+        let voters = cluster.members.filter { !$0.isLearner }
+        let hasSoundMajority = voters.count { $0.answers && !named.contains($0.id) } > voters.count / 2
+        for id in named {
+            let member = cluster.members.first { $0.id == id }
+            var remedy = "Compare the members' hashes, and disarm the alarm if they are equal:"
+            var command = "martletctl endpoint hashkv --cluster"
+            if member != nil, hasSoundMajority {
+                remedy = "Remove the member, and add it again with an empty data directory:"
+                command = "martletctl member remove \(id)"
+            } else if member != nil {
+                remedy = "Keep its data directory: no sound majority is known. If there is none, restore a backup:"
+                command = "martletctl snapshot restore BACKUP --data-dir NEW"
+            }
             add(
                 .critical, "corrupt", "The alarm CORRUPT names \(member?.title ?? "no current member").",
                 why: "A member with this alarm may have other data than the majority, and refuses its clients.",
-                remedy: member == nil
-                    ? "Compare the members' hashes, and disarm the alarm if they are equal:"
-                    : "Remove the member, and add it again with an empty data directory:",
-                command: member.map { "martletctl member remove \($0.id)" } ?? "martletctl endpoint hashkv --cluster")
+                remedy: remedy, command: command)
         }
     }
 
@@ -26,11 +37,11 @@ extension Examination {
         var remedy = "Raise --quota-backend-bytes, or delete keys and compact. This lists the candidates:"
         var command = "martletctl du"
         if isEtcd {
-            remedy = "Delete unneeded keys or raise --quota-backend-bytes. This returns the space of the history:"
+            remedy = "Delete unneeded keys or raise --quota-backend-bytes. History takes space too. " + Self.compaction
             command =
                 "martletctl compaction \(store.revision) && martletctl defrag --cluster && martletctl alarm disarm"
         } else if store.historyBytes > store.usedBytes / 4 {
-            remedy = "Drop the history, which takes \(Wording.bytes(store.historyBytes)):"
+            remedy = "The history takes \(Wording.bytes(store.historyBytes)). " + Self.compaction
             command = "martletctl compaction \(store.revision)"
         }
         let size =
@@ -71,7 +82,7 @@ extension Examination {
             .warning, "no-compaction",
             "The store \(when), and keeps \(isEtcd ? "at least " : "")\(store.oldVersions) old versions.",
             why: "Every write makes it grow, until the quota is reached.",
-            remedy: "Set --auto-compaction-retention 5m unless an API server compacts. To compact once:",
+            remedy: "Set --auto-compaction-retention 5m unless an API server compacts the history. " + Self.compaction,
             command: "martletctl compaction \(store.revision)")
     }
 

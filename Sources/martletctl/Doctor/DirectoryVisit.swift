@@ -67,7 +67,10 @@ struct DirectoryVisit {
         let log: WALExamination
         do { log = try WriteAheadLog.examine(in: logDirectory, files, after: store.appliedIndex) } catch {
             if error.code == .failed { throw error }
-            return damagedLog("\(error)" + (error.code == .notFound ? "; name a separate log with --wal-dir" : ""))
+            guard error.code != .notFound else {
+                throw CommandError.failure("\(logDirectory) holds no log: name a separate log with --wal-dir")
+            }
+            return damagedLog("\(error)")
         }
         if let mismatch = mismatch(log, store) { return damagedLog(mismatch) }
 
@@ -154,9 +157,10 @@ struct DirectoryVisit {
     }
 
     private func damagedLog(_ detail: String) -> Verdict {
-        damage(
+        let quoted = storePath.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#)
+        return damage(
             "damaged-log", "The log cannot be used: \(detail).", source: "its store, without the last writes",
-            arguments: "'\(storePath)' --skip-hash-check")
+            arguments: "'\(quoted)' --skip-hash-check")
     }
 
     private func damage(_ rule: String, _ problem: String, source: String, arguments: String) -> Verdict {
