@@ -10,6 +10,8 @@ struct Segment {
     var size: Int
     /// The seed for the checksums of the segment's records.
     var salt: UInt32
+    /// The offset up to which the file is known to have been written, with zeros at least.
+    var writtenBytes = 0
 
     init(header: SegmentHeader, path: String, file: any File, size: Int) {
         self.header = header
@@ -41,6 +43,10 @@ extension WriteAheadLog {
 
     /// True if the next segment is reserved and zeroed, so that `prepareNextSegment` has nothing to do.
     package var isNextSegmentReady: Bool { spare.map { $0.writtenBytes >= $0.size } ?? false }
+
+    /// True if the next segment is needed soon enough to zero it. Zeroing 64 MB takes a tenth of a second of CPU time,
+    /// which a store that is hardly written never gets back.
+    package var isNextSegmentNear: Bool { segments[segments.count - 1].size - offset < 32 << 20 }
 
     /// True if space for the next segment is reserved.
     package var isNextSegmentReserved: Bool { spare != nil }
@@ -74,9 +80,8 @@ extension WriteAheadLog {
         if spare == nil { try reserveAhead() }
         guard var next = spare, next.writtenBytes < next.size else { return true }
         let count = min(max(bytesMax, 1), next.size - next.writtenBytes)
-        let zeros = Bytes([UInt8](repeating: 0, count: count))
         do throws(IOError) {
-            try zeros.withUnsafeBytes { bytes throws(IOError) in try next.file.write(bytes, at: next.writtenBytes) }
+            try next.file.writeZeros(count, at: next.writtenBytes)
             try next.file.syncData()
         } catch {
             throw failUnlessNoSpace(error)
@@ -159,6 +164,19 @@ extension WriteAheadLog {
         try? fileSystem.remove(path(Spare.fileName))
     }
 
+    /// Writes zeros after the last batch, if the batch was small and has reached unwritten blocks. See
+    /// `WALOptions.zeroedAheadBytes`.
+    func zeroAhead(batchBytes: Int) throws(WALError) {
+        let (last, count) = (segments.count - 1, options.zeroedAheadBytes)
+        guard offset > segments[last].writtenBytes, batchBytes <= count / 8, offset + count <= segments[last].size
+        else { return }
+        do throws(IOError) { try segments[last].file.writeZeros(count, at: offset) } catch {
+            // The zeros only save time.
+            guard error.isNoSpace else { throw fail(error) }
+        }
+        segments[last].writtenBytes = offset + count
+    }
+
     // MARK: Starting a segment
 
     /// Ends the current segment and starts the next one, which has space for a batch of `bytes` bytes. A full disk
@@ -188,6 +206,7 @@ extension WriteAheadLog {
         spare = nil
         next.file.path = path
         segments.append(Segment(header: header, path: path, file: next.file, size: next.size))
+        segments[segments.count - 1].writtenBytes = next.writtenBytes
         offset = SegmentHeader.bytes
         syncedOffset = offset
         chain = checksum
@@ -292,5 +311,12 @@ extension WriteAheadLog {
     private func failUnlessNoSpace(_ error: IOError) -> WALError {
         guard error.isNoSpace else { return fail(error) }
         return WALError(.noSpace, "no room for the next segment", file: directory, cause: error)
+    }
+}
+
+extension File {
+    fileprivate func writeZeros(_ count: Int, at offset: Int) throws(IOError) {
+        let zeros = Bytes([UInt8](repeating: 0, count: count))
+        try zeros.withUnsafeBytes { bytes throws(IOError) in try write(bytes, at: offset) }
     }
 }

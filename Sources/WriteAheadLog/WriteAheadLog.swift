@@ -149,8 +149,9 @@ package final class WriteAheadLog {
     /// is at most the last entry. A violation stops the process.
     ///
     /// Errors: `.noSpace` and `.batchTooLarge`, with nothing written and the log still usable; `.failed`; `.closed`.
-    @inlinable package func append(
-        _ entries: some Collection<Entry>, hardState: HardState? = nil
+    @specialized(where Entries == [Entry])
+    package func append<Entries: Collection<Entry>>(
+        _ entries: Entries, hardState: HardState? = nil
     ) throws(WALError) {
         var bytes = hardState == nil ? 0 : Self.hardStateExtent
         for entry in entries { bytes += Self.extent(of: entry) }
@@ -215,20 +216,20 @@ package final class WriteAheadLog {
 
     // MARK: The batch
 
-    @usableFromInline static var hardStateExtent: Int { RecordHeader.extent(body: 24) }
+    private static var hardStateExtent: Int { RecordHeader.extent(body: 24) }
 
-    @usableFromInline static func extent(of entry: Entry) -> Int {
+    private static func extent(of entry: Entry) -> Int {
         RecordHeader.extent(body: 16 + entry.payload.count)
     }
 
     /// Checks that the log is usable, and starts a new segment if the batch does not fit into the current one.
-    @usableFromInline func beginBatch(_ bytes: Int) throws(WALError) {
+    private func beginBatch(_ bytes: Int) throws(WALError) {
         try enter()
         if bytes > segments[segments.count - 1].size - offset { try roll(for: bytes) }
         batch.begin(bytes)
     }
 
-    @usableFromInline func encode(_ entry: Entry) {
+    private func encode(_ entry: Entry) {
         let index = entry.index
         invariant(index <= map.last.advanced(by: 1), "an append leaves a gap in the log")
         invariant(index > map.base && index > hardState.commit, "an append replaces a committed entry")
@@ -245,18 +246,19 @@ package final class WriteAheadLog {
         }
     }
 
-    @usableFromInline func encode(_ hardState: HardState) {
+    private func encode(_ hardState: HardState) {
         invariant(hardState.commit <= map.last, "a commit index past the end of the log")
         seal(.hardState, bodyBytes: 24) { Self.store(hardState, in: $0, at: 0) }
         self.hardState = hardState
     }
 
-    @usableFromInline func writeBatch() throws(WALError) {
+    private func writeBatch() throws(WALError) {
         let segment = segments[segments.count - 1]
         do throws(IOError) { try segment.file.write(batch.bytes, at: offset) } catch { throw fail(error) }
         offset += batch.count
         statistics.bytesWritten += UInt64(batch.count)
         statistics.writes += 1
+        try zeroAhead(batchBytes: batch.count)
         batch.end()
     }
 

@@ -6,7 +6,7 @@ import WriteAheadLog
 /// Makes random calls to a log, and compares it with a model. All choices come from the seed.
 struct LogDriver {
     let fileSystem: MemoryFileSystem
-    private let options: WALOptions
+    private var options: WALOptions
     private var random: PRNG
     private(set) var model = LogModel()
     /// The last entry that the store has applied. Entries up to here were given to `truncatePrefix` or are part of a
@@ -30,6 +30,7 @@ struct LogDriver {
             segmentBytes: isTight ? 65536 : [4096, 8192, 32768][random.next(in: 0..<3)],
             retainedBytes: [0, 0, 20000][random.next(in: 0..<3)],
             indexStrideBytes: [1, 500, 4096][random.next(in: 0..<3)], recyclesSegments: !random.chance(oneIn: 3))
+        if seed % 2 == 1 { options.zeroedAheadBytes = 2048 }
         self.random = random
         if isTight { fileSystem.setCapacity(bytes: capacityBytes) }
     }

@@ -166,6 +166,24 @@ import WriteAheadLog
         #expect(fileSystem.operationCount(of: .sync) == syncs + 1)
     }
 
+    @Test("Zeros follow a small batch once for many batches, and never follow a large one")
+    func zeroesAhead() throws {
+        var options = WALOptions(segmentBytes: 65536)
+        options.zeroedAheadBytes = 4096
+        let log = try makeLog(fileSystem, options)
+        let entries = [100, 100, 100, 5000, 100, 100].enumerated().map { index, size in
+            testEntry(UInt64(index + 1), payload: Bytes([UInt8](repeating: 1, count: size)))
+        }
+        let writes = try entries.map { entry in
+            let before = fileSystem.operationCount(of: .write)
+            try log.append([entry])
+            return fileSystem.operationCount(of: .write) - before
+        }
+        #expect(writes == [2, 1, 1, 1, 2, 1])
+        try log.close()
+        #expect(try openLog(fileSystem, after: 0).recovered.entries == entries)
+    }
+
     @Test("The next segment is prepared in steps, so that a change of segment needs no preparation")
     func preparesAhead() throws {
         let log = try makeLog(fileSystem)

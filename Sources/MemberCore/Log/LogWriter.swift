@@ -103,10 +103,10 @@ package final class LogWriter {
     }
 
     /// True if `prepare` has nothing to do.
-    package var isPrepared: Bool { log.isNextSegmentReady }
+    package var isPrepared: Bool { log.isNextSegmentReserved && !isPreparing }
 
     /// True if room is reserved that `prepare` has to fill.
-    package var isPreparing: Bool { log.isNextSegmentReserved && !log.isNextSegmentReady }
+    package var isPreparing: Bool { log.isNextSegmentReserved && !log.isNextSegmentReady && log.isNextSegmentNear }
 
     /// Looks after the log's room on the disk: reserves the next segment, and gives up what is kept for members that
     /// lag when the disk is nearly full. Cheap: it looks at the disk when a segment has been begun, and else once a
