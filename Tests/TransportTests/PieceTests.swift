@@ -146,7 +146,26 @@ struct PieceTests {
 
     final class Entry: DeadlineEntry {
         var firedAt: [NIODeadline] = []
-        override func expired(now: NIODeadline) { firedAt.append(now) }
+        var action = {}
+        override func expired(now: NIODeadline) {
+            firedAt.append(now)
+            action()
+        }
+    }
+
+    @Test func entryThatSchedulesItselfDelaysNoOther() {
+        let loop = EmbeddedEventLoop()
+        let wheel = DeadlineWheel(loop: loop)
+        let (connection, call) = (Entry(), Entry())
+        connection.action = { [unowned connection] in wheel.schedule(connection, due: loop.now + .hours(2)) }
+        wheel.schedule(connection, due: loop.now + .seconds(1))
+        wheel.schedule(call, due: loop.now + .seconds(2))
+        loop.advanceTime(by: .milliseconds(2100))
+        #expect(call.firedAt.count == 1)
+        loop.advanceTime(by: .hours(2))
+        #expect(connection.firedAt.count == 2)
+        wheel.cancel(connection)
+        wheel.stop()
     }
 
     @Test(arguments: 0..<10) func wheelWakesOnTimeOnceAndNotWhenCancelled(seed: UInt64) {

@@ -94,6 +94,19 @@ struct StreamTests {
         #expect(probe.server.dispatcher.bodies.first.map { $0.largest <= 65_536 && !$0.isCancelled } ?? true)
     }
 
+    @Test func longAnswerLetsTheLoopReadItsSockets() throws {
+        let server = try EmbeddedServer()
+        let (length, window): (Int, [UInt8]) = (5_000_000, [0x10, 0, 0, 0])
+        // WINDOW_UPDATE frames for the connection and the stream, so that flow control never stops the answer.
+        let windows = RawFrames.frame(8, window) + RawFrames.frame(8, stream: 1, window)
+        let request = RawFrames.data(stream: 1, frame(text("\(length) \(length)")))
+        server.send(RawFrames.start + RawFrames.headers(stream: 1, path: "/test.T/Sliced") + windows + request)
+        let first = server.output().count
+        #expect(first > 1_000_000 && first < length)
+        server.advance(.milliseconds(1))
+        #expect(first + server.output().count > length)
+    }
+
     @Test func bodyOfTheWrongLengthResets() throws {
         let probe = Probe(try EmbeddedServer())
         for request in ["100 50", "100 200", "100000 99999"] {

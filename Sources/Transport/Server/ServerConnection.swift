@@ -39,6 +39,9 @@ final class ServerConnection: HTTP2Session {
     private var isReceiving = false
     private var isFlushQueued = false
     private var isFlushing = false
+    /// The bytes written since the connection last had nothing to write, or paused.
+    private var burstBytes = 0
+    private var isWritingPaused = false
     var resets: TokenBucket
     var servedResets: TokenBucket
     var controlFrames: TokenBucket
@@ -62,6 +65,8 @@ final class ServerConnection: HTTP2Session {
     private static let keepalivePing: UInt64 = 0x6d61_7274_6c65_7402
     /// The number of bytes that are passed to the socket at a time.
     private static let flushBytes = 128 * 1024
+    /// The number of bytes that are written before other work of the event loop has a turn.
+    private static let burstBytesMax = 4 << 20
 
     init(
         loop: ServerLoop, info: ConnectionInfo, isGRPCEnabled: Bool, responder: (any HTTPResponder)?,
@@ -134,8 +139,16 @@ final class ServerConnection: HTTP2Session {
                 transport.write(output)
             }
             tellWritable()
-            if !more, writableAgain.isEmpty, count < Self.flushBytes { break }
+            if !more, writableAgain.isEmpty, count < Self.flushBytes {
+                burstBytes = 0
+                break
+            }
             reportHeld()
+            burstBytes += count
+            if burstBytes >= Self.burstBytesMax {
+                pauseWriting()
+                break
+            }
             if loop.memory.isExhausted {
                 // Each further stream would take more memory. The loop first ends streams that have held memory for
                 // long.
@@ -158,6 +171,17 @@ final class ServerConnection: HTTP2Session {
         if isFinished { transport.closeAfterFlush() }
     }
 
+    /// Continues to write after the event loop has read its sockets. Otherwise a client that reads large answers as fast
+    /// as they are written would stop all other calls of the loop.
+    private func pauseWriting() {
+        guard !isWritingPaused else { return }
+        isWritingPaused = true
+        loop.work.add { [self] in
+            (isWritingPaused, burstBytes) = (false, 0)
+            flush()
+        }
+    }
+
     /// True to stop reading until the peer has read more of its responses.
     var isReadingPaused: Bool {
         guard !transport.isWritable, let session else { return false }
@@ -167,7 +191,7 @@ final class ServerConnection: HTTP2Session {
     func socketWritable() {
         stalledSince = nil
         // SwiftNIO calls this again and again while the client reads, and runs no task in between.
-        if loop.isReliefQueued { flushSoon() } else { flush() }
+        if loop.isReliefQueued { flushSoon() } else if !isWritingPaused { flush() }
     }
 
     // MARK: Memory

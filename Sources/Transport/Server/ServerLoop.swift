@@ -6,6 +6,7 @@ final class ServerLoop {
     let dispatcher: any RPCDispatcher
     let configuration: ServerConfiguration
     let wheel: DeadlineWheel
+    let work: LongWork
     let output: OutputBuffer
     let gzip = Gzip()
     /// The buffer into which a `SlicedBody` writes.
@@ -34,6 +35,7 @@ final class ServerLoop {
         self.dispatcher = dispatcher
         self.configuration = configuration
         wheel = DeadlineWheel(loop: eventLoop)
+        work = LongWork(eventLoop: eventLoop)
         output = OutputBuffer(allocator: ByteBufferAllocator())
         slice = ByteBufferAllocator().buffer(capacity: configuration.limits.sliceBytes)
         counters = ServerCounters(methodCount: dispatcher.methodCount)

@@ -2,9 +2,9 @@ import Glibc
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Server
 import TestSupport
 import Testing
+import Transport
 
 @Suite struct LongWorkTests {
     @Test("A loop accepts a connection while several jobs continue without end")
