@@ -105,6 +105,8 @@ package final class PeerNetwork: Sendable {
         server.clientBytesMax = Self.heldBytesMax
         server.limits.receivedMessageBytesMax = limits.receivedBatchBytesMax
         server.limits.inboundBufferedBytesMax = limits.receivedBatchBytesMax + (16 << 20)
+        server.limits.streamWindowBytes = limits.windowBytes
+        server.limits.connectionWindowBytes = 4 * limits.windowBytes
         server.limits.concurrentStreamsMax = UInt32(limits.callsMax) + 64
         server.keepalive.minimumPingInterval = .milliseconds(500)
         server.keepalive.interval = .seconds(5)

@@ -39,6 +39,9 @@ package struct PeerLimits: Sendable {
     package var controlBytesMax = 1 << 20
     /// Messages other than appends that are kept for an unreachable member. The oldest is dropped first.
     package var controlMessagesKeptMax = 32
+    /// The HTTP/2 window of a stream from another member. A stream carries at least half of it in each round trip: 200
+    /// MB/s over 40 ms.
+    package var windowBytes: Int32 = 16 << 20
     /// Bytes of messages sent in one batch. A larger message is sent alone.
     package var batchBytesMax = 1 << 20
     /// Bytes of a received batch. A stream with a larger one is refused. All members must have the same limit.

@@ -170,7 +170,7 @@ import Wire
 
     /// A sender that ignores missing acknowledgements is slowed down.
     @Test func aSnapshotThatFloods() async throws {
-        let b = try await TestMember(2) { $0.limits.snapshotWindowBytes = 2 << 20 }
+        let b = try await TestMember(2) { ($0.limits.snapshotWindowBytes, $0.limits.windowBytes) = (2 << 20, 1 << 20) }
         let mayGoOn = NIOLockedValueBox(false)
         b.recorder[\.beginSnapshot] = { _, _ in StuckSink { while !mayGoOn.withLockedValue({ $0 }) { usleep(1000) } } }
         let connection = try await connect(to: b)
