@@ -151,7 +151,7 @@ let package = Package(
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
                 "DataTransfer", "Console", "Diagnosis", "CCurl", "CZlib",
-                "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections,
+                "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections, concurrencyHelpers,
             ]),
         executable("martlet", ["Server", "IOInterfaces"]),
 
@@ -175,7 +175,7 @@ let package = Package(
             "martlet-bench",
             [
                 "ToolSupport", "ServerProcesses", "ResourceStore", "Client", "EtcdAPI", "Wire", "Primitives",
-                "Transport", "TransportSecurity", arguments, nio, posix, concurrencyHelpers,
+                "Transport", "TransportSecurity", arguments, nio, posix, concurrencyHelpers, protobuf,
             ]),
 
         // The conformance suite: knows the API, and nothing of the server.
@@ -220,7 +220,8 @@ let package = Package(
         tests(
             "PeersTests",
             [
-                "TestSupport", "Peers", "Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots",
+                "TestSupport", "ServerProcesses", "Peers", "Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC",
+                "Snapshots",
                 "Transport", "TransportSecurity", nio, posix, logging,
             ]),
         tests(

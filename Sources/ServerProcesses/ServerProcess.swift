@@ -29,6 +29,8 @@ package final class ServerProcess: Sendable {
         package var name: String
         package var clientPort: Int
         package var peerPort: Int
+        /// The port of a relay through which other members reach `peerPort`; nil for none.
+        package var advertisedPeerPort: Int?
         /// `--initial-cluster`; empty for a member that starts a new cluster alone.
         package var initialCluster = ""
         /// True if the member joins an existing cluster.
@@ -52,7 +54,7 @@ package final class ServerProcess: Sendable {
         package var clientURL: String { "\(tls == nil ? "http" : "https")://127.0.0.1:\(clientPort)" }
 
         /// The URL for other members.
-        package var peerURL: String { "http://127.0.0.1:\(peerPort)" }
+        package var peerURL: String { "http://127.0.0.1:\(advertisedPeerPort ?? peerPort)" }
 
         /// The member's part of `--initial-cluster`.
         package var clusterEntry: String { "\(name)=\(peerURL)" }
@@ -60,8 +62,9 @@ package final class ServerProcess: Sendable {
         var arguments: [String] {
             command + [
                 "--name", name, "--data-dir", dataDirectory, "--listen-client-urls", clientURL,
-                "--advertise-client-urls", clientURL, "--listen-peer-urls", peerURL, "--initial-advertise-peer-urls",
-                peerURL, "--initial-cluster", initialCluster.isEmpty ? clusterEntry : initialCluster,
+                "--advertise-client-urls", clientURL, "--listen-peer-urls", "http://127.0.0.1:\(peerPort)",
+                "--initial-advertise-peer-urls", peerURL,
+                "--initial-cluster", initialCluster.isEmpty ? clusterEntry : initialCluster,
                 "--initial-cluster-state", isJoining ? "existing" : "new",
             ] + flags
         }

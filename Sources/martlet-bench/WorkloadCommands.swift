@@ -140,10 +140,14 @@ struct KubeCommand: AsyncParsableCommand {
     @Flag(help: "Delete all existing keys under /registry.")
     var overwrite = false
 
+    @Flag(help: "Use one connection for a resource's writes and watch. With --conns 60 and --rate: like an API server.")
+    var perResource = false
+
     func run() async throws {
         var settings = load.settings
         settings.seed = seed
-        let workload = KubeWorkload(objects: objects, samples: try samples.load(), overwrites: overwrite)
+        let workload = KubeWorkload(
+            objects: objects, samples: try samples.load(), overwrites: overwrite, hasConnectionPerResource: perResource)
         // The workload removes its keys by itself: they are under /registry.
         try await load.run(removesKeys: false) { (target) throws(CommandError) in
             try await workload.run(target, settings)

@@ -148,17 +148,10 @@ struct RequestBytesTests {
 }
 
 struct ProcessUsageTests {
-    @Test func statWithBlanksAndBracketsInTheName() {
-        let line = "12 (a) b (c) S 1 2 3 4 5 6 7 8 9 10 150 25 0 0 20"
-        #expect(ProcessUsage.cpuTicks(stat: line) == 175)
-        #expect(ProcessUsage.cpuTicks(stat: "12 (a) S 1 2") == nil)
-        #expect(ProcessUsage.cpuTicks(stat: "") == nil)
-    }
-
     @Test func kilobytes() {
         let text = "VmHWM:\t  20 kB\nVmRSS:\t   123 kB\nRssAnon:\t  9 kB\n"
-        #expect(ProcessUsage.kilobytes("VmRSS", in: text) == 123)
-        #expect(ProcessUsage.kilobytes("VmSwap", in: text) == 0)
+        #expect(ProcessUsage.number("VmRSS", in: text) == 123)
+        #expect(ProcessUsage.number("VmSwap", in: text) == 0)
     }
 
     @Test func ownProcess() throws {

@@ -26,6 +26,11 @@ extension ServerProcess {
         return ContinuousClock.now - begin
     }
 
+    func usage() throws(CommandError) -> ProcessUsage {
+        guard let usage = ProcessUsage(pid: pid) else { throw .failure("the server has ended") }
+        return usage
+    }
+
     /// The space of all files in the data directory, bytes.
     var dataBytes: Int {
         let directory = settings.dataDirectory
@@ -69,6 +74,12 @@ final class ClusterProcesses {
 
     /// The processes that run.
     var pids: [Int32] { members.filter(\.isRunning).map(\.pid) }
+
+    /// Makes the others reach a member through `link`. Called before `start`.
+    func route(_ number: Int, through link: SlowLink) {
+        members[number].settings.advertisedPeerPort = link.port
+        for member in members { member.settings.initialCluster = initialCluster }
+    }
 
     /// Starts all members and returns when all of them serve.
     func start() async throws(CommandError) {

@@ -42,7 +42,9 @@ enum ClusterWorkloads {
     private static let joinRows = 1_000_000
     private static let joinWritesPerSecond = 500.0
 
-    static let all: [CompareWorkload<ClusterContext>] = [
+    static let all = others + LongOperation.allCases.map(workload)
+
+    private static let others: [CompareWorkload<ClusterContext>] = [
         CompareWorkload(
             name: "cluster-put", summary: "put over all members, 10 connections x 100 in flight, 256 B", run: put),
         CompareWorkload(
@@ -55,7 +57,24 @@ enum ClusterWorkloads {
             obstacle: { StallingDisk.obstacle }, run: stallGap),
         CompareWorkload(
             name: "join", summary: "an empty member joins a store of 1 GB that is written to", run: join),
+        CompareWorkload(name: "cluster-apiserver", summary: LightWorkloads.apiServerSummary, run: apiServer),
+        CompareWorkload(name: "cluster-idle", summary: "a follower without clients", run: idle),
+        CompareWorkload(name: "leader-put", summary: "put at the leader, 10 x 100, 256 B") {
+            (context) throws(CommandError) in try await putAtLeader(context, delay: .zero)
+        },
+        CompareWorkload(name: "wide-area", summary: "the same with one follower behind a link of 20 ms") {
+            (context) throws(CommandError) in try await putAtLeader(context, delay: .milliseconds(20))
+        },
     ]
+
+    private static func workload(_ operation: LongOperation) -> CompareWorkload<ClusterContext> {
+        CompareWorkload(name: "cluster-\(operation)", summary: operation.summary) { (context) throws(CommandError) in
+            try await context.cluster.start()
+            let leader = try await context.cluster.leader()
+            return try await operation.measure(
+                context.cluster.members[leader], context.target([leader], connections: 10), scale: context.scale)
+        }
+    }
 
     private static func figures(_ report: BenchReport) throws(CommandError) -> [(CompareMetric, Double)] {
         if let failure = report.failures.first { throw .failure("\(report.workload): \(failure)") }
@@ -85,6 +104,39 @@ enum ClusterWorkloads {
         return try figures(
             try await SimpleWorkloads.range(
                 context.target([(leader + 1) % 3], connections: 10), context.settings(keys: 10_000), fills: true))
+    }
+
+    private static func apiServer(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {
+        try await context.cluster.start()
+        return try await LightWorkloads.apiServer(
+            context.target([0, 1, 2], connections: KubeSource.prefixes.count), scale: context.scale, samples: nil)
+    }
+
+    private static func idle(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {
+        try await context.cluster.start()
+        let follower = context.cluster.members[(try await context.cluster.leader() + 1) % 3]
+        try? await Task.sleep(for: .seconds(3))
+        return try await LightWorkloads.idle(follower, scale: context.scale)
+    }
+
+    /// Member 2 follows behind a relay. The relay runs without a delay too, because it shares the machine's cores.
+    private static func putAtLeader(
+        _ context: ClusterContext, delay: TimeAmount
+    ) async throws(CommandError) -> [(CompareMetric, Double)] {
+        let cluster = context.cluster
+        let link = try await SlowLink(to: cluster.members[2].settings.peerPort, delay: delay)
+        defer { link.close() }
+        cluster.route(2, through: link)
+        // The long timeout lets another member win the election.
+        cluster.members[2].settings.flags += ["--election-timeout=10000", "--initial-election-tick-advance=false"]
+        try await cluster.start()
+        let leader = try await cluster.leader()
+        guard leader != 2 else { throw .failure("the distant member leads") }
+        let report = try await SimpleWorkloads.put(
+            context.target([leader], connections: 10), context.settings(keys: 100_000))
+        let seconds = try await waitUntilCaughtUp(cluster, newcomer: 2, leader: leader, since: .now())
+        let lag = CompareMetric(name: "the follower's lag at the end", unit: "s", isBetterLower: true)
+        return try figures(report) + [(lag, seconds)]
     }
 
     // MARK: Gaps
@@ -172,7 +224,7 @@ enum ClusterWorkloads {
         try? await Task.sleep(for: .seconds(5))
         let writer = PacedWriter(cluster.members[leader], perSecond: joinWritesPerSecond)
         try? await Task.sleep(for: .seconds(3))
-        let quiet = writer.take()
+        let quiet = writer.take().p99
         let newcomer = try cluster.newcomer()
         var request = Etcdserverpb_MemberAddRequest()
         request.peerUrls = [newcomer.settings.peerURL]
@@ -184,7 +236,7 @@ enum ClusterWorkloads {
         let begin = NIODeadline.now()
         try CommandError.wrap(newcomer.launch)
         let seconds = try await waitUntilCaughtUp(cluster, newcomer: 3, leader: leader, since: begin)
-        let busy = writer.take()
+        let busy = writer.take().p99
         let failures = await writer.stop()
         await client.close()
         if let failure = failures.first { throw .failure("a write failed meanwhile: \(failure)") }

@@ -14,7 +14,7 @@ struct CompareCommand: AsyncParsableCommand {
     func run() async throws {
         let samples = try sampleOptions.load()
         try await options.compare(
-            CompareWorkloads.all, defaultRounds: 3, notes: ["kube: values are \(SampleObjects.describe(samples))"]
+            CompareWorkloads.all, defaultRounds: 5, notes: ["kube: values are \(SampleObjects.describe(samples))"]
         ) { (workload, isMartlet) throws(CommandError) in
             try await measure(workload, isMartlet: isMartlet, samples)
         }

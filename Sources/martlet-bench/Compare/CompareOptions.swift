@@ -25,7 +25,7 @@ struct CompareOptions: ParsableArguments {
     @Option(help: "A folder for data directories; they are removed afterwards.")
     var work = ".bench"
 
-    @Option(help: "Number of runs of each workload on each server; by default 3, for clusters 1.")
+    @Option(help: "Number of runs of each workload on each server; by default 5, for clusters 1.")
     var rounds: Int?
 
     @Option(help: "Run only these workloads, separated by commas.")

@@ -53,10 +53,13 @@ enum CompareWorkloads {
     static let p50 = CompareMetric(name: "p50", unit: "ms", isBetterLower: true)
     static let p99 = CompareMetric(name: "p99", unit: "ms", isBetterLower: true)
     static let cpuPerCall = CompareMetric(name: "server CPU per call", unit: "us", isBetterLower: true)
+    static let firstRead = CompareMetric(name: "time to the first read", unit: "s", isBetterLower: true)
     static let resident = CompareMetric(name: "RSS", unit: "MB", isBetterLower: true)
     static let anonymous = CompareMetric(name: "anonymous memory", unit: "MB", isBetterLower: true)
 
-    static let all: [CompareWorkload<CompareContext>] = [
+    static let all = others + LongOperation.allCases.map(workload)
+
+    private static let others: [CompareWorkload<CompareContext>] = [
         simple("put-10x100", "put, 10 connections x 100 in flight, 256 B") { (context) throws(CommandError) in
             try await SimpleWorkloads.put(
                 context.target(connections: 10), context.settings(clients: 100, seconds: 10))
@@ -67,10 +70,7 @@ enum CompareWorkloads {
         simple("range-s-10x100", "serializable read of one key, 10 x 100, 256 B") { (context) throws(CommandError) in
             try await range(context, connections: 10, clients: 100, isSerializable: true)
         },
-        simple("put-1x1", "put, one call at a time, 256 B") { (context) throws(CommandError) in
-            try await SimpleWorkloads.put(
-                context.target(connections: 1), context.settings(clients: 1, seconds: 10))
-        },
+        CompareWorkload(name: "put-1x1", summary: "put, one call at a time, 256 B", run: LightWorkloads.singlePut),
         simple("range-l-1x1", "linearizable read of one key, one call at a time") { (context) throws(CommandError) in
             try await range(context, connections: 1, clients: 1, isSerializable: false)
         },
@@ -86,7 +86,29 @@ enum CompareWorkloads {
             name: "list-memory", summary: "20 clients list 100 MB each: growth of memory", run: listMemory),
         CompareWorkload(
             name: "restart", summary: "restart with 1,000,000 keys of 100 B: until the first read", run: restart),
+        CompareWorkload(name: "apiserver", summary: LightWorkloads.apiServerSummary) { (context) throws(CommandError) in
+            try await LightWorkloads.apiServer(
+                context.target(connections: KubeSource.prefixes.count), scale: context.scale, samples: context.samples)
+        },
+        CompareWorkload(name: "idle", summary: "a new store without clients", run: LightWorkloads.startAndIdle),
+        CompareWorkload(
+            name: "crash", summary: "kill -9 with 1,000,000 keys of 40 B and values of 1 KB: restart, memory",
+            run: crash),
+        CompareWorkload(
+            name: "watch-many", summary: "50,000 watches on 500 connections, 10 for each key, 1,000 puts/s",
+            run: manyWatches),
+        simple("node-leases", "updates of 1,000,000 Lease objects with a watch, 10 x 100") {
+            (context) throws(CommandError) in
+            try await NodeLeaseWorkload(nodes: context.scaled(1_000_000)).run(
+                context.target(connections: 10), context.settings(clients: 100, seconds: 10))
+        },
     ]
+
+    private static func workload(_ operation: LongOperation) -> CompareWorkload<CompareContext> {
+        CompareWorkload(name: operation.rawValue, summary: operation.summary) { (context) throws(CommandError) in
+            try await operation.measure(context.server, context.target(connections: 10), scale: context.scale)
+        }
+    }
 
     /// A workload with the figures of one report.
     private static func simple(
@@ -99,12 +121,12 @@ enum CompareWorkloads {
     }
 
     /// Throws if the report has failures: figures of wrong responses mean nothing.
-    private static func checked(_ report: BenchReport) throws(CommandError) -> BenchReport {
+    static func checked(_ report: BenchReport) throws(CommandError) -> BenchReport {
         if let failure = report.failures.first { throw .failure("\(report.workload): \(failure)") }
         return report
     }
 
-    private static func figures(_ report: BenchReport) -> [(CompareMetric, Double)] {
+    static func figures(_ report: BenchReport) -> [(CompareMetric, Double)] {
         let latency = report.overall
         var figures = [
             (throughput, report.throughput), (p50, Double(latency.percentile(0.5)) / 1e6),
@@ -125,13 +147,24 @@ enum CompareWorkloads {
 
     private static func watch(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         let workload = WatchWorkload(watchers: 1000, streams: 100, withPrevious: false, valueBytes: 256)
-        let report = try checked(
+        return try watchFigures(
             try await workload.run(
-                context.target(connections: 10),
-                context.settings(clients: 10, seconds: 10, rate: 500)))
+                context.target(connections: 10), context.settings(clients: 10, seconds: 10, rate: 500)))
+    }
+
+    private static func manyWatches(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
+        let workload = WatchWorkload(watchers: 50_000, streams: 500, withPrevious: false, valueBytes: 256, keys: 5000)
+        return try watchFigures(
+            try await workload.run(
+                context.target(connections: 500), context.settings(clients: 1, seconds: 10, rate: 1000)))
+    }
+
+    private static func watchFigures(_ unchecked: BenchReport) throws(CommandError) -> [(CompareMetric, Double)] {
+        let report = try checked(unchecked)
         let names = [
             ("events_per_server_cpu_second", "events per CPU second", "1/s", false),
             ("event_lag_p50_ms", "event lag p50", "ms", true), ("event_lag_p99_ms", "event lag p99", "ms", true),
+            ("server_bytes_per_watch", "memory per watch", "B", true),
         ]
         return names.compactMap { name, title, unit, isBetterLower in
             report.figures.first { $0.name == name }.map {
@@ -149,23 +182,17 @@ enum CompareWorkloads {
     }
 
     private static func fill(
-        _ context: CompareContext, keys: Int, valueBytes: Int
+        _ context: CompareContext, keys: Int, valueBytes: Int, prefix: [UInt8] = SimpleWorkloads.listPrefix
     ) async throws(CommandError) {
         try await SimpleWorkloads.withHarness(context.target(connections: 10)) { (harness) throws(CommandError) in
-            try await SimpleWorkloads.fill(
-                harness, SimpleWorkloads.listPrefix, keys: keys, valueBytes: valueBytes)
+            try await SimpleWorkloads.fill(harness, prefix, keys: keys, valueBytes: valueBytes)
         }
-    }
-
-    private static func usage(_ context: CompareContext) throws(CommandError) -> ProcessUsage {
-        guard let usage = ProcessUsage(pid: context.server.pid) else { throw .failure("the server has ended") }
-        return usage
     }
 
     private static func memory(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         try await fill(context, keys: context.scaled(100_000), valueBytes: 1024)
         try? await Task.sleep(for: .seconds(5))
-        let usage = try usage(context)
+        let usage = try context.server.usage()
         let disk = CompareMetric(name: "data on disk", unit: "MB", isBetterLower: true)
         return [
             (resident, Double(usage.residentBytes) / 1e6), (anonymous, Double(usage.anonymousBytes) / 1e6),
@@ -177,7 +204,7 @@ enum CompareWorkloads {
         let keys = context.scaled(100_000)
         try await fill(context, keys: keys, valueBytes: 1024)
         try? await Task.sleep(for: .seconds(3))
-        let before = try usage(context)
+        let before = try context.server.usage()
         var settings = context.settings(clients: 1, seconds: 10, valueBytes: 1024, warmUpSeconds: 0)
         settings.keyCount = keys
         let report = try checked(
@@ -195,8 +222,19 @@ enum CompareWorkloads {
     private static func restart(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         try await fill(context, keys: context.scaled(1_000_000), valueBytes: 100)
         await context.server.terminate()
-        let took = try await context.server.timeToStart()
-        let seconds = Double(took.components.seconds) + Double(took.components.attoseconds) / 1e18
-        return [(CompareMetric(name: "time to the first read", unit: "s", isBetterLower: true), seconds)]
+        return [(firstRead, try await context.server.timeToStart() / .seconds(1))]
+    }
+
+    private static func crash(_ context: CompareContext) async throws(CommandError) -> [(CompareMetric, Double)] {
+        let (keys, empty) = (context.scaled(1_000_000), try context.server.usage())
+        try await fill(context, keys: keys, valueBytes: 1024, prefix: Array("/registry/pods/default/workload-".utf8))
+        await context.server.killHard()
+        let seconds = try await context.server.timeToStart() / .seconds(1)
+        // After a second restart, the memory holds no values from the log.
+        await context.server.terminate()
+        _ = try await context.server.timeToStart()
+        let bytes = try context.server.usage().anonymousBytes - empty.anonymousBytes
+        let memory = CompareMetric(name: "anonymous memory per key", unit: "B", isBetterLower: true)
+        return [(firstRead, seconds), (memory, Double(bytes) / Double(keys))]
     }
 }

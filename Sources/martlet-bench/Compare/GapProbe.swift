@@ -138,11 +138,11 @@ final class PacedWriter: Sendable {
         }
     }
 
-    /// The 99th percentile since the last call, milliseconds.
-    func take() -> Double {
+    /// The 99th percentile and the longest write since the last call, milliseconds.
+    func take() -> (p99: Double, longest: Double) {
         state.withLockedValue { state in
             defer { state.histogram = Histogram() }
-            return Double(state.histogram.percentile(0.99)) / 1e6
+            return (Double(state.histogram.percentile(0.99)) / 1e6, Double(state.histogram.maximum) / 1e6)
         }
     }
 

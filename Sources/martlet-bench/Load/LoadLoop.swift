@@ -12,6 +12,8 @@ struct LoadCall {
     var operation: Int
     /// Data of the workload, returned with the response.
     var token: Int = 0
+    /// The number of the connection, modulo their count; nil for any.
+    var connection: Int?
 }
 
 /// The calls of a workload. Each event loop has its own instance.
@@ -146,7 +148,7 @@ final class LoadLoop {
     private func send(_ call: LoadCall, slot: Int, start: NIODeadline) {
         remaining -= 1
         inFlight += 1
-        slots[slot].call(call.path, call.message) { outcome in
+        slots[(call.connection ?? slot) % slots.count].call(call.path, call.message) { outcome in
             self.completed(call, outcome, slot: slot, start: start)
         }
     }

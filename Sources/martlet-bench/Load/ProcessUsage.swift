@@ -1,9 +1,11 @@
-import Glibc
+import Foundation
 
 /// The CPU time and memory of a process, from `/proc`.
 struct ProcessUsage: Sendable, Equatable {
     /// Processor time in user and system mode since the process began, microseconds.
     var cpuMicroseconds: Double
+    /// Voluntary context switches of the living threads. Each is a sleep, which a wake-up ends.
+    var sleeps: Int
     /// Resident memory, bytes. It includes pages of mapped files.
     var residentBytes: Int
     /// The peak of `residentBytes`.
@@ -13,15 +15,19 @@ struct ProcessUsage: Sendable, Equatable {
 
     /// Reads the usage of the process `pid`; nil when there is none or `/proc` cannot be read.
     init?(pid: Int32) {
-        guard let stat = Self.file("/proc/\(pid)/stat"), let status = Self.file("/proc/\(pid)/status"),
-            let cpu = Self.cpuTicks(stat: stat)
+        var (clock, time) = (clockid_t(), timespec())
+        guard let status = Self.file("/proc/\(pid)/status"), clock_getcpuclockid(pid, &clock) == 0,
+            clock_gettime(clock, &time) == 0
         else { return nil }
-        cpuMicroseconds = Double(cpu) * 1_000_000 / Double(sysconf(Int32(_SC_CLK_TCK)))
-        residentBytes = Self.kilobytes("VmRSS", in: status) * 1024
-        residentPeakBytes = Self.kilobytes("VmHWM", in: status) * 1024
+        cpuMicroseconds = Double(time.tv_sec) * 1e6 + Double(time.tv_nsec) / 1000
+        let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(pid)/task")) ?? []
+        sleeps = threads.compactMap { Self.file("/proc/\(pid)/task/\($0)/status") }
+            .reduce(0) { $0 + Self.number("voluntary_ctxt_switches", in: $1) }
+        residentBytes = Self.number("VmRSS", in: status) * 1024
+        residentPeakBytes = Self.number("VmHWM", in: status) * 1024
         let rollup = Self.file("/proc/\(pid)/smaps_rollup") ?? ""
-        let anonymous = Self.kilobytes("Anonymous", in: rollup)
-        anonymousBytes = (anonymous > 0 ? anonymous : Self.kilobytes("RssAnon", in: status)) * 1024
+        let anonymous = Self.number("Anonymous", in: rollup)
+        anonymousBytes = (anonymous > 0 ? anonymous : Self.number("RssAnon", in: status)) * 1024
     }
 
     /// The sum over several processes; nil when one of them cannot be read.
@@ -30,6 +36,7 @@ struct ProcessUsage: Sendable, Equatable {
         for pid in pids.dropFirst() {
             guard let usage = ProcessUsage(pid: pid) else { return nil }
             total.cpuMicroseconds += usage.cpuMicroseconds
+            total.sleeps += usage.sleeps
             total.residentBytes += usage.residentBytes
             total.residentPeakBytes += usage.residentPeakBytes
             total.anonymousBytes += usage.anonymousBytes
@@ -45,19 +52,10 @@ struct ProcessUsage: Sendable, Equatable {
         return Double(seconds) * 1e6 + Double(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec)
     }
 
-    /// The user and system ticks of a `stat` line: fields 14 and 15. They are counted from the end of the name, which
-    /// may contain blanks.
-    static func cpuTicks(stat: String) -> UInt64? {
-        guard let end = stat.lastIndex(of: ")") else { return nil }
-        let fields = stat[stat.index(after: end)...].split(separator: " ")
-        guard fields.count > 12, let user = UInt64(fields[11]), let system = UInt64(fields[12]) else { return nil }
-        return user + system
-    }
-
     /// The number on the line `name:   123 kB`; 0 when there is none.
-    static func kilobytes(_ name: String, in text: String) -> Int {
+    static func number(_ name: String, in text: String) -> Int {
         for line in text.split(separator: "\n") where line.hasPrefix(name + ":") {
-            return line.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
+            return line.split(whereSeparator: \.isWhitespace).dropFirst().first.flatMap { Int($0) } ?? 0
         }
         return 0
     }

@@ -63,6 +63,8 @@ final class KubeSource: LoadSource {
     private static let countPercent = 2
     private static let listPercent = 4
 
+    /// See `KubeWorkload.hasConnectionPerResource`.
+    var hasConnectionPerResource = false
     private let loop: Int
     private var generator: PRNG
     private var values: ValuePool
@@ -178,7 +180,9 @@ final class KubeSource: LoadSource {
     private func call(
         _ path: RPCPath, _ message: [UInt8], _ operation: Operation, prefix: Int, slot: Int
     ) -> LoadCall {
-        LoadCall(path: path, message: message, operation: operation.rawValue, token: slot * 64 + prefix)
+        LoadCall(
+            path: path, message: message, operation: operation.rawValue, token: slot * 64 + prefix,
+            connection: hasConnectionPerResource ? prefix : nil)
     }
 
     private func create(prefix: Int) -> LoadCall {

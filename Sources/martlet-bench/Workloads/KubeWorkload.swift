@@ -13,6 +13,8 @@ struct KubeWorkload: Sendable {
     var samples: SampleObjects?
     /// True to delete existing keys under the prefix that are not from an earlier run.
     var overwrites = false
+    /// True to send the writes of a resource on the connection of its watch, as an API server does.
+    var hasConnectionPerResource = false
 
     /// The prefix of all keys except `ownerKey`.
     private static let prefix = Array("/registry/".utf8)
@@ -51,9 +53,11 @@ struct KubeWorkload: Sendable {
         let collector = NIOLockedValueBox(KubeSource.Acknowledged())
         // Each event loop has one source for the whole run.
         let sources = try await harness.makeOnLoops { loop in
-            KubeSource(
+            let source = KubeSource(
                 loop: loop, preload: objects / harness.loopCount, seed: settings.seed, samples: samples,
                 collector: collector)
+            source.hasConnectionPerResource = hasConnectionPerResource
+            return source
         }
         let preload = LoadPlan(
             clientsPerConnection: settings.clients, total: objects / harness.loopCount * harness.loopCount,

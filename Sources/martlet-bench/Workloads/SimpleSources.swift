@@ -120,9 +120,11 @@ final class FillSource: LoadSource {
     private let valueBytes: Int
     private var values: ValuePool
     private var numbers: Range<Int>
+    private let lease: Int64
 
     /// A key is `prefix` and a number of `numbers` with eight digits.
-    init(prefix: [UInt8], numbers: Range<Int>, valueBytes: Int, seed: UInt64) {
+    init(prefix: [UInt8], numbers: Range<Int>, valueBytes: Int, lease: Int64 = 0, seed: UInt64) {
+        self.lease = lease
         self.prefix = prefix
         self.numbers = numbers
         self.valueBytes = valueBytes
@@ -131,7 +133,8 @@ final class FillSource: LoadSource {
 
     func next() -> LoadCall? {
         guard let number = numbers.popFirst() else { return nil }
-        let message = RequestBytes.put(key: Self.key(prefix, number), value: values.next(size: valueBytes))
+        let message = RequestBytes.put(
+            key: Self.key(prefix, number), value: values.next(size: valueBytes), lease: lease)
         return LoadCall(path: RPCPath(.put), message: message, operation: 0)
     }
 

@@ -152,7 +152,7 @@ enum SimpleWorkloads {
 
     /// Fills the store with `keys` keys under `prefix`.
     static func fill(
-        _ harness: LoadHarness, _ prefix: [UInt8], keys: Int, valueBytes: Int
+        _ harness: LoadHarness, _ prefix: [UInt8], keys: Int, valueBytes: Int, lease: Int64 = 0
     ) async throws(CommandError) {
         let loops = harness.loopCount
         let filled = try await harness.run(
@@ -162,7 +162,7 @@ enum SimpleWorkloads {
             let first = share * loop + min(loop, rest)
             return FillSource(
                 prefix: prefix, numbers: first..<(first + share + (loop < rest ? 1 : 0)), valueBytes: valueBytes,
-                seed: UInt64(loop) + 1)
+                lease: lease, seed: UInt64(loop) + 1)
         }
         if let text = filled.errorTexts.first { throw .failure("cannot fill the store: \(text)") }
     }

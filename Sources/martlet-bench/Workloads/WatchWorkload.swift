@@ -14,6 +14,10 @@ struct WatchWorkload: Sendable {
     var streams: Int
     var withPrevious: Bool
     var valueBytes: Int
+    /// If set, each watcher has one of so many keys instead of the whole prefix. Divides `watchers`.
+    var keys: Int?
+
+    private var eventsPerPut: Int { watchers / (keys ?? 1) }
 
     private static let prefix = KeySpace.root + Array("watch/".utf8)
 
@@ -63,9 +67,11 @@ struct WatchWorkload: Sendable {
     private final class StampedSource: LoadSource {
         let operations = ["put"]
         private let valueBytes: Int
+        private let keys: Int
         private var number: Int
 
-        init(valueBytes: Int, loop: Int) {
+        init(valueBytes: Int, keys: Int, loop: Int) {
+            self.keys = keys
             self.valueBytes = valueBytes
             number = loop
         }
@@ -75,7 +81,7 @@ struct WatchWorkload: Sendable {
             value.withUnsafeMutableBytes {
                 $0.storeBytes(of: NIODeadline.now().uptimeNanoseconds, as: UInt64.self)
             }
-            number = (number + 1) % 1000
+            number = (number + 1) % keys
             let key = FillSource.key(WatchWorkload.prefix, number)
             return LoadCall(path: RPCPath(.put), message: RequestBytes.put(key: key, value: value), operation: 0)
         }
@@ -90,14 +96,16 @@ struct WatchWorkload: Sendable {
             let progress = harness.target.progress
             progress.begin("making \(watchers) watches")
             defer { progress.end() }
+            let unwatched = target.serverUsage()
             let counters = try await open(harness)
+            let watched = target.serverUsage()
             progress.end()
             var measured = settings
             measured.warmUp = .zero
             var warmUp = settings.warmUpPlan
             warmUp.clientsPerConnection = 1
-            let makeSource: @Sendable (Int) -> any LoadSource = { [valueBytes] in
-                StampedSource(valueBytes: valueBytes, loop: $0)
+            let makeSource: @Sendable (Int) -> any LoadSource = { [valueBytes, keys] in
+                StampedSource(valueBytes: valueBytes, keys: keys ?? 1000, loop: $0)
             }
             if settings.warmUp > .zero { _ = try await harness.run(warmUp, title: "warm-up", makeSource) }
             _ = await settle(counters, expected: nil)
@@ -110,10 +118,14 @@ struct WatchWorkload: Sendable {
                 ], makeSource)
             let puts = Int(report.result.calls)
             progress.begin("waiting for the last events")
-            let seen = await settle(counters, expected: puts * watchers)
+            let seen = await settle(counters, expected: puts * eventsPerPut)
             if let use = report.server, let after = target.serverUsage() {
                 // The server sends events until after the last put was acknowledged.
                 report.server = ServerUse(before: use.before, after: after)
+            }
+            if keys != nil, let unwatched, let watched {
+                let bytes = watched.anonymousBytes - unwatched.anonymousBytes
+                report.figures.append(("server_bytes_per_watch", Double(bytes) / Double(watchers)))
             }
             try await conclude(&report, counters, puts: puts, seen: seen)
             return report
@@ -138,26 +150,30 @@ struct WatchWorkload: Sendable {
         for (name, fraction) in [("p50", 0.5), ("p99", 0.99), ("p999", 0.999)] {
             report.figures.append(("event_lag_\(name)_ms", Double(lag.percentile(fraction)) / 1e6))
         }
-        if seen != puts * watchers {
-            report.failures.append("watchers got \(seen) events of \(puts * watchers)")
+        if seen != puts * eventsPerPut {
+            report.failures.append("watchers got \(seen) events of \(puts * eventsPerPut)")
         }
+    }
+
+    /// Neighbouring watchers share a key, and have different streams.
+    private func request(_ watcher: Int) -> [UInt8] {
+        RequestBytes.watch(
+            key: keys == nil ? Self.prefix : FillSource.key(Self.prefix, watcher / eventsPerPut),
+            end: keys == nil ? KeyRange.prefixEnd(Self.prefix) : [], startRevision: 0, withPrevious: withPrevious,
+            progressNotify: false)
     }
 
     /// Opens the streams and returns when all watches are created.
     private func open(_ harness: LoadHarness) async throws(CommandError) -> [NIOLoopBound<Counter>] {
         var counters: [NIOLoopBound<Counter>] = []
-        let end = KeyRange.prefixEnd(Self.prefix)
-        let message = RequestBytes.watch(
-            key: Self.prefix, end: end, startRevision: 0, withPrevious: withPrevious, progressNotify: false)
         for index in 0..<streams {
             let connection = harness.connection(forStream: index)
-            let count = watchers / streams + (index < watchers % streams ? 1 : 0)
             let counter = try? await connection.eventLoop.submit {
                 let counter = Counter()
                 let stream = connection.openStream(
                     RPCPath(.watch), onMessage: { counter.receive($0) },
                     onEnd: { counter.note("a watch stream ended: \($0)") })
-                for _ in 0..<count { stream.send(message) }
+                for watcher in stride(from: index, to: watchers, by: streams) { stream.send(request(watcher)) }
                 return NIOLoopBound(counter, eventLoop: connection.eventLoop)
             }.get()
             guard let counter else { throw .failure("cannot open a watch stream") }
