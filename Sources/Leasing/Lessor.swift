@@ -127,6 +127,12 @@ package final class Lessor: Sendable {
         state.withLock { $0.expired(now: now, limit: limit) }
     }
 
+    /// True if a renewal may wait for the cancellation of its lease's checkpoint.
+    package var hasCancellations: Bool { state.withLock { $0.hasCancellations } }
+
+    /// A time before which `expired`, `checkpointsDue` and `sweep` have nothing to do, unless a lease or key changes.
+    package var idleUntil: UInt64 { state.withLock { $0.idleUntil } }
+
     /// True if `expired` has returned leases that are not revoked yet.
     package var isRevoking: Bool { state.withLock { !$0.offered.isEmpty } }
 

@@ -64,6 +64,13 @@ extension LessorState {
         leases[id]!.deadline = max(current, deadline(after: lease.ttlSeconds, 0, from: now))
     }
 
+    var hasCancellations: Bool { !cancellations.isEmpty }
+
+    var idleUntil: UInt64 {
+        guard offered.isEmpty, deletions.isEmpty, !hasCancellations else { return 0 }
+        return min(expiries.min?.time ?? .max, checkpoints.min?.time ?? .max)
+    }
+
     mutating func expired(now: UInt64, limit: Int) -> [LeaseID] {
         guard isPrimary else { return [] }
         if windowCount == 0 || now - windowStart >= nanosecondsPerSecond {

@@ -17,7 +17,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// remains the same run in its own generation. Generation 1: all faults that are not named here. 2: damaged disks,
     /// states that differ, quotas. 3: connections that take time to open, renewals of revoked leases, logs that lose
     /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
-    /// 6: users and roles that change. 7: members publish themselves before they serve, and compare compactions.
+    /// 6: users and roles that change. 7: members publish themselves before they serve, and compare compactions;
+    /// idle owners rest.
     package let generation: Int
     package static let newestGeneration = 7
 
@@ -275,6 +276,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var driver: MemberDriver.Options {
         var driver = MemberDriver.Options()
         if generation >= 2 { driver.quota = SpaceQuota(bytes: quotaBytes) }
+        driver.rests = generation >= 7
         // The members have little data, so they reserve little room.
         driver.room.commitBytes = 64 << 10
         driver.room.fullCommitBytes = 300

@@ -44,7 +44,7 @@ package final class WatchHub {
     private(set) var compactRevision: Int64
     private var isTurnScheduled = false
 
-    var matcher = RangeMatcher()
+    var matcher: RangeMatcher
     /// The queue of lagging watchers whose stream had room when they were added. Entries whose state has changed since
     /// are skipped.
     var lagging = Deque<Watcher>()
@@ -72,16 +72,18 @@ package final class WatchHub {
     ///
     /// - Parameters:
     ///   - random: Determines the random part of the intervals between progress notifications.
+    ///   - interest: Receives the keys that the hub watches.
     ///   - scheduleTurn: Called when there is work and no turn is scheduled. The owner must then call `turn()` once,
     ///     soon, after its other pending work.
     package init(
         source: any WatchSource, configuration: WatchConfiguration = WatchConfiguration(), random: PRNG,
-        scheduleTurn: @escaping () -> Void
+        interest: WatchInterest = WatchInterest(), scheduleTurn: @escaping () -> Void
     ) {
         self.source = source
         self.configuration = configuration
         self.random = random
         self.scheduleTurn = scheduleTurn
+        matcher = RangeMatcher(interest: interest)
         // A response that is split into fragments is always shared.
         payload = EventPayload(sharedBytesMin: min(configuration.sharedBytesMin, configuration.fragmentBytesMax / 2))
         position = source.currentRevision
@@ -163,6 +165,9 @@ package final class WatchHub {
         return counters
     }
 
+    /// True if a progress request waits. Its answer may depend on revisions without a watched key.
+    package var owesProgress: Bool { !progressWaiters.isEmpty }
+
     /// The newest revision that has been distributed.
     package var currentPosition: Int64 { position }
 
@@ -178,7 +183,9 @@ package final class WatchHub {
             guard budget.remains else { return }
             let events = source.tailEvents(
                 after: position, through: target, maxBytes: configuration.batchBytesMax)
-            guard let events, !events.contains(where: isLarge) else { return leaveTail() }
+            guard var events, !events.prefix(1).contains(where: isLarge) else { return leaveTail() }
+            // Watchers lag from the large revision on. The revisions before it may be compacted already.
+            if let large = events.firstIndex(where: isLarge) { events.removeSubrange(large...) }
             guard let last = events.last else {
                 position = target
                 return

@@ -5,15 +5,16 @@ import Watch
 /// The real store with a backend in memory. The test's thread applies entries, persists and sweeps.
 final class RealStore: TestStore {
     private let backend = MemoryBackend()
-    private let store: Store
+    let store: Store
     let source: any WatchSource
     private var index: UInt64 = 0
     private var random: PRNG
 
-    init(seed: UInt64) throws {
+    init(seed: UInt64, tailBytesMax: Int? = nil) throws {
         random = PRNG(seed: seed ^ 0x5707e)
         var options = StoreOptions()
         options.tailBytesMax = random.next(in: 1..<20_000)
+        if let tailBytesMax { options.tailBytesMax = tailBytesMax }
         options.markBytesMin = random.next(in: 1..<2000)
         store = try Store.open(backend: backend, options: options)
         source = StoreWatchSource(store: store, reader: try store.makeReader()) {

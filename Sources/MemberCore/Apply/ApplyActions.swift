@@ -74,6 +74,10 @@ package struct ApplyActions {
 
 /// The results of `ApplyTurn.lookAfterStore`.
 package struct ApplyUpkeep {
+    /// The interval in which the apply thread and the backend thread look at each other's progress.
+    package static let pollNanoseconds: UInt64 = 100_000_000
+    private static let restNanoseconds: UInt64 = 60_000_000_000
+
     /// The bytes that count against the quota, to be published.
     package var liveBytes = 0
     /// Alarms to raise or to clear through the log.
@@ -92,4 +96,11 @@ package struct ApplyUpkeep {
     package var sweepPauseNanoseconds: UInt64?
     /// There is more to sweep: the next turn may follow at once.
     package var hasMore = false
+    /// Everything is persisted and swept, and space is not short. Only an item or a full disk brings new work.
+    package var isSettled = false
+
+    /// The time that the owner may sleep without an item, unless `hasMore` is set.
+    package var patienceNanoseconds: UInt64 {
+        isSettled ? Self.restNanoseconds : min(sweepPauseNanoseconds ?? .max, Self.pollNanoseconds)
+    }
 }

@@ -148,6 +148,10 @@ package struct ApplyTurn {
         spaceAlarms.watch(numbers, published, view, now: now, into: &upkeep)
         if now >= nextSweep { sweep(versions: numbers.versions, now: now, into: &upkeep) }
         if now < nextSweep { upkeep.sweepPauseNanoseconds = nextSweep - now }
+        // Nothing is swept for a compaction below revision 2.
+        upkeep.isSettled =
+            numbers.persistedIndex == numbers.appliedIndex && numbers.pendingDeletions == 0
+            && numbers.compactRevision <= max(numbers.sweptRevision, 1) && spaceAlarms.isQuiet
         return upkeep
     }
 

@@ -52,7 +52,7 @@ package struct LogTurn {
     /// Without a write for so long the log is idle.
     private static let idlePatienceNanoseconds: UInt64 = 20_000_000
     /// Room on the disk is looked at this often at least, because others use it too.
-    private static let lookNanoseconds: UInt64 = 1_000_000_000
+    private static let lookNanoseconds: UInt64 = 2_000_000_000
 
     private let writer: LogWriter
     private let fault: Fault?

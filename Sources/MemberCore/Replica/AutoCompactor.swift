@@ -68,14 +68,19 @@ package struct AutoCompactor {
     private var lastCompaction: UInt64?
     private var compacted: Int64 = 0
     private var lastEarly: UInt64?
+    private var isHistoryLarge = false
 
     init(_ policy: Policy) { self.policy = policy }
 
     var isOff: Bool { policy == .off }
 
+    /// A time before which no compaction is due, unless the store changes.
+    var idleUntil: UInt64 { isOff ? .max : isHistoryLarge ? 0 : nextSample }
+
     /// The compaction to propose now, if any.
     mutating func due(now: UInt64, _ space: HistorySpace) -> Compaction? {
         compacted = max(compacted, space.compactRevision)
+        isHistoryLarge = space.isLarge
         let current = space.currentRevision
         let isScheduled =
             switch policy {

@@ -45,6 +45,8 @@ package struct ReplicaTurn {
 
     /// The time that a member that must end waits for its last messages to leave.
     private static let partingNanoseconds: UInt64 = 300_000_000
+    /// The longest time by which a resting member delays its tick.
+    private static let restNanoseconds: UInt64 = 1_900_000_000
 
     let replica: Replica
     let stateMachine: StateMachine
@@ -80,12 +82,21 @@ package struct ReplicaTurn {
     /// Another member, voter or learner, is in the configuration.
     package var hasPeers: Bool { replica.hasPeers }
 
+    /// The latest time for the next turn. A leader without peers sends no heartbeats, so it rests while no entry, lease
+    /// or compaction needs a tick.
+    package var wakeTime: UInt64 {
+        guard published.servesReadsLocally, !hasPeers, replica.applied == replica.lastIndex, parting == nil else {
+            return nextTick
+        }
+        return max(nextTick, min(nextTick + Self.restNanoseconds, lessor.idleUntil, autoCompactor.idleUntil))
+    }
+
     // MARK: The turn
 
     /// Lets the only voter campaign at once; others wait for their election timeout. Called once, before the first turn.
     package func start() { replica.start() }
 
-    /// Takes in the whole inbox. Called again after `nextTick` at the latest, without events if there are none.
+    /// Takes in the whole inbox. Called again after `wakeTime` at the latest, without events if there are none.
     ///
     /// - Parameter now: monotonic nanoseconds.
     package mutating func step(

@@ -51,6 +51,9 @@ package struct LeaseAnswers {
         }
     }
 
+    /// True if a renewal waits for a proposal of the replica, which may be resting (`ReplicaTurn.wakeTime`).
+    package var needsReplica: Bool { lessor.hasCancellations }
+
     /// Renews leases after the read has confirmed this leader. A later leader cannot end them early, because it counts
     /// the full TTL from its election.
     private func renew(_ body: Bytes, now: UInt64) throws(RequestError) -> Bytes {

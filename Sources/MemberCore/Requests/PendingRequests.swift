@@ -1,4 +1,4 @@
-package import DequeModule
+import DequeModule
 import Primitives
 package import StateMachine
 
@@ -35,21 +35,8 @@ package struct RequestLimits: Sendable {
 /// ends once: with the answer, with a refusal, or when its time is over. The outcome of a write whose time is over is
 /// unknown: it may still be committed.
 ///
-/// Owner: the event loop. `Waiter` receives the answer. The methods are inlinable because they run for every request.
+/// Owner: the event loop. `Waiter` receives the answer.
 package struct PendingRequests<Waiter> {
-    @usableFromInline struct Timeout {
-        var id: UInt64
-        /// Nanoseconds of the caller's monotonic clock.
-        var deadline: UInt64
-        var isRead: Bool
-
-        @usableFromInline init(id: UInt64, deadline: UInt64, isRead: Bool) {
-            self.id = id
-            self.deadline = deadline
-            self.isRead = isRead
-        }
-    }
-
     package enum ReadStart {
         /// The published view holds everything acknowledged before: answer from it.
         case now
@@ -59,13 +46,13 @@ package struct PendingRequests<Waiter> {
     }
 
     package let limits: RequestLimits
-    @usableFromInline var identities: RequestIdentities
-    @usableFromInline var waiters: [UInt64: Waiter] = [:]
+    private var identities: RequestIdentities
+    private var waiters: [UInt64: Waiter] = [:]
     /// In the order of their deadlines.
-    @usableFromInline var timeouts = Deque<Timeout>()
-    @usableFromInline var backlog: ProposalBacklog
+    private var timeouts = Deque<Timeout>()
+    private var backlog: ProposalBacklog
     /// Reads with an earlier deadline have been looked at by `newSlowReads`.
-    @usableFromInline var slowReadsCountedTo: UInt64 = 0
+    private var slowReadsCountedTo: UInt64 = 0
     package var fault: RequestFault?
 
     package init(identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog) {
@@ -74,16 +61,19 @@ package struct PendingRequests<Waiter> {
         self.backlog = backlog
     }
 
+    /// True if no request waits.
+    package var isEmpty: Bool { waiters.isEmpty }
+
     /// True if proposals wait for room: `proposeWaiting` is to be called soon.
     package var hasBacklog: Bool { !backlog.isEmpty }
 
-    @inlinable package mutating func makeID() -> UInt64 { identities.next() }
+    package mutating func makeID() -> UInt64 { identities.next() }
 
     // MARK: Beginnings
 
     /// Proposes a request, or keeps it until there is room. Returns an error when the request is refused at once;
     /// `waiter` is not called for it.
-    @inlinable package mutating func propose(
+    package mutating func propose(
         _ proposal: Proposal, for waiter: Waiter, through path: some RequestPath, now: UInt64
     ) -> RequestError? {
         guard proposal.payload.count <= limits.requestBytesMax else { return .requestTooLarge }
@@ -98,7 +88,7 @@ package struct PendingRequests<Waiter> {
     }
 
     /// Proposes those that waited for room, in their order. Returns the waiters of those that are refused.
-    @inlinable package mutating func proposeWaiting(through path: some RequestPath) -> [(
+    package mutating func proposeWaiting(through path: some RequestPath) -> [(
         waiter: Waiter, error: RequestError
     )] {
         var refused: [(Waiter, RequestError)] = []
@@ -115,7 +105,7 @@ package struct PendingRequests<Waiter> {
     }
 
     /// Begins a linearizable read.
-    @inlinable package mutating func read(
+    package mutating func read(
         for waiter: @autoclosure () -> Waiter, through path: some RequestPath, now: @autoclosure () -> UInt64
     ) -> ReadStart {
         if path.servesReadsLocally || fault == .readWithoutIndex { return .now }
@@ -126,13 +116,13 @@ package struct PendingRequests<Waiter> {
     }
 
     /// Notes that `waiter` waits for the answer to a request that was handed to another thread.
-    @inlinable package mutating func wait(for id: UInt64, _ waiter: Waiter, now: UInt64, isRead: Bool = false) {
+    package mutating func wait(for id: UInt64, _ waiter: Waiter, now: UInt64, isRead: Bool = false) {
         timeouts.append(Timeout(id: id, deadline: now + limits.timeoutNanoseconds, isRead: isRead))
         waiters[id] = waiter
     }
 
     /// The error for a request that the replica's inbox has refused.
-    @inlinable package func refusal(_ path: some RequestPath) -> RequestError {
+    package func refusal(_ path: some RequestPath) -> RequestError {
         path.isStopping ? .stopped : .tooManyRequests
     }
 
@@ -140,13 +130,13 @@ package struct PendingRequests<Waiter> {
 
     /// Ends a request that has its answer or was refused, and returns the waiter. Nil for a request whose time was
     /// over, and for one from before a restart.
-    @inlinable package mutating func end(_ id: UInt64) -> Waiter? {
+    package mutating func end(_ id: UInt64) -> Waiter? {
         backlog.answered(id)
         return waiters.removeValue(forKey: id)
     }
 
     /// Ends the next request whose time is over. Nil when there is none.
-    @inlinable package mutating func nextExpired(now: UInt64) -> (waiter: Waiter, error: RequestError)? {
+    package mutating func nextExpired(now: UInt64) -> (waiter: Waiter, error: RequestError)? {
         while let first = timeouts.first, first.deadline <= now || waiters[first.id] == nil {
             timeouts.removeFirst()
             guard let waiter = end(first.id) else { continue }
@@ -156,10 +146,10 @@ package struct PendingRequests<Waiter> {
     }
 
     /// Ends all requests, in their order: the member stops.
-    @inlinable package mutating func endAll() -> [Waiter] { waiters.keys.sorted().compactMap { end($0) } }
+    package mutating func endAll() -> [Waiter] { waiters.keys.sorted().compactMap { end($0) } }
 
     /// The number of reads that have waited for their index for `patience` nanoseconds. Counts each read once.
-    @inlinable package mutating func newSlowReads(patience: UInt64, now: UInt64) -> Int {
+    package mutating func newSlowReads(patience: UInt64, now: UInt64) -> Int {
         let bound = now + limits.timeoutNanoseconds - patience
         defer { slowReadsCountedTo = bound }
         var count = 0
@@ -175,4 +165,12 @@ package struct PendingRequests<Waiter> {
         }
         return count
     }
+}
+
+/// Not nested in `PendingRequests`: a queue of a generic type would run without specialisation for every request.
+private struct Timeout {
+    var id: UInt64
+    /// Nanoseconds of the caller's monotonic clock.
+    var deadline: UInt64
+    var isRead: Bool
 }

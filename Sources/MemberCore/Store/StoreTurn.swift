@@ -108,6 +108,11 @@ package struct StoreTurn {
         return min(pacing.patienceMilliseconds(now: now), releasing.patienceMilliseconds(now: now))
     }
 
+    /// True if nothing waits and the disk has room. The owner may then sleep for `restMilliseconds`, because the apply
+    /// thread wakes it for new work (`ApplyUpkeep.isSettled`).
+    package var isSettled: Bool { urgentThrough == nil && !isFull && releasing.isIdle && !waits(store.numbers()) }
+    package static let restMilliseconds = 10_000
+
     // MARK: Commits
 
     /// Has everything persisted that is applied by now, without rests: a caller waits for it.

@@ -6,13 +6,11 @@ import Primitives
 import RaftCore
 import StateMachine
 import Synchronization
+import Watch
 
 /// Runs `ApplyTurn`: applies committed entries, publishes the new state, and passes results on to the replica and the
-/// loops.
+/// loops. The replica may run a turn as a guest (`Mailbox`).
 final class ApplyThread {
-    /// The longest sleep. The upkeep of the store depends on other threads, which do not wake this one.
-    private static let patienceNanoseconds: UInt64 = 100_000_000
-
     private let stateMachine: StateMachine
     private let quota: SpaceQuota
     private let inboxes: Inboxes
@@ -28,7 +26,9 @@ final class ApplyThread {
     /// Results for each loop, by loop index.
     private var outcomes: [[Applied]]
     private var reads: [[UInt64]]
-    private var publishedRevision: Int64
+    private var news: RevisionNews
+    private var thread = OwnerThread()
+    private var nextUpkeep: UInt64 = 0
 
     /// - Parameter onMembershipChange: called when the published members have changed.
     init(
@@ -52,32 +52,36 @@ final class ApplyThread {
             metrics: metrics, logger: logger)
         outcomes = Array(repeating: [], count: inboxes.loops.count)
         reads = Array(repeating: [], count: inboxes.loops.count)
-        publishedRevision = stateMachine.store.currentRevision
+        news = RevisionNews(store: stateMachine.store)
     }
 
     /// Returns when the inbox is closed and everything in it is applied.
     func run() {
-        store.claimWriteSide()
         if status.applied.isCorrupt.load(ordering: .relaxed) { logCorruption() }
-        var items: [ApplyItem] = []
-        var patience: UInt64 = 0
-        while inboxes.apply.takeAll(into: &items, waiting: patience) {
-            let now = clock.now()
-            do throws(StoreError) {
-                try turn.step(items, now: now, view: view, into: &actions)
-            } catch {
-                failStop("applying after entry \(store.appliedIndex.rawValue): \(error)")
-            }
-            tellOwners()
-            deliver()
-            var end = now
-            if !actions.answers.isEmpty {
-                end = clock.now()
-                report.applied(items, count: actions.answers.count, nanoseconds: end - now)
-            }
-            patience = lookAfterStore(now: end)
-            if !items.isEmpty { patience = 0 }
+        thread.adopt()
+        inboxes.apply.admitGuests()
+        inboxes.apply.serve(takeTurn)
+    }
+
+    private func takeTurn(_ items: [ApplyItem]) -> UInt64 {
+        store.claimWriteSide()
+        let now = clock.now()
+        do throws(StoreError) {
+            try turn.step(items, now: now, view: view, into: &actions)
+        } catch {
+            failStop("applying after entry \(store.appliedIndex.rawValue): \(error)")
         }
+        tellOwners()
+        deliver()
+        var end = now
+        if !actions.answers.isEmpty {
+            end = clock.now()
+            report.applied(items, count: actions.answers.count, nanoseconds: end - now)
+        }
+        if actions.wakesReplica { inboxes.replica.runTurnOrWake() }
+        // A turn with reads alone may run on an event loop, which must not sweep.
+        if thread.isCurrent || actions.published != nil { nextUpkeep = lookAfterStore(now: end) }
+        return nextUpkeep
     }
 
     private var store: Store { stateMachine.store }
@@ -93,14 +97,16 @@ final class ApplyThread {
 
     private func tellOwners() {
         if let published = actions.published { publish(published) }
-        for event in actions.replicaEvents { inboxes.tellReplica(event, wakesOwner: actions.wakesReplica) }
+        for event in actions.replicaEvents { inboxes.tellReplica(event, wakesOwner: false) }
         guard !actions.membershipChanges.isEmpty else { return }
         report.membersChanged(to: stateMachine.published.withLock { $0.members })
         onMembershipChange()
     }
 
     private func publish(_ view: AppliedView) {
-        if status.applied.publish(view) { logCorruption() }
+        guard status.applied.publish(view) else { return }
+        logCorruption()
+        inboxes.tellLoopsOfMember()
     }
 
     private func logCorruption() {
@@ -123,29 +129,31 @@ final class ApplyThread {
         for read in actions.readable {
             if let loop = RequestID.loop(of: read, member: member), loop < reads.count { reads[loop].append(read) }
         }
-        let revision = store.currentRevision
-        let isNew = revision != publishedRevision
-        publishedRevision = revision
+        news.update()
         for (index, inbox) in inboxes.loops.enumerated() {
-            let tellsRevision = isNew && inbox.hasWatches.load(ordering: .acquiring)
+            let tellsRevision = news.concerns(inbox.interest)
             guard !outcomes[index].isEmpty || !reads[index].isEmpty || tellsRevision else { continue }
             inbox.deliver { content in
                 content.outcomes.append(contentsOf: outcomes[index])
                 content.reads.append(contentsOf: reads[index])
-                if tellsRevision { content.revision = revision }
+                if tellsRevision { content.revision = news.revision }
             }
             outcomes[index].removeAll(keepingCapacity: true)
             reads[index].removeAll(keepingCapacity: true)
         }
     }
 
-    /// Carries out the upkeep of the store. Returns the time until its next step, in nanoseconds.
+    /// Carries out the upkeep of the store. Returns the time of its next step.
     private func lookAfterStore(now: UInt64) -> UInt64 {
         let upkeep = turn.lookAfterStore(now: now, view: view)
         status.applied.liveBytes.store(upkeep.liveBytes, ordering: .relaxed)
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
-        if upkeep.wantsCommit || upkeep.wakesStore { inboxes.backendSignal.raise() }
+        if upkeep.wantsCommit || upkeep.wakesStore {
+            inboxes.backendSignal.raise()
+        } else if !upkeep.isSettled {
+            inboxes.backendSignal.raise(by: now + ApplyUpkeep.pollNanoseconds)
+        }
         if upkeep.mustHashCompactions { hashCompactions() }
         if let versions = upkeep.sweptVersions {
             report.swept(versions: versions, from: now, to: clock.now(), finished: upkeep.sweptRevision)
@@ -153,7 +161,7 @@ final class ApplyThread {
         if let revision = upkeep.sweptRevision {
             for inbox in inboxes.loops { inbox.deliver { $0.sweptRevision = revision } }
         }
-        return upkeep.hasMore ? 0 : min(upkeep.sweepPauseNanoseconds ?? .max, Self.patienceNanoseconds)
+        return upkeep.hasMore ? 0 : now + upkeep.patienceNanoseconds
     }
 
     private func propose(_ proposal: AlarmProposal, liveBytes: Int) {

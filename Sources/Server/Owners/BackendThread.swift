@@ -40,7 +40,8 @@ final class BackendThread {
     func run() {
         writer.adoptByCurrentThread()
         while !inboxes.isStopping.load(ordering: .acquiring) {
-            inboxes.backendSignal.wait(milliseconds: turn.patienceMilliseconds(now: clock.now()))
+            inboxes.backendSignal.wait(
+                milliseconds: turn.isSettled ? StoreTurn.restMilliseconds : turn.patienceMilliseconds(now: clock.now()))
             if inboxes.wantsCommit.exchange(false, ordering: .acquiringAndReleasing) { turn.hasten() }
             let view = self.view
             commit(view)
@@ -121,7 +122,7 @@ final class BackendThread {
     }
 
     private func publish() {
-        disks.isStoreFull.store(turn.isFull, ordering: .relaxed)
+        if disks.isStoreFull.exchange(turn.isFull, ordering: .relaxed) != turn.isFull { inboxes.tellOfDisk() }
         for note in turn.notes { logger.log(note) }
         turn.notes.removeAll()
     }

@@ -16,10 +16,13 @@ struct HeapTrimPacing {
         var trimNanoseconds: UInt64 = 0
         /// Nil without a trim.
         var freedBytes: Int?
+        /// True if the process has hardly run since the last check.
+        var isIdle = false
     }
 
     static let pauseMin: UInt64 = 2_000_000_000
     static let pauseMax: UInt64 = 60_000_000_000
+    static let idlePause: UInt64 = 8_000_000_000
     /// Checks may take 1/`lookShare` of the time, and trims 1/`trimShare`.
     private static let lookShare: UInt64 = 2000
     private static let trimShare: UInt64 = 20
@@ -49,7 +52,7 @@ struct HeapTrimPacing {
             // The free memory is not part of the heap, or is fragmented.
             pause = min(pause * 2, Self.pauseMax)
         } else {
-            pause = Self.pauseMin
+            pause = outcome.isIdle ? Self.idlePause : Self.pauseMin
         }
         let rest = max(outcome.lookNanoseconds * Self.lookShare, outcome.trimNanoseconds * Self.trimShare)
         nextLook = now + max(pause, rest)
@@ -57,9 +60,21 @@ struct HeapTrimPacing {
 }
 
 /// Carries out the checks and trims of `HeapTrimPacing`.
-enum Heap {
+struct Heap {
+    /// A process with less CPU time between two checks is idle, in microseconds.
+    private static let idleMicroseconds = 2000
+
+    /// The CPU time of the process after the last check, in microseconds.
+    private var usedMicroseconds = 0
+
     /// Checks the memory of the process, and returns free memory to the system if there is enough of it.
-    static func look(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
+    mutating func look(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
+        defer { usedMicroseconds = Glibc.clock() }
+        guard Glibc.clock() - usedMicroseconds < Self.idleMicroseconds else { return Self.check(clock) }
+        return HeapTrimPacing.Outcome(lookNanoseconds: 0, isIdle: true)
+    }
+
+    private static func check(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
         let before = anonymousBytes()
         guard before > HeapTrimPacing.slackBytesMin else { return HeapTrimPacing.Outcome(lookNanoseconds: 0) }
         let start = clock.now()

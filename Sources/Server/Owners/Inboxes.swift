@@ -29,7 +29,17 @@ package final class Inboxes: Sendable {
 
     /// Hands an item to the log or to the state machine. Raft's limits keep the number of items below the size of these
     /// inboxes.
-    func hand<Item>(_ item: Item, to inbox: Mailbox<Item>) {
-        invariant(inbox.push(item) || isStopping.load(ordering: .relaxed), "an owner's inbox overflowed")
+    func hand<Item>(_ item: Item, to inbox: Mailbox<Item>, wakesOwner: Bool = true) {
+        let isHanded = inbox.push(item, wakesOwner: wakesOwner)
+        invariant(isHanded || isStopping.load(ordering: .relaxed), "an owner's inbox overflowed")
+    }
+
+    /// Tells all event loops of `LoopInbox.Content.hasMemberNews`.
+    func tellLoopsOfMember() { for loop in loops { loop.deliver { $0.hasMemberNews = true } } }
+
+    /// Wakes the owners that act when a disk has become full or has room again.
+    func tellOfDisk() {
+        apply.wake()
+        backendSignal.raise()
     }
 }

@@ -25,8 +25,11 @@ final class LogAccess {
     /// Makes the calling thread the owner.
     func adopt() { own?.adopt() }
 
-    /// The time that the replica thread may sleep without an event.
-    var patienceNanoseconds: UInt64 { own?.patienceNanoseconds ?? .max }
+    /// True while the replica thread writes the log.
+    var isDirect: Bool { own != nil }
+
+    /// The time that the replica thread may sleep without an event; nil if the log has its own thread.
+    var patienceNanoseconds: UInt64? { own?.patienceNanoseconds }
 
     /// Answers for the replica, after `take` has returned true.
     var answers: [ReplicaEvent] { own?.actions.events ?? [] }
@@ -52,6 +55,7 @@ final class LogAccess {
         own = nil
         nonisolated(unsafe) let logThread = LogThread(log: log, inboxes: inboxes, peers: peers)
         thread = WorkerThread.start("martlet-log") { logThread.run() }
+        inboxes.replica.admitGuests()
     }
 
     /// Closes the log if the replica thread owns it.

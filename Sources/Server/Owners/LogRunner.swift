@@ -12,6 +12,7 @@ final class LogRunner {
     private static let slowSyncNanoseconds: UInt64 = 1_000_000_000
 
     private let writer: LogWriter
+    private let inboxes: Inboxes
     private let disks: DiskStatus
     private let metrics: ServerMetrics
     private let logger: Logger
@@ -23,8 +24,12 @@ final class LogRunner {
     /// The bytes written that the metrics contain already.
     private var countedBytes: UInt64 = 0
 
-    init(writer: LogWriter, disks: DiskStatus, metrics: ServerMetrics, logger: Logger, failStop: FailStop) {
+    init(
+        writer: LogWriter, inboxes: Inboxes, disks: DiskStatus, metrics: ServerMetrics, logger: Logger,
+        failStop: FailStop
+    ) {
         self.writer = writer
+        self.inboxes = inboxes
         self.disks = disks
         self.metrics = metrics
         self.logger = logger
@@ -81,6 +86,7 @@ final class LogRunner {
         countedBytes = writer.bytesWritten
         let wasFull = disks.isLogFull.exchange(turn.isDiskFull, ordering: .relaxed)
         guard wasFull != turn.isDiskFull else { return }
+        inboxes.tellOfDisk()
         if turn.isDiskFull {
             logger.error("the disk of the log is full: writes that grow the store are refused")
         } else {

@@ -27,7 +27,8 @@ final class LogThread {
     }
 
     private func handOn() {
-        for event in log.actions.events { inboxes.tellReplica(event) }
+        for event in log.actions.events { inboxes.tellReplica(event, wakesOwner: false) }
         if !log.actions.messages.isEmpty { peers.send(log.actions.messages) }
+        if !log.actions.events.isEmpty { inboxes.replica.runTurnOrWake() }
     }
 }

@@ -1,7 +1,8 @@
 package import NIOCore
 import Primitives
 package import StateMachine
-package import Synchronization
+import Synchronization
+package import Watch
 
 /// The inbox of an event loop: results of requests, completed reads, and new revisions. Other threads fill it. The loop
 /// is woken once for everything that arrives while it is busy.
@@ -15,13 +16,13 @@ package final class LoopInbox: Sendable {
         package var revision: Int64 = 0
         /// The revision up to which compactions have removed old versions; 0 if it has not changed.
         package var sweptRevision: Int64 = 0
-        /// The leader has changed, or is lost.
-        package var hasLeaderNews = false
+        /// The leader has changed or is lost, or the member has begun to refuse its clients.
+        package var hasMemberNews = false
         package var jobs: [@Sendable () -> Void] = []
 
         var isEmpty: Bool {
             outcomes.isEmpty && refusals.isEmpty && reads.isEmpty && revision == 0 && sweptRevision == 0
-                && !hasLeaderNews && jobs.isEmpty
+                && !hasMemberNews && jobs.isEmpty
         }
     }
 
@@ -31,8 +32,8 @@ package final class LoopInbox: Sendable {
     }
 
     package let eventLoop: any EventLoop
-    /// True if the loop has watches, which need every new revision.
-    package let hasWatches = Atomic<Bool>(false)
+    /// The keys that the loop's clients watch.
+    package let interest = WatchInterest()
     private let state = Mutex(State())
     // Used by the loop only. Before it is set there are no clients, so earlier content can be dropped.
     nonisolated(unsafe) private var onContent: (LoopInbox) -> Void = { _ = $0.take() }

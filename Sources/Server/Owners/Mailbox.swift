@@ -1,26 +1,43 @@
 import CPlatform
+import NIOConcurrencyHelpers
 import Synchronization
 
-/// The bounded inbox of one owner thread: any thread puts items in, the owner takes all of them at once.
+/// The bounded inbox of one owner thread: any thread puts items in, and each turn of the owner takes all of them.
 ///
-/// A sender wakes the owner only when the owner sleeps, so under load a batch costs one wake-up. The bound is in items.
-/// When the inbox is full, `push` returns false and the sender decides what to do.
+/// A sender wakes the owner only when the owner sleeps, so under load a batch costs one wake-up. At light load a
+/// wake-up costs more than the turn itself. Therefore a sender may run the turn of a sleeping owner on its own thread,
+/// as a *guest*. Turns never overlap, and each turn sees the writes of the turn before.
 ///
-/// The owner sleeps on a futex. A condition variable would need a third system call for each wake-up, because the C
-/// library takes the mutex back as contended. With one request in flight, these calls are most of the cost.
+/// The owner sleeps on a futex. A condition variable would need a third system call for each wake-up. Times are
+/// nanoseconds of the monotonic clock.
 package final class Mailbox<Item: Sendable>: @unchecked Sendable {
-    private struct State {
-        var items: [Item] = []
-        var isClosed = false
-    }
+    /// Handles a batch, which may be empty. Returns the latest time for the next turn.
+    package typealias Turn = ([Item]) -> UInt64
 
+    private enum Runner { case owner, guest, nobody }
+
+    /// More items are worth a wake-up: the owner then works beside the sender.
+    private static var guestItemsMax: Int { 16 }
     private static var awake: UInt32 { 0 }
     private static var asleep: UInt32 { 1 }
 
-    private let state = Mutex(State())
-    // Written only while `state` is locked. The kernel reads it without the lock.
-    private let word: UnsafeMutablePointer<UInt32>
     private let itemsMax: Int
+    private let isOpenToGuests = Atomic<Bool>(false)
+
+    // The lock protects these variables. The kernel reads `word` without it.
+    private let lock = NIOLock()
+    private let word: UnsafeMutablePointer<UInt32>
+    private var items: [Item] = []
+    private var isClosed = false
+    private var runner = Runner.owner
+    /// The latest time for the next turn; 0 for at once.
+    private var due = UInt64.max
+    /// The time at which the sleeping owner wakes by itself.
+    private var sleepEnd: UInt64 = 0
+
+    // These variables belong to the runner.
+    private var turn: Turn?
+    private var guestBatch: [Item] = []
 
     package init(itemsMax: Int) {
         self.itemsMax = itemsMax
@@ -30,83 +47,132 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
 
     deinit { word.deallocate() }
 
+    // MARK: Senders
+
     /// Puts an item in; false when the inbox is full or closed.
     ///
     /// - Parameters:
-    ///   - wakesOwner: false for news that may wait until the owner wakes for another reason.
-    ///   - isOwed: the item answers what the owner has asked for, so there are only a few of them, and losing one
-    ///     would stop the member: as many as the bound may go in beyond it.
+    ///   - wakesOwner: false if the item may wait for the next turn, or if the sender calls `runTurnOrWake` next.
+    ///   - isOwed: the item answers a request of the owner, and its loss would stop the member. Such items may exceed
+    ///     the bound by a factor of two.
     @discardableResult
     package func push(_ item: Item, wakesOwner: Bool = true, isOwed: Bool = false) -> Bool {
-        let (accepted, wake) = state.withLock { state in
-            guard state.items.count < (isOwed ? 2 * itemsMax : itemsMax), !state.isClosed else { return (false, false) }
-            state.items.append(item)
-            return (true, wakesOwner && rouse())
-        }
-        if wake { martlet_futex_wake(word) }
-        return accepted
+        lock.lock()
+        defer { unlockAndWakeIfDue() }
+        guard items.count < (isOwed ? 2 * itemsMax : itemsMax), !isClosed else { return false }
+        items.append(item)
+        if wakesOwner { due = 0 }
+        return true
     }
 
-    /// Takes everything into `batch` (emptied first), waiting up to `nanoseconds` for the first item; false once the
-    /// inbox is closed and empty. Owner thread only.
-    package func takeAll(into batch: inout [Item], waiting nanoseconds: UInt64) -> Bool {
-        batch.removeAll(keepingCapacity: true)
-        if take(into: &batch, sleeping: nanoseconds > 0) { return !batch.isEmpty }
-        guard nanoseconds > 0 else { return true }
-        // After a spurious wake-up the batch is empty, which the owner's loop handles.
-        martlet_futex_wait(word, Self.asleep, nanoseconds)
-        return take(into: &batch, sleeping: false) ? !batch.isEmpty : true
+    /// Asks for a turn that begins at `time` at the latest.
+    package func wake(by time: UInt64 = 0) {
+        lock.lock()
+        due = min(due, time)
+        unlockAndWakeIfDue()
+    }
+
+    package var admitsGuests: Bool { isOpenToGuests.load(ordering: .relaxed) }
+
+    /// Has the items handled now. Runs one turn on the calling thread if the owner sleeps, guests are admitted and the
+    /// items are few. Otherwise leaves the items to the owner.
+    package func runTurnOrWake() {
+        lock.lock()
+        defer { unlockAndWakeIfDue() }
+        if items.isEmpty { return }
+        guard admitsGuests, runner == .nobody, due > 0, items.count <= Self.guestItemsMax, let turn else {
+            due = 0
+            return
+        }
+        begin(.guest, &guestBatch)
+        lock.unlock()
+        let next = turn(guestBatch)
+        guestBatch.removeAll(keepingCapacity: true)
+        lock.lock()
+        runner = .nobody
+        due = min(due, next)
     }
 
     /// Refuses further items. The owner still takes those in the inbox.
     package func close() {
-        let wake = state.withLock { state in
-            state.isClosed = true
-            return rouse()
-        }
-        if wake { martlet_futex_wake(word) }
+        lock.lock()
+        isClosed = true
+        due = 0
+        unlockAndWakeIfDue()
     }
 
-    /// Takes all items. Returns false if the inbox is open and empty, and then marks the owner as asleep if `sleeping`.
-    private func take(into batch: inout [Item], sleeping: Bool) -> Bool {
-        let items = state.withLock { state -> [Item]? in
-            if state.items.isEmpty, !state.isClosed {
-                martlet_store_release(word, sleeping ? Self.asleep : Self.awake)
-                return nil
-            }
+    // MARK: The owner
+
+    /// Runs turns, the first one at once, until the inbox is closed and empty.
+    package func serve(_ turn: @escaping Turn) {
+        self.turn = turn
+        defer { self.turn = nil }
+        var batch: [Item] = []
+        var next: UInt64
+        repeat { next = turn(batch) } while takeAll(into: &batch, until: next)
+    }
+
+    /// Lets guests run the turn of `serve` from now on.
+    package func admitGuests() { isOpenToGuests.store(true, ordering: .relaxed) }
+
+    /// Replaces `batch` by all items, after waiting up to `nanoseconds` for a wake-up. Returns false once the inbox is
+    /// closed and empty.
+    package func takeAll(into batch: inout [Item], waiting nanoseconds: UInt64) -> Bool {
+        let (time, isEndless) = martlet_monotonic_nanoseconds().addingReportingOverflow(nanoseconds)
+        return takeAll(into: &batch, until: isEndless ? .max : time)
+    }
+
+    private func takeAll(into batch: inout [Item], until time: UInt64) -> Bool {
+        batch.removeAll(keepingCapacity: true)
+        lock.lock()
+        defer { lock.unlock() }
+        runner = .nobody
+        due = isClosed ? 0 : min(due, time)
+        while runner == .guest || due > 0 {
+            let now = martlet_monotonic_nanoseconds()
+            if runner == .nobody, now >= due { break }
+            // A guest wakes the owner at the end of its turn.
+            sleepEnd = runner == .guest ? .max : due
+            let nanoseconds = sleepEnd == .max ? .max : sleepEnd - now
+            martlet_store_release(word, Self.asleep)
+            lock.unlock()
+            martlet_futex_wait(word, Self.asleep, nanoseconds)
+            lock.lock()
             martlet_store_release(word, Self.awake)
-            var items = batch
-            batch = []
-            swap(&state.items, &items)
-            return items
         }
-        guard let items else { return false }
-        batch = items
-        return true
+        begin(.owner, &batch)
+        return !(isClosed && batch.isEmpty)
     }
 
-    /// Marks the owner as awake. Returns true if it must be woken. Called with the lock held.
-    private func rouse() -> Bool {
-        guard martlet_load_acquire(word) == Self.asleep else { return false }
-        martlet_store_release(word, Self.awake)
-        return true
+    // MARK: With the lock held
+
+    private func begin(_ runner: Runner, _ batch: inout [Item]) {
+        self.runner = runner
+        due = .max
+        swap(&items, &batch)
+    }
+
+    private func unlockAndWakeIfDue() {
+        let wakes = runner == .nobody && due < sleepEnd && martlet_load_acquire(word) == Self.asleep
+        if wakes { martlet_store_release(word, Self.awake) }
+        lock.unlock()
+        if wakes { martlet_futex_wake(word) }
     }
 }
 
 /// A flag that one thread waits for and other threads raise. Raising it twice before the waiter wakes has the effect of
 /// once.
 package final class Signal: Sendable {
-    private struct Raised: Sendable {}
-
-    private let mailbox = Mailbox<Raised>(itemsMax: 1)
+    private let mailbox = Mailbox<Void>(itemsMax: 0)
 
     package init() {}
 
-    package func raise() { mailbox.push(Raised()) }
+    /// Ends the current or the next wait at `time` at the latest, in monotonic nanoseconds.
+    package func raise(by time: UInt64 = 0) { mailbox.wake(by: time) }
 
-    /// Waits until the flag is raised or the time is over.
-    package func wait(milliseconds: Int) {
-        var batch: [Raised] = []
-        _ = mailbox.takeAll(into: &batch, waiting: UInt64(milliseconds) * 1_000_000)
+    /// Waits until the flag is raised or the time is over; without a time, for ever.
+    package func wait(milliseconds: Int? = nil) {
+        var batch: [Void] = []
+        _ = mailbox.takeAll(into: &batch, waiting: milliseconds.map { UInt64($0) * 1_000_000 } ?? .max)
     }
 }

@@ -32,11 +32,12 @@ final class MaintenanceThread {
             let reader = try store.makeReader()
             var jobs: [MaintenanceJob] = []
             var pacing = ScrubPacing(now: clock.now())
+            var heap = Heap()
             var trimming = HeapTrimPacing(now: clock.now())
             while inbox.takeAll(into: &jobs, waiting: patience(pacing, trimming)) {
                 for job in jobs { try job.run(reader) }
                 if trimming.isDue(now: clock.now()) {
-                    let outcome = Heap.look(clock)
+                    let outcome = heap.look(clock)
                     trimming.looked(outcome, now: clock.now())
                 }
                 if jobs.isEmpty, pacing.isDue(now: clock.now()) { try scrub(reader, &pacing) }

@@ -25,7 +25,8 @@ final class OwnerThreads: Sendable {
     ) {
         self.inboxes = inboxes
         let logRunner = LogRunner(
-            writer: core.logWriter, disks: status.disks, metrics: metrics, logger: logger, failStop: failStop)
+            writer: core.logWriter, inboxes: inboxes, disks: status.disks, metrics: metrics, logger: logger,
+            failStop: failStop)
         log = LogAccess(log: logRunner, inboxes: inboxes, peers: peers)
         backendThread = BackendThread(
             store: core.store, writer: core.backendWriter, inboxes: inboxes, disks: status.disks,

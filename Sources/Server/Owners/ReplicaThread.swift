@@ -8,8 +8,12 @@ import StateMachine
 import Synchronization
 
 /// Runs `ReplicaTurn`: hands clients' and peers' events to the replica, and its actions to their owners. Never waits
-/// for a client; waits for the log's disk only while there are no peers (see `LogAccess`).
+/// for a client; waits for the log's disk only while there are no peers (see `LogAccess`). With peers a turn does no
+/// I/O, so the senders of events may run it as guests (`Mailbox`).
 final class ReplicaThread {
+    /// More entries are left to the apply thread, which then works during the next sync.
+    private static let guestEntriesMax = 8
+
     private let member: MemberID
     private let log: LogAccess
     private let inboxes: Inboxes
@@ -54,19 +58,17 @@ final class ReplicaThread {
 
     /// Returns when the inbox is closed.
     func run() {
-        var events: [ReplicaEvent] = []
         log.adopt()
         turn.start()
-        repeat {
-            step(events)
-            while log.take(actions.logItems, hasPeers: turn.hasPeers, isIdle: events.isEmpty) { step(log.answers) }
-        } while inboxes.replica.takeAll(into: &events, waiting: patienceNanoseconds)
+        inboxes.replica.serve(takeTurn)
         log.close()
     }
 
-    private var patienceNanoseconds: UInt64 {
-        let now = clock.now()
-        return min(turn.nextTick > now ? turn.nextTick - now : 0, log.patienceNanoseconds)
+    private func takeTurn(_ events: [ReplicaEvent]) -> UInt64 {
+        step(events)
+        while log.take(actions.logItems, hasPeers: turn.hasPeers, isIdle: events.isEmpty) { step(log.answers) }
+        guard let patience = log.patienceNanoseconds else { return turn.wakeTime }
+        return min(turn.wakeTime, clock.now() + patience)
     }
 
     private func step(_ events: [ReplicaEvent]) {
@@ -74,12 +76,22 @@ final class ReplicaThread {
         if status.raft.publish(actions.published) { metrics.leaderChanges.add() }
         if let indexes = actions.matchIndexes { status.raft.matchIndexes.withLock { $0 = indexes } }
         if !actions.messages.isEmpty { peers.send(actions.messages) }
-        let apply = inboxes.apply
-        if !actions.committed.isEmpty { inboxes.hand(.entries(actions.committed), to: apply) }
-        for read in actions.reads { inboxes.hand(.read(context: read.context, index: read.index), to: apply) }
+        if !actions.committed.isEmpty || !actions.reads.isEmpty { handToStateMachine() }
         if !actions.dropped.isEmpty || !actions.refusedReads.isEmpty { refuse() }
         for note in actions.notes { take(note) }
         if let reason = actions.end { failStop(text(reason)) }
+    }
+
+    /// Applying an entry can take long, and would delay heartbeats or an event loop. So this thread applies entries only
+    /// while there are no peers. Releasing a read never takes long.
+    private func handToStateMachine() {
+        let apply = inboxes.apply
+        let isGuest = actions.committed.count <= (log.isDirect ? Self.guestEntriesMax : 0)
+        if !actions.committed.isEmpty { inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !isGuest) }
+        for read in actions.reads {
+            inboxes.hand(.read(context: read.context, index: read.index), to: apply, wakesOwner: !isGuest)
+        }
+        if isGuest { apply.runTurnOrWake() }
     }
 
     private var view: ReplicaView {
@@ -113,11 +125,12 @@ final class ReplicaThread {
         switch note {
         case .roleChanged(let state, let term):
             leadership.note(state, term: term, to: logger)
-            for inbox in inboxes.loops { inbox.deliver { $0.hasLeaderNews = true } }
+            inboxes.tellLoopsOfMember()
         case .lateHeartbeats(let members, _): metrics.heartbeatSendFailures.add(members)
         case .contradicted(let reason):
             logger.critical("\(text(reason))")
             status.applied.refuseClients()
+            inboxes.tellLoopsOfMember()
         default: break
         }
     }

@@ -49,6 +49,7 @@ final class LeaderAnswers {
     private func finish(_ request: LeaderRequest, _ body: Bytes, then action: (Result<Bytes, RequestError>) -> Void) {
         do throws(RequestError) {
             action(.success(try leases.finish(request, body, header: headers.current, now: clock.now())))
+            if raft.servesReadsLocally.load(ordering: .relaxed), leases.needsReplica { requests.wakeReplica() }
         } catch {
             action(.failure(error))
         }

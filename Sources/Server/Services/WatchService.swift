@@ -37,8 +37,8 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
         guard let request = try? WatchRequestView(decoding: message) else {
             return end(RPCStatus(.malformed))
         }
-        watches.catchUp()
-        switch denial(of: request).map({ stream.refuse(reason: $0) }) ?? stream.handle(request) {
+        let denial = denial(of: request)
+        switch watches.handleRequest({ denial.map { stream.refuse(reason: $0) } ?? stream.handle(request) }) {
         case .accepted: break
         case .overloaded: return end(RPCStatus(.tooManyRequests))
         }

@@ -46,6 +46,9 @@ final class ClientLoop {
     private let sweeps: SweepWaiters
     private let pinned = PinnedAnswers()
     private let store: Store
+    private let ticker: LoopTicker
+    /// The longest time between two ticks while watches are open: a tenth of the interval of progress notifications.
+    private let watchRest: TimeAmount
 
     /// - Parameters:
     ///   - inbox: this loop's among `inboxes`.
@@ -69,15 +72,17 @@ final class ClientLoop {
         self.inbox = inbox
         self.store = store
         self.activity = activity
+        watchRest = .milliseconds(Int64(min(max(configuration.watchProgressNotifySeconds * 100, 20), 60_000)))
+        ticker = LoopTicker(eventLoop: inbox.eventLoop, interval: min(watchRest, .milliseconds(250)))
         requests = LoopRequests(
             eventLoop: inbox.eventLoop, identities: identities,
             limits: RequestLimits(
                 electionNanoseconds: electionNanoseconds, requestBytesMax: configuration.maxRequestBytes),
             backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: status.writes.waitingBytes),
-            path: ReplicaPath(store: store, raft: raft, inboxes: inboxes), reader: reader,
+            path: ReplicaPath(store: store, raft: raft, inboxes: inboxes, eventLoop: inbox.eventLoop), reader: reader,
             authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger, failStop: failStop,
-            pinned: pinned, work: work, activity: activity)
-        watches = try Self.makeWatches(inbox, work, configuration, stateMachine, status, failStop, random)
+            pinned: pinned, work: work, ticker: ticker, activity: activity)
+        watches = try Self.makeWatches(inbox, work, ticker, configuration, stateMachine, status, failStop, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
         leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
         sweeps = SweepWaiters(store: store, inboxes: inboxes)
@@ -130,13 +135,13 @@ final class ClientLoop {
         endpoints = HTTPEndpoints(
             requests: requests, member: identity.memberID, raft: raft, applied: applied, disks: disks, alarms: alarms,
             clusterVersion: version, metrics: metrics, collector: collector)
-        begin(tickSeconds: min(max(configuration.watchProgressNotifySeconds / 10, 0.02), 0.25))
+        inbox.whenFilled { [unowned self] in receive() }
+        ticker.start(self)
     }
 
     private static func makeWatches(
-        _ inbox: LoopInbox, _ work: LongWork, _ configuration: ServerConfiguration, _ stateMachine: StateMachine,
-        _ status: MemberStatus,
-        _ failStop: FailStop, _ random: PRNG
+        _ inbox: LoopInbox, _ work: LongWork, _ ticker: LoopTicker, _ configuration: ServerConfiguration,
+        _ stateMachine: StateMachine, _ status: MemberStatus, _ failStop: FailStop, _ random: PRNG
     ) throws(StoreError) -> LoopWatches {
         var options = WatchConfiguration()
         options.progressIntervalNanoseconds = UInt64(configuration.watchProgressNotifySeconds * 1e9)
@@ -148,28 +153,22 @@ final class ClientLoop {
                 raftTerm: raft.term.load(ordering: .relaxed))
         }
         return LoopWatches(
-            inbox: inbox, work: work, store: store, source: source, configuration: options, applied: status.applied,
-            failStop: failStop, random: random)
-    }
-
-    private func begin(tickSeconds: Double) {
-        inbox.whenFilled { [unowned self] in self.receive() }
-        let bound = NIOLoopBound(self, eventLoop: inbox.eventLoop)
-        inbox.eventLoop.scheduleRepeatedTask(
-            initialDelay: .milliseconds(100), delay: .nanoseconds(Int64(tickSeconds * 1e9))
-        ) { _ in bound.value.tick() }
+            interest: inbox.interest, work: work, ticker: ticker, store: store, source: source, configuration: options,
+            applied: status.applied, failStop: failStop, random: random)
     }
 
     private func receive() {
         let content = inbox.take()
+        ticker.noteWork()
         requests.receive(content)
-        if content.hasLeaderNews { leaderWaiters.release() }
+        if content.hasMemberNews { leaderWaiters.release() }
         if content.sweptRevision > 0 { sweeps.release(through: content.sweptRevision) }
         for job in content.jobs { job() }
         if content.revision > 0 { watches.receive(revision: content.revision) }
     }
 
-    private func tick() {
+    /// Returns the time for which the loop needs no tick unless new work comes.
+    func tick() -> TimeAmount {
         requests.tick()
         leaderWaiters.release()
         leaderBound.tick()
@@ -177,6 +176,10 @@ final class ClientLoop {
         sweeps.tick()
         watches.tick()
         pinned.tick(compactRevision: store.compactRevision)
+        let needsTicks =
+            requests.needsTicks || leaderWaiters.needsTicks || leaderBound.needsTicks || services.health.needsTicks
+            || pinned.needsTicks || watches.owesProgress
+        return needsTicks ? .zero : watches.counters.streams > 0 ? watchRest : .minutes(1)
     }
 
     /// Fails all waiting requests when the server stops.

@@ -149,8 +149,9 @@ final class PeerSide: PeerDelegate {
             // A message must name its sender. The exception is a leadership transfer, which names the next leader.
             guard message.from == member || message.type == .transferLeader else { continue }
             // A message that does not fit into the inbox is lost, as on the network. Raft sends it again.
-            inboxes.replica.push(.message(message))
+            inboxes.replica.push(.message(message), wakesOwner: false)
         }
+        inboxes.replica.runTurnOrWake()
     }
 
     func unreachable(_ member: MemberID) { inboxes.replica.push(.unreachable(member)) }

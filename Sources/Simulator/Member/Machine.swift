@@ -129,7 +129,8 @@ final class Machine {
             core: core, now: now, firstInternalID: internalIDs, options: driverOptions, bug: bug,
             random: PRNG(seed: random.next()))
         watchFront = try WatchFront(
-            store: core.store, clusterID: options.founding.clusterID, memberID: id, random: &random)
+            store: core.store, clusterID: options.founding.clusterID, memberID: id, rests: driverOptions.rests,
+            random: &random)
         front = RequestFront(member: id, life: life, fault: bug?.requestFault)
         status = .running
     }

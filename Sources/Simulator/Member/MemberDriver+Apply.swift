@@ -45,6 +45,7 @@ extension MemberDriver {
         let upkeep = applier.lookAfterStore(now: now, view: applyView)
         liveBytes = upkeep.liveBytes
         hasMoreToSweep = upkeep.hasMore
+        isSettled = upkeep.isSettled
         for alarm in upkeep.alarms { propose(alarm) }
         if upkeep.wantsCommit { persister.hasten() }
         if upkeep.mustHashCompactions { mustHashCompactions = true }

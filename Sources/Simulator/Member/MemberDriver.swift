@@ -67,6 +67,8 @@ package final class MemberDriver {
         var commitNanosecondsMax = 0
         /// The time between two checks of all stored records, nanoseconds.
         var scrubPeriod = ScrubPacing.passPeriod
+        /// True to leave out the turns that production leaves out while an owner rests.
+        var rests = false
 
         package init() {}
     }
@@ -126,6 +128,7 @@ package final class MemberDriver {
     var refusedGrowth = 0
     var mustHashCompactions = false
     var hasMoreToSweep = false
+    var isSettled = false
     /// Free bytes on the store's disk.
     var storeFreeBytes = UInt64.max
     /// True while a call waits for the return of disk space.
@@ -171,7 +174,13 @@ package final class MemberDriver {
 
     // MARK: State
 
-    package var nextTick: UInt64 { coordinator.nextTick }
+    /// The time of the next turn `.tick`. A resting replica skips such turns.
+    package var nextTick: UInt64 {
+        isReplicaResting && coordinator.nextTick <= now ? now + Self.tickNanoseconds : coordinator.nextTick
+    }
+    private var isReplicaResting: Bool {
+        options.rests && coordinator.wakeTime > max(now, coordinator.nextTick) && !isLogFull
+    }
     package var isLeader: Bool { raft.isLeader }
     /// True if this member's lessor counts the time of leases.
     var isPrimary: Bool { core.lessor.isPrimary }
@@ -217,6 +226,8 @@ package final class MemberDriver {
     /// Gives an owner a turn with up to `itemsMax` items from its inbox.
     package func take(_ turn: MemberTurn, itemsMax: Int) throws(MemberStop) {
         switch turn {
+        case .tick where isReplicaResting: break
+        case .idleApply where options.rests && isSettled && !isDiskFull: break
         case .replica, .tick:
             do throws(WALError) { try replicaTurn(itemsMax) } catch { throw .log(error) }
         case .log:

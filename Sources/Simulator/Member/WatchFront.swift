@@ -80,12 +80,16 @@ final class WatchFront {
     private let store: Store
     private let state: State
     private var streams: [WatchStream] = []
+    private let interest = WatchInterest()
+    /// Nil if the hub is told of every revision.
+    private var news: RevisionNews?
 
     private final class State {
         var wantsTurn = false
     }
 
-    init(store: Store, clusterID: UInt64, memberID: MemberID, random: inout PRNG) throws(StoreError) {
+    init(store: Store, clusterID: UInt64, memberID: MemberID, rests: Bool, random: inout PRNG) throws(StoreError) {
+        news = rests ? RevisionNews(store: store, skippedBytesMax: 1500) : nil
         self.store = store
         var configuration = WatchConfiguration()
         configuration.batchBytesMax = [500, 5000, 256 << 10][random.next(in: 0..<3)]
@@ -99,7 +103,7 @@ final class WatchFront {
         hub = WatchHub(
             source: StoreWatchSource(store: store, reader: try store.makeReader()) {
                 WatchIdentity(clusterID: clusterID, memberID: memberID.rawValue, raftTerm: 1)
-            }, configuration: configuration, random: PRNG(seed: random.next())
+            }, configuration: configuration, random: PRNG(seed: random.next()), interest: interest
         ) { state.wantsTurn = true }
     }
 
@@ -107,11 +111,12 @@ final class WatchFront {
     deinit { for stream in streams { stream.close() } }
 
     /// True if the event loop has something to do for watchers.
-    var hasWork: Bool { state.wantsTurn || hub.currentPosition < store.currentRevision }
+    var hasWork: Bool { state.wantsTurn || (news?.revision ?? hub.currentPosition) < store.currentRevision }
 
     /// One turn of the event loop.
     func turn(now: UInt64) throws(StoreError) {
-        hub.newRevisions(upTo: store.currentRevision)
+        news?.update()
+        if news?.concerns(interest) ?? true { hub.newRevisions(upTo: store.currentRevision) }
         if state.wantsTurn {
             state.wantsTurn = false
             try hub.turn()
@@ -119,10 +124,14 @@ final class WatchFront {
         hub.tick(now: now)
     }
 
+    /// Gives the hub the revisions that it was not told of. Called before each request, as in production.
+    func catchUp() { if news != nil { hub.newRevisions(upTo: store.currentRevision) } }
+
     /// Opens a stream with one watcher.
     func open(
         _ range: KeyRange, from start: Int64, wantsPrevious: Bool, sink: SimulatedSink
     ) -> WatchStream {
+        catchUp()
         let stream = hub.openStream(sink: sink)
         streams.append(stream)
         range.key.withUnsafeBytes { key in

@@ -85,6 +85,7 @@ extension Simulation {
             if options.bug == .earlyProgress, let store = machine.driver?.core.store {
                 sink.forge(progress: store.currentRevision)
             } else {
+                machine.watchFront?.catchUp()
                 _ = stream.requestProgress()
             }
         }

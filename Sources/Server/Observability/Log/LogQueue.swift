@@ -60,7 +60,7 @@ package final class LogQueue: Sendable {
     /// The writer's loop; returns after `close()` when everything has been written. Owner: the log thread.
     package func run() {
         while true {
-            wakeUp.wait(milliseconds: 1000)
+            wakeUp.wait()
             let (lines, dropped, closed) = state.withLock { state in
                 defer {
                     state.lines.removeAll(keepingCapacity: true)

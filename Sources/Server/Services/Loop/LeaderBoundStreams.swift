@@ -20,6 +20,8 @@ final class LeaderBoundStreams {
 
     func add(_ call: RPCCall) { calls.append(call) }
 
+    var needsTicks: Bool { !calls.isEmpty && raft.leaderlessSince.load(ordering: .relaxed) != 0 }
+
     /// Ends the streams when there has been no leader for three election timeouts. Called several times a second.
     func tick() {
         calls.removeAll { !$0.isLive }

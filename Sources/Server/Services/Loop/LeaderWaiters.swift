@@ -26,6 +26,8 @@ final class LeaderWaiters {
         release()
     }
 
+    var needsTicks: Bool { !waiters.isEmpty }
+
     /// Called when another member leads, and several times a second.
     func release() {
         guard !waiters.isEmpty else { return }

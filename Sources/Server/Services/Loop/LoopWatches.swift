@@ -8,7 +8,7 @@ import Watch
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {
-    private let inbox: LoopInbox
+    private let ticker: LoopTicker
     private let store: Store
     private let applied: AppliedStatus
     private let clock = SystemClock()
@@ -19,14 +19,15 @@ final class LoopWatches {
 
     /// - Parameter source: reads the history for the hub.
     init(
-        inbox: LoopInbox, work: LongWork, store: Store, source: StoreWatchSource, configuration: WatchConfiguration,
-        applied: AppliedStatus, failStop: FailStop, random: PRNG
+        interest: WatchInterest, work: LongWork, ticker: LoopTicker, store: Store, source: StoreWatchSource,
+        configuration: WatchConfiguration, applied: AppliedStatus, failStop: FailStop, random: PRNG
     ) {
-        self.inbox = inbox
+        self.ticker = ticker
         self.store = store
         self.applied = applied
         self.failStop = failStop
-        hub = WatchHub(source: source, configuration: configuration, random: random) { [unowned self] in
+        hub = WatchHub(source: source, configuration: configuration, random: random, interest: interest) {
+            [unowned self] in
             work.add(turn)
         }
     }
@@ -43,22 +44,30 @@ final class LoopWatches {
     /// - Parameter end: ends the stream's call with a status.
     func open(_ sink: some WatchStreamSink, end: @escaping (RPCStatus) -> Void) -> WatchStream {
         streams[ObjectIdentifier(sink)] = end
-        inbox.hasWatches.store(true, ordering: .releasing)
         return hub.openStream(sink: sink)
     }
 
-    func closed(_ sink: some WatchStreamSink) {
-        streams[ObjectIdentifier(sink)] = nil
-        if hub.counters.streams == 0 { inbox.hasWatches.store(false, ordering: .releasing) }
+    func closed(_ sink: some WatchStreamSink) { streams[ObjectIdentifier(sink)] = nil }
+
+    /// Lets a stream handle a request. The hub gets all revisions before it, because a progress answer must include
+    /// them. The hub gets them after it too, because a new watcher's first event may have been published meanwhile.
+    func handleRequest(_ handle: () -> WatchRequestOutcome) -> WatchRequestOutcome {
+        ticker.noteWork()
+        catchUp()
+        defer { catchUp() }
+        return handle()
     }
 
-    /// Passes all revisions that a read would see to the hub, because a progress answer must include them.
-    func catchUp() { hub.newRevisions(upTo: store.currentRevision) }
+    /// The loop is not told of revisions that change no watched key (`RevisionNews`).
+    private func catchUp() { hub.newRevisions(upTo: store.currentRevision) }
+
+    var owesProgress: Bool { hub.owesProgress }
 
     func receive(revision: Int64) { hub.newRevisions(upTo: revision) }
 
     func tick() {
         endIfCorrupt()
+        catchUp()
         hub.tick(now: clock.now())
     }
 

@@ -1,0 +1,40 @@
+import NIOCore
+
+/// Calls the timers of an event loop: often while the loop has work, and seldom while it is idle. Owner: the event loop.
+final class LoopTicker {
+    private let eventLoop: any EventLoop
+    private let interval: TimeAmount
+    private var hadWork = false
+    /// The timer that ends a rest; nil while ticks come at their usual interval.
+    private var rest: Scheduled<Void>?
+    private weak var loop: ClientLoop?
+
+    init(eventLoop: any EventLoop, interval: TimeAmount) {
+        self.eventLoop = eventLoop
+        self.interval = interval
+    }
+
+    /// Begins to call `ClientLoop.tick`. The pending timer keeps the loop's services alive until the event loop ends.
+    func start(_ loop: ClientLoop) {
+        self.loop = loop
+        schedule(loop, in: interval)
+    }
+
+    /// Notes work that may need a timer. Ends a rest.
+    func noteWork() {
+        hadWork = true
+        guard let timer = rest.take(), let loop else { return }
+        timer.cancel()
+        schedule(loop, in: interval)
+    }
+
+    @discardableResult
+    private func schedule(_ loop: ClientLoop, in time: TimeAmount) -> Scheduled<Void> {
+        eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+            rest = nil
+            let time = loop.tick()
+            if hadWork || time <= interval { schedule(loop, in: interval) } else { rest = schedule(loop, in: time) }
+            hadWork = false
+        }
+    }
+}
