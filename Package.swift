@@ -91,7 +91,7 @@ let package = Package(
         core("MVCC", ["Primitives", "Wire", "CLMDB", "CPlatform", collections]),
         core("Watch", ["Primitives", "Wire", "MVCC", collections]),
         core("Snapshots", ["Primitives", "MVCC", "CZlib"]),
-        core("Leasing", ["Primitives", heap]),
+        core("Leasing", ["Primitives", "MVCC", heap]),
         core("Auth", ["Primitives", "Wire"]),
         core("StateMachine", ["Primitives", "Wire", "RaftCore", "MVCC", "Leasing", "Auth"]),
         core("EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"]),
@@ -206,7 +206,7 @@ let package = Package(
         tests("EtcdFormatsTests", ["EtcdFormats", "IOInterfaces", "Primitives", "StateMachine", "Wire"]),
         tests("DataTransferTests", ["DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
         tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
-        tests("LeasingTests", ["Leasing", "Primitives"]),
+        tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),
         tests(
             "MemberCoreTests",

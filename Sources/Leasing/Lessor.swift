@@ -1,3 +1,4 @@
+package import MVCC
 package import Primitives
 import Synchronization
 
@@ -51,7 +52,9 @@ package final class Lessor: Sendable {
     package func revoke(id: LeaseID) throws(LeaseError) -> [Bytes] {
         let keys = try state.withLock { (state) throws(LeaseError) in try state.revoke(id: id) }
         // Sorted without the lock, so that renewals need not wait.
-        return KeyOrder.sorted(keys)
+        let sorted = KeyOrder.sorted(keys)
+        state.withLock { $0.detach(ascending: DeletedKeys(sorted), isRevocation: true) }
+        return sorted
     }
 
     /// Applies a checkpoint: after the next promotion, the lease runs for `remainingSeconds` instead of its full TTL. 0
@@ -73,8 +76,8 @@ package final class Lessor: Sendable {
     }
 
     /// Detaches the keys of one deletion, which must ascend. For more than `detachedKeysMax` keys this takes constant time.
-    package func detach(ascending keys: [Bytes]) {
-        state.withLock { $0.detach(ascending: keys) }
+    package func detach(ascending keys: DeletedKeys) {
+        state.withLock { $0.detach(ascending: keys, isRevocation: false) }
     }
 
     /// Frees the memory of up to `detachedKeysMax` detached keys. No answer changes. Call it at every tick, on any thread.

@@ -1,3 +1,4 @@
+import MVCC
 import Primitives
 
 /// The lease of a key.
@@ -10,18 +11,11 @@ struct Attachment {
 /// The keys of a large deletion that are still in the lessor's tables. They count as detached.
 struct PendingDeletion {
     /// In ascending order; not empty.
-    var keys: [Bytes]
+    var keys: DeletedKeys
     /// The value of `LessorState.deletionCount` after the deletion. It does not concern later attachments.
     let number: UInt64
-
-    func contains(_ key: Bytes) -> Bool {
-        var (low, high) = (0, keys.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if keys[middle] < key { low = middle + 1 } else { high = middle }
-        }
-        return low < keys.count && keys[low] == key
-    }
+    /// True if the keys are those of a revoked lease. They have left the key sets of leases already.
+    let isRevocation: Bool
 }
 
 /// The keys of leases. Removing a key from the tables takes a microsecond, which is five times as long as deleting it
@@ -32,8 +26,9 @@ extension LessorState {
         // Deleted keys leave faster than new ones come, which bounds the memory.
         sweep(keysMax: 2)
         let previous = attachments.updateValue(Attachment(lease: id, deletionCount: deletionCount), forKey: key)?.lease
-        if previous == id { return }
-        if let previous { leases[previous]?.keys.remove(key) }
+        // A pending deletion may have left an attachment to a revoked lease with the same ID.
+        if previous == id, deletions.isEmpty { return }
+        if let previous, previous != id { leases[previous]?.keys.remove(key) }
         leases[id]?.keys.insert(key)
     }
 
@@ -42,12 +37,12 @@ extension LessorState {
         leases[id]?.keys.remove(key)
     }
 
-    mutating func detach(ascending keys: [Bytes]) {
+    mutating func detach(ascending keys: DeletedKeys, isRevocation: Bool) {
         if keys.count <= configuration.detachedKeysMax {
             for key in keys { detach(key: key) }
         } else {
             deletionCount += 1
-            deletions.append(PendingDeletion(keys: keys, number: deletionCount))
+            deletions.append(PendingDeletion(keys: keys, number: deletionCount, isRevocation: isRevocation))
         }
     }
 
@@ -62,12 +57,16 @@ extension LessorState {
 
     func lease(of key: Bytes) -> LeaseID {
         guard let attachment = attachments[key] else { return .none }
-        let isDeleted = deletions.contains { attachment.deletionCount < $0.number && $0.contains(key) }
+        let isDeleted = deletions.contains { attachment.deletionCount < $0.number && $0.keys.contains(key) }
         return isDeleted ? .none : attachment.lease
     }
 
-    func keys(of id: LeaseID) -> Set<Bytes> {
-        let keys = leases[id]?.keys ?? []
-        return deletions.isEmpty ? keys : keys.filter { lease(of: $0) == id }
+    /// The keys of a lease, in no order.
+    func keys(of id: LeaseID) -> [Bytes] {
+        var keys = Array(leases[id]?.keys ?? [])
+        for deletion in deletions where !deletion.isRevocation {
+            keys.removeAll { deletion.keys.contains($0) && lease(of: $0) != id }
+        }
+        return keys
     }
 }

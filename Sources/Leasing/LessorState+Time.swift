@@ -158,13 +158,13 @@ extension LessorState {
 
     /// See `Lessor.checkInvariants`.
     func checkInvariants() {
-        var keys = 0
         for (id, lease) in leases {
-            keys += lease.keys.count
             for key in lease.keys { invariant(attachments[key]?.lease == id, "key \(key) is on two leases") }
             invariant((lease.deadline != nil) == isPrimary, "lease \(id) has a deadline, or none, against the role")
         }
-        invariant(keys == attachments.count, "a key hangs on a lease that is gone")
+        for (key, attachment) in attachments where leases[attachment.lease]?.keys.contains(key) != true {
+            invariant(lease(of: key) == .none, "key \(key) hangs on a lease that is gone")
+        }
         let isTimed = !(expiries.isEmpty && checkpoints.isEmpty && offered.isEmpty && cancellations.isEmpty)
         invariant(isPrimary || !isTimed, "a lessor that is not primary has timed entries")
         var entries: [LeaseID: Int] = [:]

@@ -96,10 +96,10 @@ struct LessorState {
         return record
     }
 
-    mutating func revoke(id: LeaseID) throws(LeaseError) -> Set<Bytes> {
+    /// Removes a lease and returns its keys. The caller detaches them.
+    mutating func revoke(id: LeaseID) throws(LeaseError) -> [Bytes] {
         let keys = keys(of: id)
         guard let lease = leases.removeValue(forKey: id) else { throw .notFound }
-        for key in lease.keys { attachments.removeValue(forKey: key) }
         if lease.isOffered { offered.removeAll { $0.id == id } }
         totals.revoked += 1
         dropStaleEntries()

@@ -19,8 +19,9 @@
 // - A batch ends where a Raft entry ends. It contains the applied index, the revision and all meta changes of its
 //   entries.
 //
-// File format (LMDB, two tables).
+// File format (LMDB, three tables).
 //   revisions: key = main revision (8 bytes) and sub revision (4 bytes), big-endian;
 //              value = CRC-32C (4 bytes, little-endian) over key, flags and record; flags (1 byte,
 //              1 = tombstone); record.
 //   meta:      key = name; value = CRC-32C (4 bytes, little-endian) over name and content; content. See `MetaKey`.
+//   catalog:   key = a revision, as above; value = a `CatalogBlock`. See `Catalog`.

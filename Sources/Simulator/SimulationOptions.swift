@@ -17,9 +17,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// remains the same run in its own generation. Generation 1: all faults that are not named here. 2: damaged disks,
     /// states that differ, quotas. 3: connections that take time to open, renewals of revoked leases, logs that lose
     /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
-    /// 6: users and roles that change.
+    /// 6: users and roles that change. 7: large stores, damaged catalogs.
     package let generation: Int
-    package static let newestGeneration = 6
+    package static let newestGeneration = 7
 
     var network = NetworkOptions()
     var preVote = true
@@ -287,6 +287,11 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         return driver
     }
 
+    /// True if stores behave like large ones: a start verifies no record, a sweep takes many commits, and a
+    /// deletion of two keys is a large one.
+    var actsLarge: Bool { generation >= 7 && seed % 2 == 0 }
+    var damagesCatalogs: Bool { generation >= 7 && seed % 3 == 0 }
+
     package var machineCount: Int { memberCount + spareCount }
 
     package var description: String {
@@ -310,6 +315,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (cutsSnapshots, "cut snapshots"), (flipsSnapshotBits, "flipped snapshots"), (usesLeases, "leases"),
             (compacts, "compaction"), (flipsLogBits, "flipped log"), (flipsRecordBits, "flipped records"),
             (alters, "other states"), (restoresDisks, "restored disks"), (changesUsers, "users"),
+            (actsLarge, "large stores"), (damagesCatalogs, "damaged catalogs"),
         ]
         words += switches.filter(\.0).map(\.1)
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }

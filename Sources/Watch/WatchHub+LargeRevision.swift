@@ -41,7 +41,7 @@ struct LargeRevision {
 /// Encodes a large revision in slices, one in each turn. One request can delete a million keys, and the loop's other
 /// calls must not wait for a million events. Other lagging watchers do wait.
 extension WatchHub {
-    func isLarge(_ revision: RevisionEvents) -> Bool { revision.events.count > configuration.revisionEventsMax }
+    func isLarge(_ revision: RevisionEvents) -> Bool { revision.count > configuration.revisionEventsMax }
 
     func beginLargeRevision(_ main: Int64, for participants: [Watcher]) {
         largeRevision = LargeRevision(main: main, participants: participants, groups: participants.map(\.variant.group))

@@ -1,4 +1,5 @@
 import Leasing
+import MVCC
 import Primitives
 import Testing
 
@@ -38,7 +39,7 @@ let seeds: [UInt64] = Array(1...12)
             case 3, 4, 5: attach(lessor, &model, key, id)
             case 6 where random.chance(oneIn: 3):
                 let keys = (0..<40).map { Bytes(utf8: "k\($0)") }.filter { $0 >= key }.sorted()
-                lessor.detach(ascending: keys)
+                lessor.detach(ascending: DeletedKeys(keys))
                 for key in keys { model.leaseOfKey[key] = nil }
             case 11 where random.chance(oneIn: 2): lessor.sweep()
             case 6:

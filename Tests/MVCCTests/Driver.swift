@@ -220,7 +220,9 @@ struct Driver {
                         try transaction.deleteRange(key: key, end: end)
                     }
                     #expect(result.deleted == doomed.count)
-                    #expect(result.leased == doomed.filter { model.live($0, at: main)!.lease != .none })
+                    let leased = doomed.filter { model.live($0, at: main)!.lease != .none }
+                    let isLarge = doomed.count >= options.largeDeletionKeysMin
+                    #expect(Array(result.leased) == (isLarge && !leased.isEmpty ? doomed : leased))
                     for key in doomed {
                         model.delete(key, at: Revision(main: main, sub: sub))
                         sub += 1
@@ -403,6 +405,7 @@ struct Driver {
         promises = []
         store = try Store.open(backend: backend, options: options)
         reader = try store.makeReader()
+        #expect(store.opening.scannedVersions == 0 && store.opening.catalogFault == nil)
         // Only replayed compactions are hashed again.
         model.hashes.removeAll { $0.hashRevision <= store.compactRevision }
         let applied = Int(store.appliedIndex.rawValue)

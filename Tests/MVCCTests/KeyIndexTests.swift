@@ -204,6 +204,80 @@ import Testing
         #expect(leaves <= 10_000 / (IndexNode.capacity - 1) + 1)
     }
 
+    @Test(arguments: ["random", "descending", "interleaved"])
+    func aKeyOf40BytesTakesLessThan100(order: String) {
+        var random = PRNG(seed: 1)
+        var index = KeyIndex()
+        var path = IndexPath()
+        for main in 1...30_000 {
+            let regular = order == "descending" ? 30_000 - main : main % 20 * 100_000 + main
+            let number = order == "random" ? random.next() : UInt64(regular)
+            Self.add(&index, &path, Bytes(utf8: number.hex(width: 40)), main: Int64(main), isDelete: false, bytes: 9)
+        }
+        index.checkInvariants()
+        #expect(index.pool.usedBytes / index.entryCount < 95)
+    }
+
+    /// A loaded tree of one to three levels equals the model, also after more insertions and a sweep.
+    @Test(arguments: [0, 1, 58, 59, 58 * 58 + 1, 9000], 0..<4)
+    func sortedAndLoaded(count: Int, shape: Int) {
+        var random = PRNG(seed: UInt64(count))
+        let keys = (0..<count).map { _ in Self.key(&random, shape: shape) }
+        let sorted = KeyOrder.sorted(keys)
+        #expect(sorted == keys.sorted())
+        var index = KeyIndex()
+        var path = IndexPath()
+        var expected = Expected()
+        var main: Int64 = 1
+        func version(of key: Bytes) -> KeyVersion {
+            main += 1
+            let version = KeyVersion(main: main, sub: 0, createRevision: 2, version: 3, hasLease: true, recordBytes: 9)
+            expected.versions[key, default: []].append(version)
+            return version
+        }
+        for key in sorted { key.withUnsafeBytes { _ = index.load(version(of: key), $0) } }
+        index.finishLoading()
+        index.checkInvariants()
+        for _ in 0..<1000 {
+            let key = Self.key(&random, shape: shape)
+            key.withUnsafeBytes { index.add(version(of: key), $0, &path) }
+        }
+        Self.compare(index, expected, &random, shape, 1...main)
+        #expect(Self.sweep(&index, &path, to: main) == expected.trim(to: main))
+        index.checkInvariants()
+    }
+
+    /// Each field is small, or lies on one side of a power of two.
+    @Test func anEntryKeepsNumbersOfAnySize() {
+        var random = PRNG(seed: 1)
+        func number(_ bits: Int) -> Int {
+            random.chance(oneIn: 3) ? 1 << random.next(in: 1..<bits) - random.next(in: 0..<2) : 1
+        }
+        var pool = IndexPool()
+        for _ in 0..<5000 {
+            var main: Int64 = 1 << 61
+            var versions = (0..<4).map { _ in
+                main += Int64(number(40))
+                if number(9) > 1 { return KeyVersion.tombstone(main: main, sub: UInt32(number(32)), recordBytes: 5) }
+                return KeyVersion(
+                    main: main, sub: UInt32(number(32)), createRevision: main - Int64(number(60)),
+                    version: Int64(number(63)), hasLease: number(9) > 1, recordBytes: number(32))
+            }[...]
+            var expected = [versions.removeFirst()]
+            var entry = Bytes(utf8: "key").withUnsafeBytes { KeyEntry(copying: $0, expected[0], &pool) }
+            for version in versions {
+                entry.push(version, &pool)
+                expected.append(version)
+                let dropped = random.next(in: 0..<expected.count)
+                entry.dropOldest(dropped, &pool)
+                expected.removeFirst(dropped)
+                #expect(entry.versions == expected && entry.hasLease == version.hasLease)
+            }
+            entry.free { pool.deallocate($0, $1) }
+        }
+        #expect(pool.usedBytes < 1000)
+    }
+
     @Test func historiesGrowAndShrink() {
         var index = KeyIndex()
         var path = IndexPath()

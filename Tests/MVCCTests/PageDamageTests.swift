@@ -56,11 +56,11 @@ import Testing
 
     /// Opens the file as a member does and writes to it. Returns the state before the write, or nil if the store
     /// refuses the file.
-    private func use(_ bytes: [UInt8], _ what: String) throws -> State? {
+    private func use(_ bytes: [UInt8], _ what: String, defers: Bool = false) throws -> State? {
         try directory.write(bytes, to: "damaged")
         let path = directory.path + "/damaged"
         do {
-            let backend = try LMDBBackend.open(path: path, options: .forTests)
+            let backend = try LMDBBackend.open(path: path, options: defers ? .deferring : .forTests)
             defer { backend.close() }
             let fixture = try Fixture(backend, tailBytesMax: 0)
             let state = try Self.state(fixture)
@@ -117,7 +117,7 @@ import Testing
                 what += " as it was"
                 bytes.replaceSubrange(place, with: former[place])
             }
-            guard let state = try use(bytes, what) else {
+            guard let state = try use(bytes, what, defers: seed % 2 == 0) else {
                 refused += 1
                 continue
             }

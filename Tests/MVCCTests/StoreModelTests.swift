@@ -13,6 +13,7 @@ import Testing
         options.markBytesMin = seed % 2 == 0 ? 0 : 3_000
         options.batchDeletionsMax = [1, 10, 1000][seed / 3 % 3]
         options.hashesCompactions = seed % 4 < 2
+        if seed % 5 < 3 { options.largeDeletionKeysMin = 1 + seed % 5 }
         return options
     }
 

@@ -9,10 +9,14 @@ struct Fixture {
     let backend: any Backend
     let store: Store
 
-    init(_ backend: any Backend = MemoryBackend(), tailBytesMax: Int = 64 << 20) throws {
+    init(
+        _ backend: any Backend = MemoryBackend(), tailBytesMax: Int = 64 << 20, verifies: Bool = true,
+        options: StoreOptions = StoreOptions()
+    ) throws {
         self.backend = backend
-        var options = StoreOptions()
+        var options = options
         options.tailBytesMax = tailBytesMax
+        if !verifies { options.verifiedAtOpeningBytesMax = 0 }
         options.markBytesMin = 0
         store = try Store.open(backend: backend, options: options)
     }
@@ -40,6 +44,11 @@ struct Fixture {
     func compact(_ revision: Int64) throws {
         try store.compact(to: revision)
         applied()
+    }
+
+    func compactAndSweep(_ revision: Int64) throws {
+        try compact(revision)
+        repeat { try persistAll() } while store.sweepStep(maxKeys: 1000) != .idle
     }
 
     func persistAll() throws {

@@ -58,6 +58,8 @@ final class World {
         options.log.retainedBytes = [0, 8192][random.next(in: 0..<2)]
         options.log.recyclesSegments = random.chance(oneIn: 2)
         options.store.tailBytesMax = [0, 3000, 1 << 20][random.next(in: 0..<3)]
+        options.store.largeDeletionKeysMin = 3
+        options.leases.detachedKeysMax = 2
         options.store.markBytesMin = [0, 500, 64 << 10][random.next(in: 0..<3)]
         let founded = ReferenceModel(
             memberName: "m0", memberURLs: [], clusterID: Self.clusterID, memberID: Self.memberID,

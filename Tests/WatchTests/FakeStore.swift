@@ -137,11 +137,10 @@ final class FakeStore: TestStore, WatchSource {
         if let historyError { throw historyError }
         guard after + 1 >= compactRevision else { throw .compacted(compactRevision: compactRevision) }
         var taken = take(after: after, through: currentRevision, maxRevisions: maxRevisions, maxBytes: maxBytes)
-        for revision in taken.indices {
-            for index in taken[revision].events.indices
-            where !wantPrevious || taken[revision].main - 1 < compactRevision {
-                taken[revision].events[index].previous = nil
-            }
+        for revision in taken.indices where !wantPrevious || taken[revision].main - 1 < compactRevision {
+            var events = taken[revision].events
+            for index in events.indices { events[index].previous = nil }
+            taken[revision] = RevisionEvents(main: taken[revision].main, events: events)
         }
         return (taken, taken.last?.main ?? after)
     }

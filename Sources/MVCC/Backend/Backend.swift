@@ -19,6 +19,8 @@ package protocol Backend: AnyObject, Sendable {
     func releaseSpace(_ pass: inout SpaceRelease) throws(StoreError)
     /// The size of the file and how much of it is in use. Any thread.
     var sizes: BackendSizes { get }
+    /// The state of the catalog, which commits maintain.
+    var catalog: Catalog { get }
     /// The path of the data, for messages.
     var path: String { get }
     /// Refuses further commits and images. The file is closed when the backend and all its readers have been released.
@@ -64,10 +66,14 @@ package struct StoredRecord {
         return StoreError.keyText(view.key)
     }
 
+    /// True if the record matches its checksum.
+    @inline(__always)
+    var isSound: Bool { RecordChecksum.of(revision, isTombstone: isTombstone, bytes) == checksum }
+
     /// Throws `.corrupted` if the record does not match its checksum.
     @inline(__always)
     func verify() throws(StoreError) {
-        if _slowPath(RecordChecksum.of(revision, isTombstone: isTombstone, bytes) != checksum) {
+        if _slowPath(!isSound) {
             throw .corrupted(revision: revision, detail: "its checksum does not match", key: keyText)
         }
     }
@@ -89,6 +95,9 @@ package protocol BackendReader: AnyObject {
     func next() throws(StoreError) -> StoredRecord?
     /// The number of records. The backend knows it without counting.
     func recordCount() throws(StoreError) -> Int
+    /// Passes the catalog's blocks whose keys are at least `revision` to `body`, in order, until it returns false. Their
+    /// bytes are valid until `end()`.
+    func scanCatalog(from revision: Revision, _ body: (CatalogBlock) -> Bool) throws(StoreError)
     func meta(_ key: Bytes) throws(StoreError) -> Bytes?
     /// All entries of the meta table, in key order.
     func allMeta() throws(StoreError) -> [(key: Bytes, value: Bytes)]
@@ -122,6 +131,8 @@ package struct PersistBatch: Sendable {
     package var endsEntry = false
     /// The state that `Store.persisted` publishes if `endsEntry` is set.
     package var through = PersistMark()
+    /// False if the disk is so full that the commit must not add to the catalog.
+    package var extendsCatalog = true
 
     package init() {}
 

@@ -37,6 +37,7 @@ extension LMDBBackend {
         if isPoisoned.load(ordering: .acquiring) { throw .poisoned }
         if !isOpen { throw .closed }
         if pass.isFinished { return }
+        try pages.finish()
         if pass.commitsLeft > 0 {
             pass.commitsLeft -= 1
             return try commitNothing()

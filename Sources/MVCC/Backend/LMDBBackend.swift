@@ -27,11 +27,15 @@ package struct LMDBOptions: Sendable {
     /// With `isSyncOff`: begins to write a commit's pages to disk right after the commit, not half a minute later. A
     /// final sync of the whole file then has less to write.
     package var isWritebackEager = false
+    /// Checks the pages of records before their first use instead of at opening. See `PageGuard`.
+    package var defersPageCheck = false
+    /// Adds the catalog's table to the file of an earlier version. Without this, opening such a file writes nothing.
+    package var addsCatalog = false
 
     package init() {}
 }
 
-/// A backend in one LMDB file with two tables, `revisions` and `meta`.
+/// A backend in one LMDB file with three tables: `revisions`, `meta` and `catalog`.
 ///
 /// Pages are written with `pwrite`, not through the memory map (no `MDB_WRITEMAP`). LMDB never overwrites a page that
 /// the last commit refers to, and a commit is valid only when its root page has been written and synced. So a crash at
@@ -45,21 +49,38 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     let environment: OpaquePointer
     let revisions: MDB_dbi
     let meta: MDB_dbi
+    /// Nil if the table is missing or cannot be used.
+    let catalogTable: MDB_dbi?
+    package let catalog: Catalog
+    let pages: PageGuard
     let pageBytes: Int
     private let isWritebackEager: Bool
     let isPoisoned = Atomic<Bool>(false)
     private let isClosed = Atomic<Bool>(false)
 
+    /// Opens the tables, and creates those that are missing.
     private init(
-        path: String, environment: OpaquePointer, revisions: MDB_dbi, meta: MDB_dbi, pageBytes: Int,
-        isWritebackEager: Bool
-    ) {
+        path: String, _ environment: OpaquePointer, _ pages: PageGuard, _ options: LMDBOptions
+    ) throws(StoreError) {
+        var statistics = MDB_stat()
+        try LMDBError.check(mdb_env_stat(environment, &statistics), "mdb_env_stat")
+        var obstacle = pages.catalogDamage.map { "its pages are damaged: \($0)" }
+        var tables: [MDB_dbi] = []
+        if obstacle == nil, options.addsCatalog || !pages.lacksCatalog {
+            // The file of an earlier version must open on a full disk, too.
+            do throws(StoreError) { tables = try Self.openTables(["revisions", "meta", "catalog"], environment) } catch
+            {
+                obstacle = "its table cannot be created: \(error)"
+            }
+        }
+        if tables.isEmpty { tables = try Self.openTables(["revisions", "meta"], environment) }
         self.path = path
-        self.isWritebackEager = isWritebackEager
         self.environment = environment
-        self.revisions = revisions
-        self.meta = meta
-        self.pageBytes = pageBytes
+        self.pages = pages
+        (revisions, meta, catalogTable) = (tables[0], tables[1], tables.dropFirst(2).first)
+        catalog = Catalog(obstacle: obstacle)
+        pageBytes = Int(statistics.ms_psize)
+        isWritebackEager = options.isWritebackEager
     }
 
     deinit { mdb_env_close(environment) }
@@ -69,32 +90,30 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     ///
     /// Checks the structure of the file first, because LMDB trusts it.
     package static func open(path: String, options: LMDBOptions = LMDBOptions()) throws(StoreError) -> LMDBBackend {
-        try PageCheck.run(path: path)
+        let pages = try PageGuard(path: path, defers: options.defersPageCheck)
         let environment = try openEnvironment(path: path, options: options)
-        var transaction: OpaquePointer?
         do throws(StoreError) {
             var stale: Int32 = 0
             try LMDBError.check(mdb_reader_check(environment, &stale), "mdb_reader_check")
             try extendToLastPage(path: path, environment)
-            try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin")
-            var revisions: MDB_dbi = 0
-            var meta: MDB_dbi = 0
-            try LMDBError.check(
-                mdb_dbi_open(transaction, "revisions", UInt32(MDB_CREATE), &revisions), "mdb_dbi_open revisions")
-            try LMDBError.check(mdb_dbi_open(transaction, "meta", UInt32(MDB_CREATE), &meta), "mdb_dbi_open meta")
-            var statistics = MDB_stat()
-            try LMDBError.check(mdb_stat(transaction, revisions, &statistics), "mdb_stat")
-            let committed = transaction
-            transaction = nil
-            try LMDBError.check(mdb_txn_commit(committed), "mdb_txn_commit of the tables")
-            return LMDBBackend(
-                path: path, environment: environment, revisions: revisions, meta: meta,
-                pageBytes: Int(statistics.ms_psize), isWritebackEager: options.isWritebackEager)
+            return try LMDBBackend(path: path, environment, pages, options)
         } catch {
-            if let transaction { mdb_txn_abort(transaction) }
             mdb_env_close(environment)
             throw error
         }
+    }
+
+    private static func openTables(_ names: [String], _ environment: OpaquePointer) throws(StoreError) -> [MDB_dbi] {
+        var transaction: OpaquePointer?
+        try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin")
+        var tables = [MDB_dbi](repeating: 0, count: names.count)
+        for (index, name) in names.enumerated() {
+            let code = mdb_dbi_open(transaction, name, UInt32(MDB_CREATE), &tables[index])
+            if code != 0 { mdb_txn_abort(transaction) }
+            try LMDBError.check(code, "mdb_dbi_open \(name)")
+        }
+        try LMDBError.check(mdb_txn_commit(transaction), "mdb_txn_commit of the tables")
+        return tables
     }
 
     private static func openEnvironment(path: String, options: LMDBOptions) throws(StoreError) -> OpaquePointer {
@@ -154,7 +173,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         defer { mdb_txn_abort(transaction) }
         // The file begins with two root pages.
         var pages = 2
-        for table in [MDB_dbi(0), MDB_dbi(1), revisions, meta] {
+        for case let table? in [MDB_dbi(0), MDB_dbi(1), revisions, meta, catalogTable] {
             var statistics = MDB_stat()
             guard mdb_stat(transaction, table, &statistics) == 0 else { continue }
             pages += statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages
@@ -190,6 +209,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     }
 
     private func store(_ batch: PersistBatch) throws(StoreError) {
+        if batch.deletions.isEmpty { try pages.checkAllRegions() } else { try pages.finish() }
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin")
         do throws(StoreError) {
@@ -198,8 +218,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
             defer { mdb_cursor_close(cursor) }
             for revision in batch.deletions { try delete(revision, cursor) }
             for entry in batch.revisions {
-                for (sub, event) in entry.events.enumerated() {
-                    let revision = Revision(main: entry.main, sub: UInt32(sub))
+                try entry.visit { (event, revision) throws(StoreError) in
                     try append(revision, count: event.storedCount, cursor) { StoredValue.write(event, to: $0) }
                 }
             }
@@ -210,8 +229,13 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
             mdb_txn_abort(transaction)
             throw error
         }
+        var hasUnlisted = false
         do throws(StoreError) {
             for change in batch.meta { try apply(change, transaction) }
+            if let catalogTable {
+                var tables = LMDBCatalogTransaction(backend: self, transaction: transaction, table: catalogTable)
+                hasUnlisted = try catalog.update(for: batch, in: &tables)
+            }
         } catch {
             mdb_txn_abort(transaction)
             throw error
@@ -220,6 +244,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         // LMDB reports EIO if a full disk cuts a write short.
         if code == EIO, isDiskFull { throw .noSpace }
         try LMDBError.check(code, "mdb_txn_commit")
+        catalog.note(hasUnlisted: hasUnlisted)
         if isWritebackEager { try beginWriteback() }
     }
 
@@ -237,10 +262,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     }
 
     private func delete(_ revision: Revision, _ cursor: OpaquePointer?) throws(StoreError) {
-        var space = (UInt64(0), UInt64(0))
-        let code = withUnsafeMutableBytes(of: &space) { buffer in
-            RevisionKey.write(revision, to: buffer.baseAddress.unsafelyUnwrapped)
-            var key = MDB_val(mv_size: RevisionKey.byteCount, mv_data: buffer.baseAddress)
+        let code = MDB_val.with(revision) { key in
             let found = mdb_cursor_get(cursor, &key, nil, MDB_SET)
             return found == 0 ? mdb_cursor_del(cursor, 0) : found
         }
@@ -252,10 +274,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     private func append(
         _ revision: Revision, count: Int, _ cursor: OpaquePointer?, _ write: (UnsafeMutableRawPointer) -> Void
     ) throws(StoreError) {
-        var space = (UInt64(0), UInt64(0))
-        let code = withUnsafeMutableBytes(of: &space) { buffer in
-            RevisionKey.write(revision, to: buffer.baseAddress.unsafelyUnwrapped)
-            var key = MDB_val(mv_size: RevisionKey.byteCount, mv_data: buffer.baseAddress)
+        let code = MDB_val.with(revision) { key in
             // LMDB reserves the space and the record is written there directly, which saves a copy.
             var value = MDB_val(mv_size: StoredValue.headBytes + count, mv_data: nil)
             let code = mdb_cursor_put(cursor, &key, &value, UInt32(MDB_APPEND) | UInt32(MDB_RESERVE))

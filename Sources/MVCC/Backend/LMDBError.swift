@@ -34,6 +34,13 @@ enum StoredValue {
     static let headBytes = 5
 
     static func decode(_ revision: Revision, _ value: MDB_val) throws(StoreError) -> StoredRecord {
+        let record = try decodeUnverified(revision, value)
+        try record.verify()
+        return record
+    }
+
+    @inline(__always)
+    static func decodeUnverified(_ revision: Revision, _ value: MDB_val) throws(StoreError) -> StoredRecord {
         guard value.mv_size >= headBytes, let base = UnsafeRawPointer(value.mv_data) else {
             throw .corrupted(revision: revision, detail: "the value has \(value.mv_size) bytes")
         }
@@ -45,7 +52,6 @@ enum StoredValue {
         if flags & ~RecordChecksum.tombstoneFlag != 0 {
             throw .corrupted(revision: revision, detail: "flags \(flags) are unknown")
         }
-        try record.verify()
         return record
     }
 

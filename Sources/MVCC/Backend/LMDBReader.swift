@@ -4,28 +4,29 @@ import Primitives
 /// Reads images of an LMDB file. The reader renews one transaction and one cursor for each image.
 final class LMDBReader: BackendReader {
     private let backend: LMDBBackend
-    private let transaction: OpaquePointer
-    private let cursor: OpaquePointer
+    private let transaction: OpaquePointer?
+    private let cursor: LMDBCursor
+    private let pages: PageGuard
+    /// The revision that was read last. Only maintained while pages wait for their check.
+    private var position = Revision(main: 0)
     private var isOpen = false
 
     init(_ backend: LMDBBackend) throws(StoreError) {
         var transaction: OpaquePointer?
         try LMDBError.check(
             mdb_txn_begin(backend.environment, nil, UInt32(MDB_RDONLY), &transaction), "mdb_txn_begin of a reader")
-        var cursor: OpaquePointer?
-        let code = mdb_cursor_open(transaction, backend.revisions, &cursor)
-        guard code == 0, let transaction, let cursor else {
+        do throws(StoreError) { cursor = try LMDBCursor(transaction, backend.revisions) } catch {
             mdb_txn_abort(transaction)
-            throw LMDBError.make(code, "mdb_cursor_open of a reader")
+            throw error
         }
         mdb_txn_reset(transaction)
         self.backend = backend
         self.transaction = transaction
-        self.cursor = cursor
+        pages = backend.pages
     }
 
     deinit {
-        mdb_cursor_close(cursor)
+        cursor.close()
         mdb_txn_abort(transaction)
     }
 
@@ -33,7 +34,7 @@ final class LMDBReader: BackendReader {
         invariant(!isOpen, "an image is open")
         if !backend.isOpen { throw .closed }
         try LMDBError.check(mdb_txn_renew(transaction), "mdb_txn_renew")
-        let code = mdb_cursor_renew(transaction, cursor)
+        let code = cursor.renew(transaction)
         if code != 0 {
             mdb_txn_reset(transaction)
             throw LMDBError.make(code, "mdb_cursor_renew")
@@ -46,56 +47,49 @@ final class LMDBReader: BackendReader {
         isOpen = false
     }
 
-    func record(at revision: Revision) throws(StoreError) -> StoredRecord? {
-        try find(revision, MDB_SET_KEY, "reading revision \(revision.main)")
-    }
+    func record(at revision: Revision) throws(StoreError) -> StoredRecord? { try read(MDB_SET_KEY, revision) }
 
-    func seek(_ revision: Revision) throws(StoreError) -> StoredRecord? {
-        try find(revision, MDB_SET_RANGE, "seeking revision \(revision.main)")
-    }
+    func seek(_ revision: Revision) throws(StoreError) -> StoredRecord? { try read(MDB_SET_RANGE, revision) }
 
-    func next() throws(StoreError) -> StoredRecord? {
-        invariant(isOpen, "a read without an image")
-        var key = MDB_val()
-        var value = MDB_val()
-        let code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)
-        if code == MDB_NOTFOUND { return nil }
-        if _slowPath(code != 0) { throw failure(code, "reading the next revision") }
-        return try decode(key, value)
-    }
+    func next() throws(StoreError) -> StoredRecord? { try read(MDB_NEXT, .end) }
 
     @inline(__always)
-    private func find(
-        _ revision: Revision, _ operation: MDB_cursor_op, _ what: @autoclosure () -> String
-    ) throws(StoreError) -> StoredRecord? {
+    private func read(_ operation: MDB_cursor_op, _ revision: Revision) throws(StoreError) -> StoredRecord? {
         invariant(isOpen, "a read without an image")
-        var space = (UInt64(0), UInt64(0))
-        var key = MDB_val()
-        var value = MDB_val()
-        let code = withUnsafeMutableBytes(of: &space) { buffer in
-            RevisionKey.write(revision, to: buffer.baseAddress.unsafelyUnwrapped)
-            key = MDB_val(mv_size: RevisionKey.byteCount, mv_data: buffer.baseAddress)
-            return mdb_cursor_get(cursor, &key, &value, operation)
+        do throws(StoreError) {
+            let isGuarded = pages.isPending
+            if _slowPath(isGuarded) {
+                let start = operation == MDB_NEXT ? position : revision
+                try pages.admit(start, isScan: operation != MDB_SET_KEY, listed: countListed)
+            }
+            guard let row = try cursor.move(operation, revision) else { return nil }
+            if _slowPath(isGuarded) { position = row.revision }
+            return try StoredValue.decode(row.revision, row.value)
+        } catch { throw error.located(backend.path) }
+    }
+
+    func scanCatalog(from revision: Revision, _ body: (CatalogBlock) -> Bool) throws(StoreError) {
+        invariant(isOpen, "a read without an image")
+        guard let table = backend.catalogTable else { return }
+        let blocks = try LMDBCursor(transaction, table)
+        defer { blocks.close() }
+        var row = try blocks.move(MDB_SET_RANGE, revision)
+        while let (last, value) = row, body(CatalogBlock(last: last, bytes: value.bytes)) {
+            row = try blocks.move(MDB_NEXT)
         }
-        if code == MDB_NOTFOUND { return nil }
-        if _slowPath(code != 0) { throw failure(code, what()) }
-        return try decode(key, value)
+    }
+
+    private func countListed(_ range: Range<Revision>) throws(StoreError) -> Int {
+        var count = 0
+        try scanCatalog(from: range.lowerBound) { block in
+            let isSound = block.visit { entry, _ in if range.contains(entry.version.revision) { count += 1 } }
+            return isSound && block.last < range.upperBound
+        }
+        return count
     }
 
     private func failure(_ code: Int32, _ operation: String) -> StoreError {
         LMDBError.make(code, operation).located(backend.path)
-    }
-
-    @inline(__always)
-    private func decode(_ key: MDB_val, _ value: MDB_val) throws(StoreError) -> StoredRecord {
-        let bytes = UnsafeRawBufferPointer(start: key.mv_data, count: key.mv_size)
-        guard let revision = RevisionKey.read(bytes) else {
-            throw .corrupted(
-                revision: nil, detail: "a revision's key has \(key.mv_size) bytes", file: backend.path)
-        }
-        do throws(StoreError) { return try StoredValue.decode(revision, value) } catch {
-            throw error.located(backend.path)
-        }
     }
 
     func recordCount() throws(StoreError) -> Int {

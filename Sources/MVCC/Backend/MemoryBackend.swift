@@ -30,15 +30,39 @@ package final class MemoryBackend: Backend {
 
         deinit { bytes.deallocate() }
 
+        var block: CatalogBlock { CatalogBlock(last: revision, bytes: UnsafeRawBufferPointer(bytes)) }
+
         var stored: StoredRecord {
             StoredRecord(
                 revision: revision, isTombstone: isTombstone, checksum: checksum, bytes: UnsafeRawBufferPointer(bytes))
         }
     }
 
-    private struct Image: Sendable {
+    private struct Image: Sendable, CatalogTransaction {
         var records: [Record] = []
         var meta: [Bytes: Bytes] = [:]
+        /// The rows of the catalog. They use only the revision and the bytes of a `Record`.
+        var blocks: [Record] = []
+
+        func lastListed() -> Revision? { blocks.last?.revision }
+
+        func block(from revision: Revision) -> CatalogBlock? { rows(blocks, from: revision).first?.block }
+
+        mutating func setBlock(_ last: Revision, _ bytes: Bytes?) {
+            let index = rows(blocks, from: last).startIndex
+            if index < blocks.count, blocks[index].revision == last { blocks.remove(at: index) }
+            bytes?.withUnsafeBytes { blocks.insert(Record(last, isTombstone: false, checksum: 0, $0), at: index) }
+        }
+
+        mutating func removeAllBlocks() { blocks = [] }
+
+        func scanRecords(from revision: Revision, _ body: (StoredRecord) -> Bool) {
+            for record in rows(records, from: revision) where !body(record.stored) { return }
+        }
+    }
+
+    private static func rows(_ table: [Record], from revision: Revision) -> ArraySlice<Record> {
+        table[partitionPoint(table.count) { table[$0].revision < revision }...]
     }
 
     private struct State: Sendable {
@@ -58,6 +82,7 @@ package final class MemoryBackend: Backend {
     }
 
     private let state = Mutex(State())
+    package let catalog = Catalog()
 
     package init() {}
 
@@ -114,6 +139,24 @@ package final class MemoryBackend: Backend {
         }
     }
 
+    /// Damages the catalog, if there is one: flips a bit, or loses one block, the last blocks or all of them.
+    package func damageCatalog(_ random: inout PRNG) {
+        state.withLock { state in
+            guard !state.image.blocks.isEmpty else { return }
+            let index = random.next(in: 0..<state.image.blocks.count)
+            switch random.next(in: 0..<4) {
+            case 0: state.image.blocks.remove(at: index)
+            case 1: state.image.blocks.removeSubrange(index...)
+            case 2: state.image.removeAllBlocks()
+            default:
+                let block = state.image.blocks[index]
+                var bytes = Array(block.bytes)
+                bytes[random.next(in: 0..<bytes.count)] ^= 0x10
+                state.image.setBlock(block.revision, Bytes(bytes))
+            }
+        }
+    }
+
     package func makeReader() throws(StoreError) -> any BackendReader { Reader(self) }
 
     package var sizes: BackendSizes {
@@ -137,17 +180,15 @@ package final class MemoryBackend: Backend {
                 return .system(code: 5, operation: "commit")
             case .stored?:
                 state.isPoisoned = true
-                Self.store(batch, in: &state.image)
-                return .system(code: 5, operation: "commit")
+                return store(batch, in: &state.image) ?? .system(code: 5, operation: "commit")
             case nil:
-                Self.store(batch, in: &state.image)
-                return nil
+                return store(batch, in: &state.image)
             }
         }
         if let failure { throw failure }
     }
 
-    private static func store(_ batch: PersistBatch, in image: inout Image) {
+    private func store(_ batch: PersistBatch, in image: inout Image) -> StoreError? {
         if !batch.deletions.isEmpty {
             let gone = Set(batch.deletions)
             let before = image.records.count
@@ -155,8 +196,7 @@ package final class MemoryBackend: Backend {
             invariant(before - image.records.count == gone.count, "a removal of a record that is not stored")
         }
         for entry in batch.revisions {
-            for (sub, event) in entry.events.enumerated() {
-                let revision = Revision(main: entry.main, sub: UInt32(sub))
+            entry.visit { event, revision in
                 invariant(image.records.last.map { $0.revision < revision } ?? true, "revisions out of order")
                 let record = event.withStored {
                     Record(revision, isTombstone: event.isDelete, checksum: event.checksum, $0)
@@ -172,6 +212,10 @@ package final class MemoryBackend: Backend {
                 })
         }
         for change in batch.meta { image.meta[change.key] = change.value }
+        do throws(StoreError) { catalog.note(hasUnlisted: try catalog.update(for: batch, in: &image)) } catch {
+            return error
+        }
+        return nil
     }
 
     private final class Reader: BackendReader {
@@ -194,15 +238,7 @@ package final class MemoryBackend: Backend {
 
         func end() { image = nil }
 
-        private func lowerBound(_ revision: Revision) -> Int {
-            var low = 0
-            var high = open.records.count
-            while low < high {
-                let middle = (low + high) / 2
-                if open.records[middle].revision < revision { low = middle + 1 } else { high = middle }
-            }
-            return low
-        }
+        private func lowerBound(_ revision: Revision) -> Int { rows(open.records, from: revision).startIndex }
 
         private func verified(_ index: Int) throws(StoreError) -> StoredRecord? {
             guard index < open.records.count else { return nil }
@@ -228,6 +264,10 @@ package final class MemoryBackend: Backend {
         }
 
         func recordCount() throws(StoreError) -> Int { open.records.count }
+
+        func scanCatalog(from revision: Revision, _ body: (CatalogBlock) -> Bool) {
+            for row in rows(open.blocks, from: revision) where !body(row.block) { return }
+        }
 
         func meta(_ key: Bytes) throws(StoreError) -> Bytes? { open.meta[key] }
 

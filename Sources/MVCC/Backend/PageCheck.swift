@@ -1,18 +1,13 @@
+import DequeModule
 import Primitives
-
-#if canImport(Musl)
-import Musl
-#else
-import Glibc
-#endif
 
 /// Checks the structure of an LMDB file before LMDB opens it. LMDB trusts the contents of pages: a damaged page can end
 /// the process by an assertion or a signal, or lead to wrong data.
 ///
 /// The check walks every tree of the newest root once. For each page it checks the number and the kind, that the nodes
 /// lie within the page, that the keys ascend and lie within the bounds of the parent page, and the number of entries.
-/// No page may be used twice, or be used and free. Records have their own checksums, which `Store.open`
-/// checks.
+/// No page may be used twice, or be used and free. Records have their own checksums. `PageGuard` decides when the
+/// parts of the check run.
 ///
 /// Layout: `MDB_page`, `MDB_node`, `MDB_meta` and `MDB_db` of LMDB 0.9 (data format 1) on a 64-bit little-endian
 /// machine.
@@ -21,6 +16,20 @@ struct PageCheck {
     struct Damage: Error {
         let detail: String
         let offset: Int
+
+        var text: String { "\(detail), offset \(offset)" }
+        func `in`(_ path: String) -> StoreError { .corrupted(revision: nil, detail: text, file: path) }
+    }
+
+    /// A branch page of the table of revisions and its leaves, whose check was deferred.
+    struct Region {
+        let page: UInt64
+        /// The offset of the page that names this one.
+        let parent: Int
+        /// The region's revisions are below this one. The next region begins here.
+        let end: Revision
+        /// The number of records; nil before the check.
+        var entries: Int?
     }
 
     private enum Layout {
@@ -64,44 +73,38 @@ struct PageCheck {
         case freePages
         /// The table that lists the other tables.
         case tables
-        case records
+        case revisions
+        case catalog
+        case other
     }
 
+    private let map: MappedFile
     private let file: UnsafeRawBufferPointer
     private var pageBytes = 0
     private var pageCount = 0
     /// One bit for each page that is known to be in use.
     private var owned: [UInt64] = []
-    private var tables: [(Table, offset: Int)] = []
+    private var tables: [(table: Table, content: Content, offset: Int)] = []
+    private let defers: Bool
+    private(set) var regions: [Region] = []
+    private var checkedRegions = 0
+    /// The number of records after the last deferred region.
+    private var lastEntries = 0
+    /// The overflow pages of records whose first page has not been checked.
+    private var largeValues = Deque<Range<Int>>()
+    /// Damage in the pages of the catalog. The store can do without them.
+    private(set) var catalogDamage: Damage?
 
-    /// Checks the file at `path`. Accepts a file that is missing or empty, because LMDB creates it. The file must not
-    /// be written meanwhile.
-    static func run(path: String) throws(StoreError) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            if errno == ENOENT { return }
-            throw .system(code: errno, operation: "open \(path)")
-        }
-        defer { close(descriptor) }
-        var about = stat()
-        guard fstat(descriptor, &about) == 0 else { throw .system(code: errno, operation: "stat \(path)") }
-        let count = Int(about.st_size)
-        if count == 0 { return }
-        let map = mmap(nil, count, PROT_READ, MAP_SHARED, descriptor, 0)
-        guard let map, map != MAP_FAILED else { throw .system(code: errno, operation: "mapping \(path)") }
-        defer { munmap(map, count) }
-        do throws(Damage) { try run(UnsafeRawBufferPointer(start: map, count: count)) } catch {
-            throw .corrupted(revision: nil, detail: "\(error.detail), offset \(error.offset)", file: path)
-        }
+    /// Checks a file. With `defers`, leaves most pages of records to `checkRegion` and `checkLargeValues`.
+    init(_ map: MappedFile, defers: Bool) throws(Damage) {
+        self.map = map
+        self.defers = defers
+        file = map.bytes
+        // The other pages lie between those of records, so reading ahead would fetch much of the file.
+        map.setReadAhead(!defers)
+        try run()
+        map.setReadAhead(true)
     }
-
-    /// Checks the contents of a whole file, which must not be empty.
-    static func run(_ file: UnsafeRawBufferPointer) throws(Damage) {
-        var check = PageCheck(file)
-        try check.run()
-    }
-
-    private init(_ file: UnsafeRawBufferPointer) { self.file = file }
 
     private mutating func run() throws(Damage) {
         let root = try newestRoot()
@@ -112,13 +115,79 @@ struct PageCheck {
         try markUsed(0, 2, offset: 0)
         let main = table(at: root + 72)
         try walk(main, .tables, offset: root)
-        while let (table, offset) = tables.popLast() { try walk(table, .records, offset: offset) }
-        // Free pages come last, so that a page that is both used and free is found.
+        guard tables.isEmpty || tables.contains(where: { $0.content == .revisions }) else {
+            throw Damage(detail: "the table of revisions is missing", offset: root)
+        }
+        for (table, content, offset) in tables where content != .catalog { try walk(table, content, offset: offset) }
         try walk(table(at: root + 24), .freePages, offset: root)
+        for (table, content, offset) in tables where content == .catalog {
+            let before = owned
+            do throws(Damage) { try walk(table, content, offset: offset) } catch {
+                (owned, catalogDamage) = (before, error)
+            }
+        }
     }
 
     private func table(at offset: Int) -> Table {
         Table(UnsafeRawBufferPointer(rebasing: file[offset..<offset + Layout.tableBytes]))
+    }
+
+    var lacksCatalog: Bool { !tables.isEmpty && !tables.contains { $0.content == .catalog } }
+
+    // MARK: Deferred parts
+
+    var isComplete: Bool { checkedRegions == regions.count && largeValues.isEmpty }
+
+    /// Checks a region, once, and returns the number of its records. `regions.count` means the rest of the table.
+    mutating func checkRegion(_ index: Int) throws(Damage) -> Int {
+        guard index < regions.count else { return lastEntries }
+        let region = regions[index]
+        if let entries = region.entries { return entries }
+        let size = RevisionKey.byteCount
+        let bounds = UnsafeMutableRawPointer.allocate(byteCount: 2 * size, alignment: 8)
+        defer { bounds.deallocate() }
+        RevisionKey.write(index > 0 ? regions[index - 1].end : Revision(main: 0), to: bounds)
+        RevisionKey.write(region.end, to: bounds + size)
+        let entries = try walk(
+            region.page, level: 2, .revisions, from: UnsafeRawBufferPointer(start: bounds, count: size),
+            to: UnsafeRawBufferPointer(start: bounds + size, count: size), parent: region.parent)
+        regions[index].entries = entries
+        checkedRegions += 1
+        if checkedRegions == regions.count, let (table, _, offset) = tables.first(where: { $0.content == .revisions }) {
+            try checkCount(regions.reduce(lastEntries) { $0 + ($1.entries ?? 0) }, of: table, offset: offset)
+        }
+        return entries
+    }
+
+    /// Checks the first pages of up to `count` large values. LMDB trusts their heads when it frees them.
+    mutating func checkLargeValues(_ count: Int) throws(Damage) {
+        for _ in 0..<min(count, largeValues.count) {
+            let pages = largeValues.removeFirst()
+            try checkOverflowHead(pages)
+        }
+    }
+
+    private mutating func deferRegion(_ page: UInt64, below key: UnsafeRawBufferPointer, parent: Int) throws(Damage) {
+        guard let end = RevisionKey.read(key), end > regions.last?.end ?? Revision(main: 0) else {
+            throw Damage(detail: "the keys of page \(parent / pageBytes) are out of order", offset: parent)
+        }
+        regions.append(Region(page: page, parent: parent, end: end))
+    }
+
+    /// Asks the disk for all pages that a page names, so that the check does not wait for one after another.
+    private func prefetchChildren(of page: UnsafeRawBufferPointer, count: Int, upper: Int, isLeaf: Bool) {
+        var run = 0..<0
+        for position in 0..<count {
+            guard let node = try? node(page, position, upper: upper, isLeaf: isLeaf, offset: 0),
+                !isLeaf || node.flags & Layout.isBigData != 0
+            else { continue }
+            let child = isLeaf ? node.value.loadUnaligned(as: UInt64.self) : node.child
+            guard child < file.count / pageBytes else { continue }
+            let start = Int(child) * pageBytes
+            if start != run.upperBound { map.prefetch(run) }
+            run = (start == run.upperBound ? run.lowerBound : start)..<start + pageBytes
+        }
+        map.prefetch(run)
     }
 
     // MARK: Roots
@@ -178,6 +247,11 @@ struct PageCheck {
             throw Damage(detail: "a table has \(table.depth) levels", offset: offset)
         }
         let entries = try walk(table.root, level: table.depth, content, from: nil, to: nil, parent: offset)
+        if content == .revisions { lastEntries = entries }
+        if content != .revisions || regions.isEmpty { try checkCount(entries, of: table, offset: offset) }
+    }
+
+    private func checkCount(_ entries: Int, of table: Table, offset: Int) throws(Damage) {
         guard entries == table.entries else {
             throw Damage(detail: "a table has \(entries) entries of \(table.entries)", offset: offset)
         }
@@ -205,6 +279,9 @@ struct PageCheck {
         guard lower >= Layout.pageHeadBytes, lower % 2 == 0, lower <= upper, upper <= pageBytes, count > 0 else {
             throw Damage(detail: "page \(number) has an impossible size", offset: offset)
         }
+        if defers, content != .revisions || level == 2 {
+            prefetchChildren(of: page, count: count, upper: upper, isLeaf: level == 1)
+        }
         var previous = from
         var entries = 0
         var room = pageBytes - upper
@@ -227,6 +304,10 @@ struct PageCheck {
                 let next =
                     position + 1 < count
                     ? try self.node(page, position + 1, upper: upper, isLeaf: false, offset: offset).key : to
+                if defers, content == .revisions, level == 3, let next {
+                    try deferRegion(node.child, below: next, parent: offset)
+                    continue
+                }
                 entries += try walk(
                     node.child, level: level - 1, content, from: position > 0 ? node.key : from, to: next,
                     parent: offset)
@@ -277,9 +358,12 @@ struct PageCheck {
     /// Checks the value of a node in a leaf.
     private mutating func check(_ node: Node, _ content: Content, offset: Int) throws(Damage) {
         var value = node.value
-        if node.flags & Layout.isBigData != 0 { value = try overflow(node, offset: offset) }
+        if node.flags & Layout.isBigData != 0 { value = try overflow(node, content, offset: offset) }
         switch content {
-        case .records:
+        case .revisions, .catalog, .other:
+            guard content == .other || node.key.count == RevisionKey.byteCount else {
+                throw Damage(detail: "a key is not a revision", offset: offset)
+            }
             guard node.flags & Layout.isTable == 0 else {
                 throw Damage(detail: "a table within a table", offset: offset)
             }
@@ -287,28 +371,38 @@ struct PageCheck {
             guard node.flags == Layout.isTable, value.count == Layout.tableBytes else {
                 throw Damage(detail: "a table's entry is unreadable", offset: offset)
             }
-            tables.append((Table(value), offset))
+            let name = String(decoding: node.key, as: UTF8.self)
+            tables.append(
+                (Table(value), name == "revisions" ? .revisions : name == "catalog" ? .catalog : .other, offset))
         case .freePages: try checkFree(value, offset: offset)
         }
     }
 
     /// Returns a value that is stored in overflow pages, and marks these as used.
-    private mutating func overflow(_ node: Node, offset: Int) throws(Damage) -> UnsafeRawBufferPointer {
+    private mutating func overflow(_ node: Node, _ content: Content, offset: Int) throws(Damage)
+        -> UnsafeRawBufferPointer
+    {
         let first = node.value.loadUnaligned(as: UInt64.self)
         let needed = (Layout.pageHeadBytes - 1 + node.valueBytes) / pageBytes + 1
-        // The header of the first page has the number of pages. It may be more than necessary: LMDB keeps pages when a
-        // value shrinks.
         guard first < UInt64(file.count / pageBytes) else {
             throw Damage(detail: "it names page \(first), which is missing", offset: offset)
         }
-        let start = Int(first) * pageBytes
+        try markUsed(first, needed, offset: offset)
+        let pages = Int(first)..<Int(first) + needed
+        if defers, content == .revisions { largeValues.append(pages) } else { try checkOverflowHead(pages) }
+        let start = pages.lowerBound * pageBytes + Layout.pageHeadBytes
+        return UnsafeRawBufferPointer(rebasing: file[start..<start + node.valueBytes])
+    }
+
+    /// Checks the first of the pages that a value needs. Its head has the number of pages. That may be more than
+    /// necessary: LMDB keeps pages when a value shrinks.
+    private mutating func checkOverflowHead(_ pages: Range<Int>) throws(Damage) {
+        let start = pages.lowerBound * pageBytes
         let count = Int(file.loadUnaligned(fromByteOffset: start + 12, as: UInt32.self))
-        guard file.loadUnaligned(fromByteOffset: start, as: UInt64.self) == first,
-            file.loadUnaligned(fromByteOffset: start + 10, as: UInt16.self) == Layout.overflow, count >= needed
-        else { throw Damage(detail: "page \(first) is not what was written there", offset: start) }
-        try markUsed(first, count, offset: offset)
-        let content = start + Layout.pageHeadBytes
-        return UnsafeRawBufferPointer(rebasing: file[content..<content + node.valueBytes])
+        guard file.loadUnaligned(fromByteOffset: start, as: UInt64.self) == pages.lowerBound,
+            file.loadUnaligned(fromByteOffset: start + 10, as: UInt16.self) == Layout.overflow, count >= pages.count
+        else { throw Damage(detail: "page \(pages.lowerBound) is not what was written there", offset: start) }
+        try markUsed(UInt64(pages.upperBound), count - pages.count, offset: start)
     }
 
     /// Checks a list of free pages: their count, then the page numbers, descending.

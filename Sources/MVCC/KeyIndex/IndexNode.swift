@@ -27,12 +27,12 @@ struct IndexTotals: Equatable {
     /// Adds one key (`sign` 1) or subtracts it (`sign` -1).
     @inline(__always)
     mutating func add(_ entry: KeyEntry, sign: Int) {
-        if !entry.latest.isTombstone {
+        if !entry.isDeleted {
             liveKeys += sign
-            liveRowBytes += sign * entry.latest.rowBytes
+            liveRowBytes += sign * entry.rowBytes
         }
         superseded += sign * entry.supersededCount
-        newest = max(newest, entry.latest.main)
+        newest = max(newest, entry.main)
     }
 }
 
@@ -53,6 +53,13 @@ struct IndexSeparator {
         if let base = key.baseAddress { copy.copyMemory(from: base, byteCount: key.count) }
         base = copy
         count = key.count
+    }
+
+    /// The shortest key that separates two neighbouring leaves.
+    init(between left: IndexNodePointer, _ right: IndexNodePointer) {
+        let first = right.key(0)
+        let length = commonPrefix(left.key(left.count - 1), first, atMost: first.count) + 1
+        self.init(copying: UnsafeRawBufferPointer(rebasing: first[..<length]))
     }
 
     func free() { base?.deallocate() }
@@ -88,11 +95,11 @@ extension UnsafeMutablePointer<IndexNode> {
     private static var childrenOffset: Int { bodyOffset + IndexNode.capacity * MemoryLayout<IndexSeparator>.stride }
     private static var totalsOffset: Int { childrenOffset + IndexNode.capacity * 8 }
 
-    /// The size of a node in bytes, for leaves and inner nodes alike.
-    static var byteCount: Int {
-        let leaf = bodyOffset + IndexNode.capacity * MemoryLayout<KeyEntry>.stride
-        let inner = totalsOffset + IndexNode.capacity * MemoryLayout<IndexTotals>.stride
-        return Swift.max(leaf, inner)
+    /// The size of a node in bytes.
+    static func byteCount(level: Int32) -> Int {
+        level == 0
+            ? bodyOffset + IndexNode.capacity * MemoryLayout<KeyEntry>.stride
+            : totalsOffset + IndexNode.capacity * MemoryLayout<IndexTotals>.stride
     }
 
     var isLeaf: Bool { pointee.level == 0 }
@@ -126,7 +133,14 @@ extension UnsafeMutablePointer<IndexNode> {
 
     @inline(__always)
     private func keyCount(_ index: Int) -> Int {
-        isLeaf ? Int(entries[index].keyCount) : separators[index].count
+        isLeaf ? entries[index].keyCount : separators[index].count
+    }
+
+    /// Moves the entries of a leaf from `start` on, with their heads, to open or close a gap. Adjusts the count.
+    func shiftEntries(from start: Int, by distance: Int) {
+        (entries + start + distance).update(from: entries + start, count: count - start)
+        (heads + start + distance).update(from: heads + start, count: count - start)
+        count += distance
     }
 
     // MARK: Searching
@@ -146,7 +160,7 @@ extension UnsafeMutablePointer<IndexNode> {
             }
             if key.count < prefix { return (first, false) }
         }
-        let wanted = head(of: key, from: prefix)
+        let wanted = keyHead(key, from: prefix)
         let heads = self.heads
         var low = first
         var length = end - first
@@ -195,18 +209,6 @@ extension UnsafeMutablePointer<IndexNode> {
 
     // MARK: Prefix and heads
 
-    /// The eight bytes of `key` after `offset`, as a number that sorts like them. Padded with zeros.
-    @inline(__always)
-    func head(of key: UnsafeRawBufferPointer, from offset: Int) -> UInt64 {
-        let rest = key.count - offset
-        if rest <= 0 { return 0 }
-        let base = key.baseAddress.unsafelyUnwrapped + offset
-        if rest >= 8 { return UInt64(bigEndian: base.loadUnaligned(as: UInt64.self)) }
-        var value: UInt64 = 0
-        for index in 0..<rest { value = value << 8 | UInt64(base.load(fromByteOffset: index, as: UInt8.self)) }
-        return value << (8 * UInt64(8 - rest))
-    }
-
     /// Prepares the node for a new key: shortens the prefix if the key does not share all of it.
     func admit(_ key: UnsafeRawBufferPointer) {
         if firstKey >= count {
@@ -222,14 +224,18 @@ extension UnsafeMutablePointer<IndexNode> {
     }
 
     /// Computes the longest common prefix from the first and the last key, and then all heads.
-    func refreshPrefix() {
+    ///
+    /// - Parameter hasHeads: The heads are right for the current prefix. They stay if the prefix does.
+    func refreshPrefix(hasHeads: Bool = false) {
         let first = firstKey
         if first >= count {
             pointee.prefixCount = 0
             return
         }
         let key = self.key(first)
-        setPrefix(key, count: commonPrefix(key, self.key(count - 1), atMost: IndexNode.prefixMax))
+        let shared = commonPrefix(key, self.key(count - 1), atMost: IndexNode.prefixMax)
+        if hasHeads, shared == pointee.prefixCount { return }
+        setPrefix(key, count: shared)
         refreshHeads()
     }
 
@@ -242,7 +248,7 @@ extension UnsafeMutablePointer<IndexNode> {
         let prefix = Int(pointee.prefixCount)
         let first = firstKey
         if first < count {
-            for index in first..<count { heads[index] = head(of: key(index), from: prefix) }
+            for index in first..<count { heads[index] = keyHead(key(index), from: prefix) }
         }
     }
 
@@ -261,6 +267,22 @@ extension UnsafeMutablePointer<IndexNode> {
         }
         return result
     }
+}
+
+/// The eight bytes of `key` after `offset`, as a number that sorts like them. Padded with zeros.
+@inline(__always)
+func keyHead(_ key: UnsafeRawBufferPointer, from offset: Int) -> UInt64 {
+    let rest = key.count - offset
+    if rest <= 0 { return 0 }
+    let base = key.baseAddress.unsafelyUnwrapped + offset
+    if rest >= 8 { return UInt64(bigEndian: base.loadUnaligned(as: UInt64.self)) }
+    var value: UInt64 = 0
+    if key.count >= 8 {
+        value = UInt64(bigEndian: (base + rest - 8).loadUnaligned(as: UInt64.self))
+    } else {
+        for index in 0..<rest { value = value << 8 | UInt64(base.load(fromByteOffset: index, as: UInt8.self)) }
+    }
+    return value &<< (8 * UInt64(8 - rest))
 }
 
 /// The number of leading bytes that `a` and `b` share, at most `limit`.

@@ -86,7 +86,7 @@ extension KeyIndex {
         }
         tally.leavesLeft -= 1
         for index in first..<last {
-            guard let version = (leaf.entries + index).pointee.live(at: point) else { continue }
+            guard let version = (leaf.entries + index).pointee.live(at: point, needsNumbers: false) else { continue }
             tally.keys += 1
             if tally.rowsLeft > 0 {
                 tally.rowBytes += version.rowBytes

@@ -59,7 +59,7 @@ private struct IndexWalk {
             invariant(key.count >= prefix, "a key shorter than its node's prefix")
             invariant(
                 commonPrefix(key, known, atMost: prefix) == prefix, "a key without its node's prefix")
-            invariant(node.heads[index] == node.head(of: key, from: prefix), "a head")
+            invariant(node.heads[index] == keyHead(key, from: prefix), "a head")
         }
     }
 
@@ -70,12 +70,10 @@ private struct IndexWalk {
         for index in 0..<leaf.count {
             let entry = leaf.entries[index]
             entries += 1
-            versions += 1 + Int(entry.historyCount)
+            versions += 1 + entry.historyCount
             recordBytes += Int(entry.latest.recordBytes)
-            invariant((entry.history == nil) == (entry.historyCount == 0), "a history's memory")
             var before = Revision(main: 0, sub: 0)
-            for index in 0..<Int(entry.historyCount) {
-                let version = entry.history.unsafelyUnwrapped[index]
+            for version in (0..<entry.historyCount).map(entry.older) {
                 let revision = Revision(main: version.main, sub: version.sub)
                 invariant(before < revision, "versions out of order")
                 before = revision

@@ -5,23 +5,63 @@ extension KeyIndex {
     /// Inserts a new key at the position where `path` ends.
     mutating func insert(_ key: UnsafeRawBufferPointer, _ version: KeyVersion, _ path: inout IndexPath) {
         while path.leaf.count == IndexNode.capacity {
-            splitOne(path)
+            if !shareWithNeighbour(path) { splitOne(path) }
             let entry = locate(key, &path)
             invariant(entry == nil, "a split brought a key into being")
         }
         let leaf = path.leaf
         let index = path.leafIndex
         leaf.admit(key)
-        let moved = leaf.count - index
-        (leaf.entries + index + 1).update(from: leaf.entries + index, count: moved)
-        (leaf.heads + index + 1).update(from: leaf.heads + index, count: moved)
-        (leaf.entries + index).initialize(to: KeyEntry(copying: key, version))
-        leaf.heads[index] = leaf.head(of: key, from: Int(leaf.pointee.prefixCount))
-        leaf.count += 1
+        leaf.shiftEntries(from: index, by: 1)
+        (leaf.entries + index).initialize(to: KeyEntry(copying: key, version, &pool))
+        leaf.heads[index] = keyHead(key, from: Int(leaf.pointee.prefixCount))
         entryCount += 1
         var change = IndexTotals()
         change.add(leaf.entries[index], sign: 1)
         add(change, along: path)
+    }
+
+    /// Moves entries from the full leaf at the end of `path` to its emptier neighbour, and returns whether that had room.
+    /// With splits alone, leaves would be 50 to 70 % full. The path is invalid after a move.
+    private func shareWithNeighbour(_ path: borrowing IndexPath) -> Bool {
+        guard path.depth > 1 else { return false }
+        let (parent, index) = path[path.depth - 2]
+        func room(_ child: Int) -> Int {
+            child >= 0 && child < parent.count ? IndexNode.capacity - parent.children[child].count : 0
+        }
+        let other = room(index - 1) >= room(index + 1) ? index - 1 : index + 1
+        let count = room(other) / 2
+        guard count >= 2 else { return false }
+        let (leaf, neighbour) = (path.leaf, parent.children[other])
+        let moved = other < index ? 0..<count : leaf.count - count..<leaf.count
+        for position in moved {
+            leaf.entries[position].key.prefetch()
+            leaf.entries[position].prefetchAnnex()
+        }
+        for position in moved {
+            parent.totals[index].add(leaf.entries[position], sign: -1)
+            parent.totals[other].add(leaf.entries[position], sign: 1)
+        }
+        move(moved, of: leaf, to: other < index ? neighbour.count : 0, of: neighbour)
+        let right = max(index, other)
+        let separator = IndexSeparator(between: parent.children[right - 1], parent.children[right])
+        parent.admit(separator.bytes)
+        parent.separators[right].free()
+        parent.separators[right] = separator
+        parent.heads[right] = keyHead(separator.bytes, from: Int(parent.pointee.prefixCount))
+        return true
+    }
+
+    private func move(_ range: Range<Int>, of source: IndexNodePointer, to start: Int, of target: IndexNodePointer) {
+        target.admit(source.key(range.lowerBound))
+        target.admit(source.key(range.upperBound - 1))
+        target.shiftEntries(from: start, by: range.count)
+        (target.entries + start).update(from: source.entries + range.lowerBound, count: range.count)
+        for index in start..<start + range.count {
+            target.heads[index] = keyHead(target.key(index), from: Int(target.pointee.prefixCount))
+        }
+        source.shiftEntries(from: range.upperBound, by: -range.count)
+        source.refreshPrefix(hasHeads: true)
     }
 
     /// Splits the highest full node on the path whose parent has room. The path is invalid afterwards.
@@ -49,14 +89,11 @@ extension KeyIndex {
             // If keys arrive in ascending order, leave the left leaf full instead of half empty.
             let isAppend = insertionIndex == left.count && left.pointee.next == nil
             right = moveEntries(of: left, from: isAppend ? left.count - 1 : left.count / 2)
-            let last = left.key(left.count - 1)
-            let first = right.key(0)
-            let length = commonPrefix(last, first, atMost: last.count) + 1
-            separator = IndexSeparator(copying: UnsafeRawBufferPointer(rebasing: first[..<length]))
+            separator = IndexSeparator(between: left, right)
         } else {
             (right, separator) = moveChildren(of: left, from: left.count / 2)
         }
-        left.refreshPrefix()
+        left.refreshPrefix(hasHeads: true)
         right.refreshPrefix()
         insertChild(right, separator, right.sum(), at: index + 1, of: parent)
         parent.totals[index] = left.sum()
@@ -101,7 +138,7 @@ extension KeyIndex {
         parent.children[index] = child
         parent.totals[index] = sums
         parent.separators[index] = separator
-        parent.heads[index] = parent.head(of: separator.bytes, from: Int(parent.pointee.prefixCount))
+        parent.heads[index] = keyHead(separator.bytes, from: Int(parent.pointee.prefixCount))
         parent.count += 1
     }
 
@@ -119,11 +156,8 @@ extension KeyIndex {
         change.add(leaf.entries[index], sign: -1)
         change.newest = 0
         add(change, along: path)
-        leaf.entries[index].free(&histories)
-        let moved = leaf.count - index - 1
-        (leaf.entries + index).update(from: leaf.entries + index + 1, count: moved)
-        (leaf.heads + index).update(from: leaf.heads + index + 1, count: moved)
-        leaf.count -= 1
+        leaf.entries[index].free { pool.deallocate($0, $1) }
+        leaf.shiftEntries(from: index + 1, by: -1)
         entryCount -= 1
     }
 

@@ -61,7 +61,7 @@ extension KeyIndex {
         _ entry: UnsafeMutablePointer<KeyEntry>, to revision: Int64, _ path: borrowing IndexPath,
         _ removed: inout [Revision]
     ) -> Bool {
-        let history = Int(entry.pointee.historyCount)
+        let history = entry.pointee.historyCount
         let latest = entry.pointee.latest
         var dropped = history
         var dropsLatest = false
@@ -70,14 +70,14 @@ extension KeyIndex {
         } else {
             let visible = entry.pointee.historyCount(at: ReadPoint(revision))
             if visible == 0 { return false }
-            let kept = entry.pointee.history.unsafelyUnwrapped[visible - 1]
+            let kept = entry.pointee.older(visible - 1)
             dropped = kept.isTombstone && kept.main < revision ? visible : visible - 1
         }
         if dropped > 0 {
-            for index in 0..<dropped { forget(entry.pointee.history.unsafelyUnwrapped[index], &removed) }
+            for index in 0..<dropped { forget(entry.pointee.older(index), &removed) }
             var change = IndexTotals()
             change.superseded = -dropped
-            entry.pointee.dropOldest(dropped, &histories)
+            entry.pointee.dropOldest(dropped, &pool)
             add(change, along: path)
         }
         if dropsLatest { forget(latest, &removed) }

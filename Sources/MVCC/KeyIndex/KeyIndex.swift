@@ -7,12 +7,12 @@ import Primitives
 /// from the size of its record, so the size of an answer is known before any record is read.
 ///
 /// Owner: only the apply thread changes the index, with the store's lock held. It may read the index without the lock;
-/// other threads need the lock. The index itself never takes the lock. Memory: 56 bytes for each key, 8 for its head,
-/// the key's bytes, and 32 for each older version.
+/// other threads need the lock. The index itself never takes the lock. Memory: 32 bytes for each key and 8 for its
+/// head, in leaves that are about 85 % full, and the key's bytes. A key with older versions takes 40 more, and 32 for
+/// each of them.
 struct KeyIndex: ~Copyable {
     var root: IndexNodePointer
-    var pool = NodePool()
-    var histories = HistoryPool()
+    var pool = IndexPool()
     /// Totals over all keys.
     var totals = IndexTotals()
     /// Keys with at least one version, including deleted keys.
@@ -29,7 +29,7 @@ struct KeyIndex: ~Copyable {
     /// Frees the contents of a subtree. The pool frees the nodes themselves.
     private static func freeContents(_ node: IndexNodePointer) {
         if node.isLeaf {
-            for index in 0..<node.count { node.entries[index].freeWithPool() }
+            for index in 0..<node.count { node.entries[index].free(IndexPool.deallocateLarge) }
         } else {
             for index in 0..<node.count {
                 node.separators[index].free()
@@ -79,7 +79,7 @@ struct KeyIndex: ~Copyable {
             let entry = path.leaf.entries + path.leafIndex
             var change = IndexTotals()
             change.add(entry.pointee, sign: -1)
-            entry.pointee.push(version, &histories)
+            entry.pointee.push(version, &pool)
             change.add(entry.pointee, sign: 1)
             add(change, along: path)
         } else {
@@ -118,6 +118,13 @@ struct IndexPath: ~Copyable {
         invariant(depth < Self.depthMax, "the key index is too deep")
         steps[depth] = (node, index)
         depth += 1
+    }
+
+    /// Moves to the beginning of the next leaf, if there is one.
+    mutating func moveToNextLeaf() {
+        guard let fork = (0..<depth - 1).last(where: { steps[$0].index + 1 < steps[$0].node.count }) else { return }
+        steps[fork].index += 1
+        for step in fork + 1..<depth { steps[step] = (steps[step - 1].node.children[steps[step - 1].index], 0) }
     }
 
     subscript(step: Int) -> (node: IndexNodePointer, index: Int) {

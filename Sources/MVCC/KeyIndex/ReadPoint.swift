@@ -1,3 +1,5 @@
+import Primitives
+
 /// A point in the store's history: after all changes of a revision, or between two of them. The operations of a
 /// transaction read between changes.
 package struct ReadPoint: Equatable, Sendable {
@@ -16,7 +18,7 @@ package struct ReadPoint: Equatable, Sendable {
     package var wholeRevision: Int64 { subEnd == .max ? main : main - 1 }
 
     @inline(__always)
-    func sees(_ version: KeyVersion) -> Bool {
-        version.main < main || (version.main == main && version.sub < subEnd)
+    func sees(_ change: Revision) -> Bool {
+        change.main < main || (change.main == main && change.sub < subEnd)
     }
 }

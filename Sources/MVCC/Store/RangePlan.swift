@@ -124,7 +124,8 @@ extension StoreReader {
             let (point, header) = try resolve(query, shared)
             state.point = point
             var summary = RangeSummary(headerRevision: header)
-            guard let entry = shared.index.find(query.key), let version = entry.pointee.live(at: point)
+            guard let entry = shared.index.find(query.key),
+                let version = entry.pointee.live(at: point, needsNumbers: query.keysOnly || query.hasFilters)
             else { return summary }
             summary.count = 1
             if query.countOnly || !query.filter.passes(version) { return summary }
@@ -149,6 +150,7 @@ extension StoreReader {
         state.setSpan(span)
         state.keysOnly = query.keysOnly
         state.filter = query.filter
+        state.needsNumbers = query.keysOnly || query.hasFilters
         state.descending = query.target == .key && query.order == .descend
         let limit = query.limit > 0 ? Int(query.limit) : Int.max
         state.rowsLeft = limit
@@ -234,7 +236,9 @@ extension StoreReader {
         if rows > 0 {
             let point = state.point
             _ = shared.index.scan(span, descending: false, entriesMax: RangeLimits.entriesPerStep) { entry in
-                if let version = entry.pointee.live(at: point) { append(entry, version, to: &state, shared) }
+                if let version = entry.pointee.live(at: point, needsNumbers: false) {
+                    append(entry, version, to: &state, shared)
+                }
                 return state.rows.count < rows
             }
         }
@@ -262,7 +266,7 @@ extension StoreReader {
                 return false
             }
             rows += 1
-            bytes += keysOnly ? KeyOnlyRow.rowBytes(keyCount: Int(entry.pointee.keyCount), version) : version.rowBytes
+            bytes += keysOnly ? KeyOnlyRow.rowBytes(keyCount: entry.pointee.keyCount, version) : version.rowBytes
             return true
         }
         summary.rowCount = rows

@@ -36,6 +36,8 @@ struct RangeState {
     var keepsLease = false
     var rowField: UInt32 = 2
     var filter = RevisionFilter.all
+    /// See `KeyEntry.live`.
+    var needsNumbers = true
     /// The maximum number of rows that are still to be prepared.
     var rowsLeft = 0
     /// The part of the span that is still to be read.

@@ -5,7 +5,7 @@ package import Primitives
 struct ApplierState: ~Copyable {
     var path = IndexPath()
     /// The events of the running transaction, and their size in memory.
-    private(set) var staged: [Event] = []
+    private(set) var staged = RevisionEvents(main: 0, events: [])
     private(set) var stagedBytes = 0
     /// The part of `stagedBytes` that deletions take.
     private(set) var stagedDeletedBytes = 0
@@ -17,6 +17,8 @@ struct ApplierState: ~Copyable {
     let reader: any BackendReader
     var isReaderOpen = false
     var sweep: SweepPass?
+    /// In key order. Emptied by `forEachLeasedKey`.
+    var listedLeases: [ListedLease] = []
 
     init(meta: [Bytes: Bytes], stateHash: UInt32, reader: any BackendReader) {
         self.meta = meta
@@ -31,7 +33,7 @@ struct ApplierState: ~Copyable {
         stagedBytes += bytes
         if event.isDelete { stagedDeletedBytes += bytes }
         stateHash = Self.chain(stateHash, event.checksum)
-        staged.append(event)
+        staged.encoded.append(event)
     }
 
     /// Extends a rolling hash by the checksum of a record. That checksum also covers the revision.
@@ -39,13 +41,20 @@ struct ApplierState: ~Copyable {
         withUnsafeBytes(of: checksum.littleEndian) { CRC32C.checksum($0, continuing: hash) }
     }
 
-    /// Reserves space for `count` more events. Letting the array grow step by step takes as long as the rest of a large
-    /// deletion.
-    mutating func reserveEvents(_ count: Int) { staged.reserveCapacity(staged.count + count) }
+    /// Adds a large deletion to the transaction, which writes revision `main`.
+    mutating func stage(_ deletion: LargeDeletion, main: Int64) {
+        let bytes = deletion.footprintBytes
+        stagedBytes += bytes
+        stagedDeletedBytes += bytes
+        let first = Revision(main: main, sub: UInt32(deletion.subs.lowerBound))
+        stateHash = deletion.withKeys { RecordChecksum.chain(stateHash, tombstonesOf: $0, from: first) }
+        staged.append(deletion)
+    }
 
     /// Returns the events, and resets the state for the next transaction.
-    mutating func takeStaged() -> (events: [Event], bytes: Int, deletedBytes: Int) {
-        defer { (staged, stagedBytes, stagedDeletedBytes) = ([], 0, 0) }
+    mutating func takeStaged(main: Int64) -> (events: RevisionEvents, bytes: Int, deletedBytes: Int) {
+        staged.main = main
+        defer { (staged, stagedBytes, stagedDeletedBytes) = (RevisionEvents(main: 0, events: []), 0, 0) }
         return (staged, stagedBytes, stagedDeletedBytes)
     }
 }
@@ -66,27 +75,35 @@ extension Store {
     ///
     /// `body` must check everything that can be refused before its first change. It may throw after a change only if
     /// the store can no longer be read (`StoreFailure.breaksStore`). The process must then stop.
+    @inlinable @inline(__always)
     package func write<R, E: Error>(_ body: (inout WriteTransaction) throws(E) -> R) throws(E) -> R {
-        applyOwner.check("the store's write side")
-        var transaction = WriteTransaction(self)
-        let result: R
+        var transaction = beginWrite()
         do throws(E) {
-            result = try body(&transaction)
+            let result = try body(&transaction)
+            finishWrite()
+            return result
         } catch {
-            endReads()
-            let isBroken = (error as? any StoreFailure)?.breaksStore == true
-            invariant(
-                applier.pointee.staged.isEmpty || isBroken,
-                "a write transaction failed after its first change: \(error)")
+            abandonWrite(error)
             throw error
         }
-        endReads()
-        if !applier.pointee.staged.isEmpty { finish() }
-        return result
     }
 
-    private func finish() {
-        let (events, bytes, deletedBytes) = applier.pointee.takeStaged()
+    @usableFromInline func beginWrite() -> WriteTransaction {
+        applyOwner.check("the store's write side")
+        return WriteTransaction(self)
+    }
+
+    @usableFromInline func abandonWrite(_ error: some Error) {
+        endReads()
+        invariant(
+            applier.pointee.staged.count == 0 || (error as? any StoreFailure)?.breaksStore == true,
+            "a write transaction failed after its first change: \(error)")
+    }
+
+    @usableFromInline func finishWrite() {
+        endReads()
+        guard applier.pointee.staged.count > 0 else { return }
+        let (events, bytes, deletedBytes) = applier.pointee.takeStaged(main: state.pointee.current + 1)
         publish(events, footprintBytes: Self.revisionBytes + bytes, deletedBytes: deletedBytes)
     }
 

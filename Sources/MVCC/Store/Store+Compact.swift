@@ -63,7 +63,6 @@ extension Store {
             isAtEnd = !sweepLeaf(&pass, &removed, &keysLeft)
         }
         if !removed.isEmpty {
-            removed.sort()
             withState { state in
                 state.sweepItems.append(.deletions(removed))
                 state.pendingDeletions += removed.count

@@ -1,10 +1,29 @@
 package import Primitives
 import Wire
 
+/// Facts about the opening of a store.
+package struct StoreOpening: Sendable {
+    /// The number of versions that came from the catalog, and of those that came from their records.
+    package var listedVersions = 0
+    package var scannedVersions = 0
+    /// True if every record was verified. Otherwise the background check should begin at once.
+    package var isVerified = false
+    /// The reason why the catalog was not used; nil if it was used or empty.
+    package var catalogFault: String?
+}
+
+/// The lease of a key's newest version in the catalog. It spares `forEachLeasedKey` the read of the record.
+struct ListedLease {
+    /// The key in the index. Its address identifies its entry.
+    let key: KeyReference
+    let revision: Revision
+    let lease: LeaseID
+}
+
 extension Store {
-    /// Opens the store in `backend`, or creates one if the backend is empty. Reads the meta table and rebuilds the
-    /// index in one scan, which verifies every record. Throws `.corrupted` with the revision if the data is damaged,
-    /// and `.incompatible` for another version of the format.
+    /// Opens the store in `backend`, or creates one if the backend is empty. Reads the meta table, loads the index from
+    /// the catalog, and adds the records that the catalog does not list. Throws `.corrupted` with the revision if it
+    /// reads damaged data, and `.incompatible` for another version of the format.
     package static func open(
         backend: any Backend, options: StoreOptions = StoreOptions()
     ) throws(StoreError) -> Store {
@@ -14,10 +33,15 @@ extension Store {
         var recovery = Recovery()
         do throws(StoreError) {
             try recovery.readMeta(reader)
-            try recovery.scan(reader)
+            try recovery.buildIndex(reader, backend.catalog)
+            if !recovery.opening.isVerified, recovery.state.liveBytes <= options.verifiedAtOpeningBytesMax {
+                try recovery.verify(reader)
+            }
         } catch { throw error.located(backend.path) }
-        let applier = ApplierState(meta: recovery.meta, stateHash: recovery.stateHash, reader: reader)
-        return Store(backend: backend, options: options, state: recovery.finish(), applier: applier)
+        var applier = ApplierState(meta: recovery.meta, stateHash: recovery.stateHash, reader: reader)
+        applier.listedLeases = recovery.leases
+        let opening = recovery.opening
+        return Store(backend: backend, options: options, opening: opening, state: recovery.finish(), applier: applier)
     }
 
     /// Passes every existing key that is attached to a lease to `body`, in key order. Apply thread, after opening the
@@ -29,12 +53,16 @@ extension Store {
         try reader.begin()
         defer { reader.end() }
         var failure: StoreError?
+        var listed = exchange(&applier.pointee.listedLeases, with: [])[...]
         let everything = KeySpan(start: UnsafeRawBufferPointer(start: nil, count: 0), end: nil)
         _ = state.pointee.index.scan(everything, descending: false, entriesMax: .max) { entry in
-            let version = entry.pointee.latest
-            guard version.hasLease else { return true }
+            let known = listed.first?.key == entry.pointee.key ? listed.popFirst() : nil
+            guard entry.pointee.hasLease else { return true }
             do throws(StoreError) {
-                let lease = try Self.lease(of: version, reader, self)
+                let lease =
+                    if let known, known.revision == entry.pointee.revision { known.lease } else {
+                        try Self.lease(of: entry.pointee.latest, reader, self)
+                    }
                 body(entry.pointee.keyBytes, lease)
                 return true
             } catch {
@@ -67,6 +95,8 @@ private struct Recovery: ~Copyable {
     var path = IndexPath()
     var meta: [Bytes: Bytes] = [:]
     var stateHash: UInt32 = 0
+    var leases: [ListedLease] = []
+    var opening = StoreOpening()
 
     mutating func readMeta(_ reader: any BackendReader) throws(StoreError) {
         var own: [Bytes: Bytes] = [:]
@@ -112,42 +142,89 @@ private struct Recovery: ~Copyable {
         Int64(bitPattern: try numbers(own, key, 1)[0])
     }
 
-    mutating func scan(_ reader: any BackendReader) throws(StoreError) {
-        var count = 0
-        var last = Revision(main: 0, sub: 0)
-        var stored = try reader.seek(last)
+    mutating func buildIndex(_ reader: any BackendReader, _ catalog: Catalog) throws(StoreError) {
+        let expected = try reader.recordCount()
+        opening.catalogFault = catalog.obstacle
+        var last = try scan(reader, after: try loadCatalog(reader, recordCount: expected))
+        if state.index.versionCount != expected, opening.listedVersions > 0 {
+            opening = StoreOpening(catalogFault: Self.mismatch)
+            state.index = KeyIndex()
+            leases = []
+            last = try scan(reader, after: nil)
+        }
+        guard state.index.versionCount == expected else {
+            throw .corrupted(revision: last, detail: "\(state.index.versionCount) records were found of \(expected)")
+        }
+        guard last.main <= state.current else {
+            throw .corrupted(revision: last, detail: "above the current revision \(state.current)")
+        }
+        opening.isVerified = opening.listedVersions == 0
+        catalog.note(hasUnlisted: opening.scannedVersions > 0, isWrong: opening.catalogFault != nil)
+    }
+
+    private static let mismatch = "it does not match the stored records"
+
+    /// Loads the index from the catalog, and returns the revision at which that ends. Returns nil and loads nothing if
+    /// the catalog is empty or wrong.
+    private mutating func loadCatalog(_ reader: any BackendReader, recordCount: Int) throws(StoreError) -> Revision? {
+        // `recordCount` has no checksum, so it must not decide the size of an allocation alone.
+        var catalogBytes = 0
+        try reader.scanCatalog(from: Revision(main: 0)) { block in
+            catalogBytes += block.bytes.count
+            return true
+        }
+        let capacity = min(max(recordCount, 0), catalogBytes)
+        var order = KeyOrder(capacity: capacity)
+        var last: Revision?
+        var fault: String?
+        try reader.scanCatalog(from: Revision(main: 0)) { block in
+            let floor = last ?? Revision(main: 0)
+            let isSound = block.visit { entry, address in
+                guard order.count < capacity, entry.version.revision > floor else { return fault = Self.mismatch }
+                order.append(address)
+            }
+            if !isSound { fault = "its block at revision \(block.last.main).\(block.last.sub) is damaged" }
+            last = block.last
+            return fault == nil
+        }
+        if let fault {
+            opening.catalogFault = fault
+            return nil
+        }
+        order.drain { fields in
+            let listed = CatalogEntry(from: &fields)
+            let key = state.index.load(listed.version, listed.key).pointee.key
+            if leases.last?.key == key { leases.removeLast() }
+            guard listed.version.hasLease else { return }
+            leases.append(ListedLease(key: key, revision: listed.version.revision, lease: listed.lease))
+        }
+        state.index.finishLoading()
+        opening.listedVersions = state.index.versionCount
+        return last
+    }
+
+    /// Adds the records after a revision to the index, or all records. Returns the last revision.
+    private mutating func scan(_ reader: any BackendReader, after start: Revision?) throws(StoreError) -> Revision {
+        var last = start ?? Revision(main: 0)
+        var stored = try reader.seek(start?.successor ?? last)
         while let record = stored {
             guard record.revision > last else {
                 throw .corrupted(revision: record.revision, detail: "out of order after \(last.main).\(last.sub)")
             }
             last = record.revision
-            try add(record)
-            count += 1
+            let entry = try CatalogEntry(record)
+            state.index.add(entry.version, entry.key, &path)
+            opening.scannedVersions += 1
             stored = try reader.next()
         }
-        let expected = try reader.recordCount()
-        guard count == expected else {
-            throw .corrupted(revision: last, detail: "\(count) records were found of \(expected)")
-        }
-        guard last.main <= state.current else {
-            throw .corrupted(revision: last, detail: "above the current revision \(state.current)")
-        }
+        return last
     }
 
-    private mutating func add(_ stored: StoredRecord) throws(StoreError) {
-        let at = stored.revision
-        var version = KeyVersion.tombstone(main: at.main, sub: at.sub, recordBytes: stored.bytes.count)
-        let view = try KeyValueView.decode(stored.bytes, at: version)
-        if view.key.count == 0 { throw .corrupted(revision: at, detail: "no key") }
-        if !stored.isTombstone {
-            guard view.modRevision == at.main, view.version > 0, view.createRevision > 0 else {
-                throw .corrupted(revision: at, detail: "the record says revision \(view.modRevision)")
-            }
-            version = KeyVersion(
-                main: at.main, sub: at.sub, createRevision: view.createRevision, version: view.version,
-                hasLease: view.lease != 0, recordBytes: stored.bytes.count)
-        }
-        state.index.add(version, view.key, &path)
+    /// Reads every record, which verifies its checksum.
+    mutating func verify(_ reader: any BackendReader) throws(StoreError) {
+        var stored = try reader.seek(Revision(main: 0))
+        while stored != nil { stored = try reader.next() }
+        opening.isVerified = true
     }
 
     consuming func finish() -> StoreState { state }

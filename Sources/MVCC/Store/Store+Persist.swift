@@ -49,24 +49,23 @@ extension Store {
     }
 
     private func takeSweepItems(_ batch: inout PersistBatch) {
-        var finished: Int64?
-        withState { state in
-            taking: while let item = state.sweepItems.first {
+        if removals.revisions.isEmpty {
+            var revisions: [Revision] = []
+            for item in withState({ exchange(&$0.sweepItems, with: []) }) {
                 switch item {
-                case .deletions(let revisions):
-                    let isFirst = batch.deletions.isEmpty
-                    if !isFirst, batch.deletions.count + revisions.count > options.batchDeletionsMax { break taking }
-                    batch.deletions.append(contentsOf: revisions)
-                    state.pendingDeletions -= revisions.count
-                case .finished(let revision):
-                    finished = revision
+                case .deletions(let some): revisions += some
+                case .finished(let revision): removals.finished = revision
                 }
-                state.sweepItems.removeFirst()
             }
+            revisions.sort()
+            removals.revisions = revisions[...]
         }
-        // Sorted, so that records that are close to each other on disk are removed together.
-        batch.deletions.sort()
-        if let finished { batch.meta.append(number(MetaKey.swept, finished)) }
+        batch.deletions = Array(removals.revisions.prefix(options.batchDeletionsMax))
+        removals.revisions.removeFirst(batch.deletions.count)
+        withState { $0.pendingDeletions -= batch.deletions.count }
+        guard removals.revisions.isEmpty else { return }
+        if let finished = removals.finished { batch.meta.append(number(MetaKey.swept, finished)) }
+        removals = SortedRemovals()
     }
 
     /// Adds the tail's revisions up to `through`, without copying records. Releases the lock between steps, because
@@ -83,7 +82,12 @@ extension Store {
             next = end
         }
         for entry in batch.revisions {
-            for event in entry.events { batch.recordBytes += event.storedCount }
+            for event in entry.encoded { batch.recordBytes += event.storedCount }
+            guard let deletions = entry.deletions else { continue }
+            for deletion in deletions {
+                deletion.copyKeys()
+                batch.recordBytes += deletion.storedBytes
+            }
         }
     }
 

@@ -10,13 +10,17 @@ import Synchronization
 ///
 /// A transaction makes its changes one by one at the next revision, which no reader can read yet. One assignment at the
 /// end of `write` makes all of them visible. So the lock is held for single changes, never for a whole transaction.
+@usableFromInline
 package final class Store: @unchecked Sendable {
-    // `lock` protects `state`, the apply thread owns `applier`, and the rest is constant or atomic.
+    // `lock` protects `state`, the apply thread owns `applier`, and the backend thread `removals`. The rest is constant
+    // or atomic.
     let backend: any Backend
     let options: StoreOptions
+    package let opening: StoreOpening
     let lock = StoreLock()
     let state: UnsafeMutablePointer<StoreState>
     let applier: UnsafeMutablePointer<ApplierState>
+    var removals = SortedRemovals()
     let applyOwner = ThreadOwner()
     let backendOwner = ThreadOwner()
     let isBatchOut = Atomic<Bool>(false)
@@ -33,9 +37,13 @@ package final class Store: @unchecked Sendable {
         value.map { key.count + $0.count + versionOverheadBytes } ?? 0
     }
 
-    init(backend: any Backend, options: StoreOptions, state: consuming StoreState, applier: consuming ApplierState) {
+    init(
+        backend: any Backend, options: StoreOptions, opening: StoreOpening, state: consuming StoreState,
+        applier: consuming ApplierState
+    ) {
         self.backend = backend
         self.options = options
+        self.opening = opening
         publishedRevision = Atomic(state.current)
         self.state = .allocate(capacity: 1)
         self.state.initialize(to: state)
@@ -44,6 +52,10 @@ package final class Store: @unchecked Sendable {
     }
 
     deinit {
+        // A lessor or a watcher may keep a deletion longer than the index lives.
+        for main in state.pointee.persisted + 1..<state.pointee.tail.next {
+            for deletion in state.pointee.tail[main].deletions ?? [] { deletion.copyKeys() }
+        }
         state.deinitialize(count: 1)
         state.deallocate()
         applier.deinitialize(count: 1)
@@ -85,8 +97,7 @@ package final class Store: @unchecked Sendable {
                 persistedRevision: state.persisted, appliedIndex: state.appliedIndex,
                 persistedIndex: state.persistedIndex, keys: state.index.totals.liveKeys,
                 versions: state.index.versionCount,
-                liveBytes: state.index.recordBytes + state.index.versionCount * Self.versionOverheadBytes
-                    + state.metaBytes,
+                liveBytes: state.liveBytes,
                 metaBytes: state.metaBytes,
                 rowBytes: state.index.totals.liveRowBytes, tailBytes: state.tail.bytes,
                 unpersistedBytes: state.unpersistedBytes, pendingDeletions: state.pendingDeletions)
@@ -143,12 +154,12 @@ package final class Store: @unchecked Sendable {
     // MARK: Publication
 
     /// Makes a finished revision visible to readers, and trims the tail. Apply thread.
-    func publish(_ events: [Event], footprintBytes: Int, deletedBytes: Int) {
+    func publish(_ events: RevisionEvents, footprintBytes: Int, deletedBytes: Int) {
         // Remove at most two revisions for each new one. The tail then shrinks to its budget without a long hold of the
         // lock.
         let outgoing = withState { state in
             let main = state.current + 1
-            state.tail.append(RevisionEvents(main: main, events: events), footprintBytes: footprintBytes)
+            state.tail.append(events, footprintBytes: footprintBytes)
             state.tailBytesAdded += footprintBytes
             state.deletedBytesAdded += deletedBytes
             state.current = main

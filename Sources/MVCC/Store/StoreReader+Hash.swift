@@ -174,8 +174,7 @@ extension StoreReader {
     }
 
     private func hash(_ entry: RevisionEvents, _ hasher: inout EtcdHasher, _ rule: KeepRule) {
-        for (sub, event) in entry.events.enumerated() {
-            let revision = Revision(main: entry.main, sub: UInt32(sub))
+        entry.visit { event, revision in
             event.withStored { bytes in
                 let isKept =
                     entry.main > rule.compact

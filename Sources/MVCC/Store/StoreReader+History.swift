@@ -61,8 +61,8 @@ extension StoreReader {
             if isNext {
                 result.append(RevisionEvents(main: record.revision.main, events: [event]))
             } else {
-                result[result.count - 1].events.append(event)
-                if result[result.count - 1].events.count > maxEvents { return (result, record.revision.main) }
+                result[result.count - 1].encoded.append(event)
+                if result[result.count - 1].encoded.count > maxEvents { return (result, record.revision.main) }
             }
             stored = try disk.next()
         }
@@ -80,16 +80,16 @@ extension StoreReader {
         for outer in history.indices {
             let before = history[outer].main - 1
             if before < compact { continue }
-            for inner in history[outer].events.indices {
-                let event = history[outer].events[inner]
+            for inner in history[outer].encoded.indices {
+                let event = history[outer].encoded[inner]
                 let place = store.withState { state in event.withKey { findPrevious($0, at: before, state) } }
                 switch place {
                 case .none: continue
-                case .inMemory(let record): history[outer].events[inner].previous = record
+                case .inMemory(let record): history[outer].encoded[inner].previous = record
                 case .stored(let revision):
                     // The image contains this record: it is older than the event, and the index still had it after the
                     // image was opened.
-                    history[outer].events[inner].previous = Bytes(copying: try self.stored(revision).bytes)
+                    history[outer].encoded[inner].previous = Bytes(copying: try self.stored(revision).bytes)
                 }
             }
         }

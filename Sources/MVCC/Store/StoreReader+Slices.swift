@@ -21,7 +21,7 @@ extension StoreReader {
         _ shared: borrowing StoreState
     ) {
         if state.keysOnly {
-            let count = KeyOnlyRow.rowBytes(keyCount: Int(entry.pointee.keyCount), version)
+            let count = KeyOnlyRow.rowBytes(keyCount: entry.pointee.keyCount, version)
             let start = state.encoded.count
             state.encoded.append(contentsOf: repeatElement(0, count: count))
             state.encoded.withUnsafeMutableBytes { bytes in
@@ -55,13 +55,15 @@ extension StoreReader {
 
     private func prepareNatural(_ state: inout RangeState, maxBytes: Int) {
         let point = state.point
-        let filter = state.filter
+        let (filter, needsNumbers) = (state.filter, state.needsNumbers)
         let isFinished = walk(&state) { (state, entry, shared) in
             if state.rowsLeft == 0 { return false }
-            guard let version = entry.pointee.live(at: point), filter.passes(version) else { return true }
+            guard let version = entry.pointee.live(at: point, needsNumbers: needsNumbers), filter.passes(version) else {
+                return true
+            }
             let bytes =
                 state.keysOnly
-                ? KeyOnlyRow.rowBytes(keyCount: Int(entry.pointee.keyCount), version) : version.rowBytes
+                ? KeyOnlyRow.rowBytes(keyCount: entry.pointee.keyCount, version) : version.rowBytes
             if state.sliceBytes > 0, state.sliceBytes + bytes > maxBytes { return false }
             append(entry, version, to: &state, shared)
             state.rowsLeft -= 1

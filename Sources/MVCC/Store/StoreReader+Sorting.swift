@@ -43,7 +43,7 @@ extension StoreReader {
                 case .key, .value: Int64(0)
                 }
             let bytes =
-                keysOnly ? KeyOnlyRow.rowBytes(keyCount: Int(entry.pointee.keyCount), version) : version.rowBytes
+                keysOnly ? KeyOnlyRow.rowBytes(keyCount: entry.pointee.keyCount, version) : version.rowBytes
             state.sorted.append(
                 SortedRow(key: key, order: state.sorted.count, version: version, rowBytes: bytes))
             return true

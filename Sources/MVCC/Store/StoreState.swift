@@ -8,13 +8,16 @@ package struct StoreOptions: Sendable {
     package var tailBytesMax = 64 << 20
     /// The minimum number of bytes between two points at which a batch may end.
     package var markBytesMin = 64 << 10
-    /// The maximum number of removals in a batch. Those of one sweep step stay together even if they are more. Each
-    /// removal may change another page.
-    package var batchDeletionsMax = 8_000
+    /// The maximum number of removals in a batch. Each may change another page.
+    package var batchDeletionsMax = 2_000
     /// The sweep pauses if more removals than this wait for the backend.
     package var pendingDeletionsMax = 400_000
+    /// The number of keys from which an operation becomes a `LargeDeletion`.
+    package var largeDeletionKeysMin = 4096
     /// True if a compaction waits for its hash (`StoreReader.hashCompactions`) before it removes records.
     package var hashesCompactions = false
+    /// A store with at most so many `liveBytes` verifies all records when it opens.
+    package var verifiedAtOpeningBytesMax = Int.max
 
     package init() {}
 }
@@ -54,11 +57,20 @@ package struct StoreNumbers: Equatable, Sendable {
 
 /// A result of the sweep that waits for the backend. Results are persisted in order.
 enum SweepItem {
-    /// Removals of all obsolete versions of some keys, ascending. They belong in one commit: if a tombstone were
-    /// removed before the older versions of its key, a crash in between would bring the deleted key back.
+    /// Removals of all obsolete versions of some keys.
     case deletions([Revision])
     /// The end of the removals of the compaction to this revision.
     case finished(Int64)
+}
+
+/// The results of many sweep steps, which the backend thread hands to batches in revision order.
+///
+/// The sweep goes through keys, so its removals are spread over the file. In revision order they share pages. That order
+/// also lets a batch end anywhere: a tombstone goes after the older versions of its key, so no crash brings the key back.
+struct SortedRemovals {
+    var revisions: ArraySlice<Revision> = []
+    /// The compaction that is swept when all of them are removed.
+    var finished: Int64?
 }
 
 /// The state that the store's lock protects. Only the apply thread changes `index`, `current` and `compact`, so it may
@@ -107,6 +119,9 @@ struct StoreState: ~Copyable {
         persisted = current
         tail = Tail(next: current + 1)
     }
+
+    /// See `StoreNumbers.liveBytes`.
+    var liveBytes: Int { index.recordBytes + index.versionCount * Store.versionOverheadBytes + metaBytes }
 
     var unpersistedBytes: Int { tailBytesAdded - tailBytesPersisted }
 

@@ -1,127 +1,96 @@
-import CPlatform
 package import Primitives
-import Wire
 
 package struct DeleteResult {
     /// The number of deleted keys.
     package var deleted = 0
-    /// The deleted keys that were attached to a lease, in key order.
-    package var leased: [Bytes] = []
+    /// The deleted keys that were attached to a lease. If a large deletion has such a key, all its keys are here.
+    package var leased = DeletedKeys()
 }
 
-/// Deletions. One request can delete every key while all other writes wait, so a key must take only a few tenths of a
-/// microsecond. The keys of a group share allocations, locks and paths through the index.
+/// Deletions. One request can delete every key while all other writes wait. So a large deletion only marks the entries,
+/// a leaf at a time, and extends the state hash. It allocates 8 bytes for a key, or 16 with previous records.
 extension WriteTransaction {
-    /// The number of keys that are deleted together. Their records share one allocation.
-    private static let groupMax = 512
-
     /// Deletes the existing keys of a range. `end` is as in `RangeQuery`.
     package mutating func deleteRange(
         key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer
     ) throws(StoreError) -> DeleteResult {
-        let index = store.state
         if end.count == 0 {
-            guard let entry = index.pointee.index.find(key), !entry.pointee.latest.isTombstone else {
-                return DeleteResult()
-            }
-            return try delete([entry])
+            var tombstones = makeTombstones(expecting: 1)
+            addTombstone(key, &tombstones)
+            return try stage(tombstones)
         }
         guard let span = RangeQuery(key: key, end: end).span else { return DeleteResult() }
-        return try delete(index.pointee.index.existing(in: span))
+        var tally = RangeTally()
+        store.state.pointee.index.count(span, at: ReadPoint(.max), &tally)
+        var tombstones = makeTombstones(expecting: tally.keys)
+        let applier = store.applier
+        _ = store.state.pointee.index.locate(key, &applier.pointee.path)
+        while tombstones.keys.count < tally.keys {
+            addTombstones(tally.keys - tombstones.keys.count, &tombstones)
+            applier.pointee.path.moveToNextLeaf()
+        }
+        return try stage(tombstones)
     }
 
     /// Deletes those of `keys` that exist. The keys must ascend.
     package mutating func delete(_ keys: [Bytes]) throws(StoreError) {
-        var entries: [UnsafeMutablePointer<KeyEntry>] = []
-        entries.reserveCapacity(keys.count)
-        for key in keys {
-            guard let entry = key.withUnsafeBytes({ store.state.pointee.index.find($0) }) else { continue }
-            if !entry.pointee.latest.isTombstone { entries.append(entry) }
-        }
-        _ = try delete(entries)
+        var tombstones = makeTombstones(expecting: keys.count)
+        for key in keys { key.withUnsafeBytes { addTombstone($0, &tombstones) } }
+        _ = try stage(tombstones)
     }
 
-    /// Deletes existing keys, which must be in key order.
-    private mutating func delete(_ entries: [UnsafeMutablePointer<KeyEntry>]) throws(StoreError) -> DeleteResult {
-        var result = DeleteResult(deleted: entries.count)
-        if entries.count > Self.groupMax { store.applier.pointee.reserveEvents(entries.count) }
-        var rest = entries[...]
-        while !rest.isEmpty {
-            let group = rest.prefix(Self.groupMax)
-            for entry in group where entry.pointee.latest.hasLease {
-                result.leased.append(Bytes(copying: entry.pointee.keyBytes))
-            }
-            let first = Revision(main: revision, sub: UInt32(store.applier.pointee.staged.count))
-            try stageEvents(group, from: first)
-            addTombstones(group, from: first)
-            rest = rest.dropFirst(group.count)
-        }
-        return result
+    private func makeTombstones(expecting count: Int) -> Tombstones {
+        let isLarge = count >= store.options.largeDeletionKeysMin
+        var tombstones = Tombstones(
+            first: Revision(main: revision, sub: UInt32(store.applier.pointee.staged.count)),
+            isLarge: isLarge, notesPrevious: !isLarge || store.keepPrevious)
+        if isLarge, tombstones.notesPrevious { tombstones.previousRecords.reserveCapacity(count) }
+        tombstones.keys.reserveCapacity(count)
+        return tombstones
     }
 
-    private mutating func stageEvents(
-        _ entries: ArraySlice<UnsafeMutablePointer<KeyEntry>>, from first: Revision
-    ) throws(StoreError) {
-        let previous = try previousForWatchers(entries)
-        let records = records(ofDeleted: entries)
-        var at = first
-        var start = 0
-        for entry in entries {
-            let event = Event.delete(
-                keyCount: Int(entry.pointee.keyCount), at: at, start: start, of: records,
-                previous: previous.isEmpty ? nil : previous[Int(at.sub - first.sub)])
-            store.applier.pointee.stage(event)
-            start += event.recordCount
-            at.sub += 1
-        }
-    }
-
-    /// Encodes the records of deleted keys, one after another.
-    private func records(ofDeleted entries: ArraySlice<UnsafeMutablePointer<KeyEntry>>) -> Bytes {
-        var size = 0
-        for entry in entries {
-            // The keys are spread over memory. Waiting for one after another took half of the time of a large deletion.
-            martlet_prefetch(entry.pointee.key)
-            size += Event.deletedCount(keyCount: Int(entry.pointee.keyCount), main: revision)
-        }
-        return Bytes(count: size) { buffer in
-            var writer = ProtoWriter(buffer)
-            for entry in entries { Event.writeDeleted(entry.pointee.keyBytes, main: revision, to: &writer) }
-            writer.finish()
-        }
-    }
-
-    private func addTombstones(_ entries: ArraySlice<UnsafeMutablePointer<KeyEntry>>, from first: Revision) {
+    private func addTombstone(_ key: UnsafeRawBufferPointer, _ tombstones: inout Tombstones) {
         let applier = store.applier
-        var at = first
-        var rest = entries
-        while let next = rest.first {
-            // Handle all keys of a leaf together, so that the path to it is searched only once.
-            _ = store.state.pointee.index.locate(next.pointee.keyBytes, &applier.pointee.path)
-            let count = store.withState { $0.index.addTombstones(rest, from: at, along: applier.pointee.path) }
-            at.sub += UInt32(count)
-            rest = rest.dropFirst(count)
+        guard store.state.pointee.index.locate(key, &applier.pointee.path)?.pointee.isDeleted == false else { return }
+        addTombstones(1, &tombstones)
+    }
+
+    /// Deletes up to `count` keys of the leaf at the end of the applier's path.
+    private func addTombstones(_ count: Int, _ tombstones: inout Tombstones) {
+        let (applier, revision) = (store.applier, revision)
+        store.withState { state in
+            state.index.addTombstones(count, along: applier.pointee.path, &tombstones)
+            guard tombstones.isLarge else { return }
+            // A compaction could remove these records before a watcher has looked them up.
+            for old in tombstones.previous {
+                tombstones.previousRecords.append(
+                    old.main == revision
+                        ? applier.pointee.staged.record(sub: old.sub) : state.tail.record(main: old.main, sub: old.sub))
+            }
+            tombstones.previous.removeAll(keepingCapacity: true)
         }
     }
 
-    /// The previous records for the events of deleted keys. Empty if no watcher wants them. Nil for a record that
-    /// watchers must look up themselves.
-    private mutating func previousForWatchers(
-        _ entries: ArraySlice<UnsafeMutablePointer<KeyEntry>>
-    ) throws(StoreError) -> [Bytes?] {
-        guard store.keepPrevious else { return [] }
-        let (revision, applier) = (revision, store.applier)
-        var records = store.withState { state in
-            entries.map { entry -> Bytes? in
-                let old = entry.pointee.latest
-                if old.main == revision { return applier.pointee.staged[Int(old.sub)].record }
-                return state.tail.record(main: old.main, sub: old.sub)
+    /// Adds the events of tombstones to the transaction.
+    private mutating func stage(_ tombstones: Tombstones) throws(StoreError) -> DeleteResult {
+        let keys = tombstones.keys
+        if keys.isEmpty { return DeleteResult() }
+        if tombstones.isLarge {
+            let deletion = LargeDeletion(
+                keys, previous: tombstones.previousRecords, firstSub: Int(tombstones.first.sub))
+            store.applier.pointee.stage(deletion, main: revision)
+            return DeleteResult(
+                deleted: keys.count, leased: tombstones.hasLease ? DeletedKeys(deletion) : DeletedKeys())
+        }
+        var leased: [Bytes] = []
+        for start in stride(from: 0, to: keys.count, by: Event.groupMax) {
+            let first = Revision(main: revision, sub: tombstones.first.sub + UInt32(start))
+            for (index, var event) in zip(start..., Event.deletes(keys[start...].prefix(Event.groupMax), from: first)) {
+                event.previous = try previousForWatchers(tombstones.previous[index])
+                if tombstones.previous[index].hasLease { leased.append(Bytes(copying: keys[index].bytes)) }
+                store.applier.pointee.stage(event)
             }
         }
-        for (index, entry) in entries.enumerated() where records[index] == nil && previousReadsLeft > 0 {
-            previousReadsLeft -= 1
-            records[index] = Bytes(copying: try stored(entry.pointee.latest).bytes)
-        }
-        return records
+        return DeleteResult(deleted: keys.count, leased: DeletedKeys(leased))
     }
 }

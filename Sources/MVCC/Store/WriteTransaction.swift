@@ -7,6 +7,7 @@ package import Wire
 ///
 /// A transaction reads only what its changes need. The content of the response is read afterwards, at a `point` of the
 /// transaction.
+@usableFromInline
 package struct WriteTransaction: ~Copyable {
     let store: Store
     /// The main revision of the transaction's changes.
@@ -21,7 +22,7 @@ package struct WriteTransaction: ~Copyable {
     }
 
     /// True if the transaction has changed anything.
-    package var hasChanges: Bool { !store.applier.pointee.staged.isEmpty }
+    package var hasChanges: Bool { store.applier.pointee.staged.count > 0 }
 
     /// The revision for response headers and reads: the current one, or the transaction's own after its first change.
     package var readRevision: Int64 { hasChanges ? revision : revision - 1 }
@@ -76,6 +77,7 @@ package struct WriteTransaction: ~Copyable {
         let applier = store.applier
         let entry = store.state.pointee.index.locate(key, &applier.pointee.path)
         let old = entry?.pointee.live(at: revision)
+        entry?.pointee.prefetchForPush()
         let previous = try old.flatMap { (old) throws(StoreError) in try previousForWatchers(old) }
         let at = Revision(main: revision, sub: UInt32(applier.pointee.staged.count))
         let number = (old?.version ?? 0) + 1
@@ -93,7 +95,7 @@ package struct WriteTransaction: ~Copyable {
     // MARK: Records
 
     /// The previous record for an event. Nil if no watcher wants it, or if watchers must look it up themselves.
-    private mutating func previousForWatchers(_ old: KeyVersion) throws(StoreError) -> Bytes? {
+    mutating func previousForWatchers(_ old: KeyVersion) throws(StoreError) -> Bytes? {
         guard store.keepPrevious else { return nil }
         if let record = recordInMemory(old) { return record }
         guard previousReadsLeft > 0 else { return nil }
@@ -102,7 +104,7 @@ package struct WriteTransaction: ~Copyable {
     }
 
     private func recordInMemory(_ version: KeyVersion) -> Bytes? {
-        if version.main == revision { return store.applier.pointee.staged[Int(version.sub)].record }
+        if version.main == revision { return store.applier.pointee.staged.record(sub: version.sub) }
         // The backend thread trims the tail, so even the apply thread needs the lock here.
         return store.withState { $0.tail.record(main: version.main, sub: version.sub) }
     }

@@ -2,6 +2,7 @@ package import Primitives
 import Wire
 
 /// A change of one key. It is encoded once, and shared by the store, all watchers and the backend.
+@usableFromInline
 package struct Event: Sendable {
     /// The memory that contains the record. Keys that are deleted together share one allocation.
     private let storage: Bytes
@@ -51,33 +52,35 @@ package struct Event: Sendable {
     /// The approximate memory use of the event. A previous record counts in full, although it is often shared.
     package var footprintBytes: Int { recordCount + (previous?.count ?? 0) + 160 }
 
-    @inline(__always)
-    private func withBytes<R, E: Error>(
-        _ range: Range<Int>, _ body: (UnsafeRawBufferPointer) throws(E) -> R
-    ) throws(E) -> R {
-        try storage.withUnsafeBytes { (bytes) throws(E) -> R in
-            let range = Int(start) + range.lowerBound..<Int(start) + range.upperBound
-            return try body(UnsafeRawBufferPointer(rebasing: bytes[range]))
-        }
+    /// The bytes of the record and of the key. They are valid as long as the event lives.
+    @usableFromInline var recordBytes: UnsafeRawBufferPointer {
+        storage.withUnsafeBytes { UnsafeRawBufferPointer(rebasing: $0[Int(start)..<Int(start) + recordCount]) }
     }
+    @usableFromInline var keyBytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: recordBytes[keyRange]) }
 
     /// Passes the borrowed record to `body`.
+    @inlinable @inline(__always)
     package func withRecord<R, E: Error>(_ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
-        try withBytes(0..<recordCount, body)
+        defer { extendLifetime(self) }
+        return try body(recordBytes)
     }
 
     /// Passes the borrowed key to `body`.
+    @inlinable @inline(__always)
     package func withKey<R, E: Error>(_ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
-        try withBytes(keyRange, body)
+        defer { extendLifetime(self) }
+        return try body(keyBytes)
     }
 
     /// Passes the borrowed stored bytes to `body`.
-    package func withStored<R, E: Error>(_ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
-        try withBytes(0..<storedCount, body)
+    @inline(__always)
+    func withStored<R>(_ body: (UnsafeRawBufferPointer) -> R) -> R {
+        withRecord { body(UnsafeRawBufferPointer(rebasing: $0[..<storedCount])) }
     }
 }
 
 extension Event: Equatable {
+    @usableFromInline
     package static func == (a: Event, b: Event) -> Bool {
         a.isDelete == b.isDelete && a.checksum == b.checksum && a.previous == b.previous && a.record == b.record
     }
@@ -112,15 +115,35 @@ extension Event {
 
     /// Makes the event of a delete. Its record begins at `start` of `storage`.
     @inline(__always)
-    static func delete(keyCount: Int, at revision: Revision, start: Int, of storage: Bytes, previous: Bytes?) -> Event {
+    static func delete(keyCount: Int, at revision: Revision, start: Int, of storage: Bytes) -> Event {
         let end = start + ProtoSize.bytes(1, count: keyCount)
         let checksum = storage.withUnsafeBytes {
             RecordChecksum.of(revision, isTombstone: true, UnsafeRawBufferPointer(rebasing: $0[start..<end]))
         }
         return Event(
             isDelete: true, storage: storage, start: start,
-            count: deletedCount(keyCount: keyCount, main: revision.main), keyCount: keyCount, previous: previous,
+            count: deletedCount(keyCount: keyCount, main: revision.main), keyCount: keyCount, previous: nil,
             checksum: checksum)
+    }
+
+    /// The number of deleted keys that are handled together.
+    static var groupMax: Int { 512 }
+
+    /// Makes the events of deleted keys, with consecutive revisions. Their records share one allocation.
+    static func deletes(_ keys: ArraySlice<KeyReference>, from first: Revision) -> [Event] {
+        for key in keys { key.prefetch() }
+        let records = Bytes(count: keys.reduce(0) { $0 + deletedCount(keyCount: $1.count, main: first.main) }) {
+            var writer = ProtoWriter($0)
+            for key in keys { writeDeleted(key.bytes, main: first.main, to: &writer) }
+            writer.finish()
+        }
+        var (at, start) = (first, 0)
+        return keys.map { key in
+            let event = delete(keyCount: key.count, at: at, start: start, of: records)
+            start += event.recordCount
+            at.sub += 1
+            return event
+        }
     }
 
     /// Makes the event of a record that was read from a backend. Its previous record is unknown.
@@ -137,7 +160,7 @@ extension Event {
                 var writer = ProtoWriter(buffer)
                 Self.writeDeleted(view.key, main: main, to: &writer)
             }
-            self = .delete(keyCount: view.key.count, at: stored.revision, start: 0, of: record, previous: nil)
+            self = .delete(keyCount: view.key.count, at: stored.revision, start: 0, of: record)
         } else {
             self.init(
                 isDelete: false, record: Bytes(copying: stored.bytes), previous: nil, keyCount: view.key.count,
@@ -145,23 +168,3 @@ extension Event {
         }
     }
 }
-
-/// All changes of one main revision. The position of a change is its sub revision.
-package struct RevisionEvents: Sendable, Equatable {
-    package var main: Int64
-    package var events: [Event]
-
-    package init(main: Int64, events: [Event]) {
-        self.main = main
-        self.events = events
-    }
-
-    /// Up to `maxEvents` events from a sub revision on.
-    package func slice(from sub: UInt32, maxEvents: Int) -> EventSlice {
-        let part = events[Int(sub)...].prefix(maxEvents)
-        return (Array(part), part.endIndex < events.count ? UInt32(part.endIndex) : nil)
-    }
-}
-
-/// Consecutive events of one revision, and the sub revision of the event after them if there is one.
-package typealias EventSlice = (events: [Event], nextSub: UInt32?)

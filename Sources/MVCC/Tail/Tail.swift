@@ -41,11 +41,11 @@ struct Tail: ~Copyable {
     @inline(__always)
     func footprintBytes(_ main: Int64) -> Int { entries[Int(main - first)].footprintBytes }
 
-    /// The record of a change, if its revision is in the tail.
+    /// The record of a put, if its revision is in the tail.
     @inline(__always)
     func record(main: Int64, sub: UInt32) -> Bytes? {
         guard main >= first else { return nil }
-        return entries[Int(main - first)].revision.events[Int(sub)].record
+        return entries[Int(main - first)].revision.record(sub: sub)
     }
 
     /// Removes and returns the oldest entry. The caller releases it after the lock, because freeing memory takes time.

@@ -19,6 +19,8 @@ package final class BackendWriter {
     private let backend: any Backend
     /// A batch that found the disk full: it is committed before anything else.
     private var unfinished: PersistBatch?
+    /// True if the disk has room for the catalog to grow. `StoreTurn` sets it.
+    var hasRoomForCatalog = true
     /// Nil in production.
     package var fault: Fault?
 
@@ -30,7 +32,7 @@ package final class BackendWriter {
     /// Makes the calling thread the owner.
     package func adoptByCurrentThread() { store.claimPersistingSide() }
 
-    /// Commits the next batch; nil when nothing waits.
+    /// Commits the next batch; nil when no batch waits. Even then, it commits a part of a catalog that is behind.
     ///
     /// - Parameter bytesMax: bytes of records, about; one entry's effects are not divided.
     /// - Returns: the index of the last entry whose effects are now on disk.
@@ -38,7 +40,11 @@ package final class BackendWriter {
     ///   poisons the
     ///   backend and is never tried again: the process must stop, and the log applies the entries once more.
     package func persist(bytesMax: Int = commitBytesMax) throws(StoreError) -> LogIndex? {
-        guard let batch = unfinished ?? store.nextBatch(maxBytes: bytesMax) else { return nil }
+        guard var batch = unfinished ?? store.nextBatch(maxBytes: bytesMax) else {
+            if hasCatalogWork { try backend.commit(PersistBatch()) }
+            return nil
+        }
+        batch.extendsCatalog = hasRoomForCatalog
         unfinished = batch
         do throws(StoreError) { try backend.commit(batch) } catch {
             guard error == .noSpace, fault == .forgetsFailedCommits else { throw error }
@@ -50,6 +56,9 @@ package final class BackendWriter {
 
     /// True if a batch is to be committed again. The store's numbers do not count it among what waits.
     package var hasUnfinished: Bool { unfinished != nil }
+
+    /// True if the next commit works on a catalog that is behind.
+    var hasCatalogWork: Bool { hasRoomForCatalog && backend.catalog.isBehind }
 
     /// Sizes of the backend's file.
     package var sizes: BackendSizes { backend.sizes }

@@ -9,8 +9,8 @@
 struct CommitPacing {
     /// Bytes that are worth a commit, and about the size of one. Fewer bytes wait for `delay`.
     static let commitBytes = 2 << 20
-    /// Bytes that one removal counts for: neighbours on disk are removed together.
-    static let removalBytes = 256
+    /// Bytes that one removal counts for. The removals of one batch make a commit.
+    static let removalBytes = 1024
     /// The longest rest after a commit, in multiples of the commit's duration.
     static let restFactor = 3.0
     /// The longest rest.

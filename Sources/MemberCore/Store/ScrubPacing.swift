@@ -3,8 +3,8 @@ package import Primitives
 /// Decides when the background check of stored records takes its next step, and where.
 ///
 /// The rate below bounds a pass over a large store. The next pass begins at once after it. A small store is not read
-/// over and over: passes begin at least `passPeriod` apart. The first pass is due one period after the start, because
-/// opening a store verifies every record.
+/// over and over: passes begin at least `passPeriod` apart. If the store has not verified its records at opening,
+/// the first pass begins a second later and is ten times as fast. Otherwise it is due after one period.
 ///
 /// Times are in nanoseconds. Owner: the maintenance thread.
 package struct ScrubPacing {
@@ -17,6 +17,12 @@ package struct ScrubPacing {
     /// The pause after a step.
     package static let stepPause: UInt64 = 100_000_000
 
+    /// The time before the first pass over a store that is not verified, and the pause after each of its steps.
+    package static let firstPassDelay: UInt64 = 1_000_000_000
+    package static let firstPassStepPause: UInt64 = 10_000_000
+
+    /// True if every record has been verified since the start.
+    private var isVerified: Bool
     /// The last record of the pass that was verified; nil between two passes.
     package private(set) var cursor: Revision?
     private let passPeriod: UInt64
@@ -24,10 +30,11 @@ package struct ScrubPacing {
     private var nextStep: UInt64
 
     /// - Parameter now: the time at which the store had been opened.
-    package init(now: UInt64, passPeriod: UInt64 = ScrubPacing.passPeriod) {
+    package init(now: UInt64, isVerified: Bool = true, passPeriod: UInt64 = ScrubPacing.passPeriod) {
         self.passPeriod = passPeriod
         passStart = now
-        nextStep = now + passPeriod
+        self.isVerified = isVerified
+        nextStep = now + (isVerified ? passPeriod : Self.firstPassDelay)
     }
 
     /// The time that the owner may sleep before a step is due.
@@ -42,7 +49,8 @@ package struct ScrubPacing {
     package mutating func stepped(to cursor: Revision?, from start: UInt64, to end: UInt64) {
         if self.cursor == nil { passStart = start }
         self.cursor = cursor
-        nextStep = end + Self.stepPause
+        if cursor == nil { isVerified = true }
+        nextStep = end + (isVerified ? Self.stepPause : Self.firstPassStepPause)
         if cursor == nil { nextStep = max(nextStep, passStart + passPeriod) }
     }
 }

@@ -118,11 +118,12 @@ package struct StoreTurn {
         let numbers = store.numbers()
         if isUrgentDone(numbers) { urgentThrough = nil }
         lookForRoom(numbers, view)
+        writer.hasRoomForCatalog = !isFull && view.freeBytes >= 8 * room.reserveBytes
         guard waits(numbers) else {
             pacing.nothingWaits()
             return nil
         }
-        guard pacing.mustCommit(bytes: Self.waitingBytes(numbers), isUrgent: urgentThrough != nil, now: now) else {
+        guard pacing.mustCommit(bytes: waitingBytes(numbers), isUrgent: urgentThrough != nil, now: now) else {
             return nil
         }
         if hasRoom(for: numbers.unpersistedBytes, view) {
@@ -156,12 +157,12 @@ package struct StoreTurn {
         }
         if commit.usesLastReserve || !foundRoom { return pacing.postponed(now: end) }
         let numbers = store.numbers()
-        pacing.committed(from: start, to: end, bytes: Self.waitingBytes(numbers))
+        pacing.committed(from: start, to: end, bytes: waitingBytes(numbers))
         if !waits(numbers) { pacing.nothingWaits() }
     }
 
     private func waits(_ numbers: StoreNumbers) -> Bool {
-        numbers.persistedIndex != numbers.appliedIndex || hasRemovals(numbers)
+        numbers.persistedIndex != numbers.appliedIndex || hasRemovals(numbers) || writer.hasCatalogWork
     }
 
     private func isUrgentDone(_ numbers: StoreNumbers) -> Bool {
@@ -171,8 +172,9 @@ package struct StoreTurn {
 
     private func hasRemovals(_ numbers: StoreNumbers) -> Bool { numbers.pendingDeletions > 0 || writer.hasUnfinished }
 
-    private static func waitingBytes(_ numbers: StoreNumbers) -> Int {
+    private func waitingBytes(_ numbers: StoreNumbers) -> Int {
         numbers.unpersistedBytes + numbers.pendingDeletions * CommitPacing.removalBytes
+            + (writer.hasCatalogWork ? CommitPacing.commitBytes : 0)
     }
 
     // MARK: Room

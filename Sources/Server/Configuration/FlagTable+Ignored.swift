@@ -51,7 +51,7 @@ extension FlagTable {
 
     private static let checks =
         Flag.ignored("members always compare their states", ["corrupt-check-time", "experimental-corrupt-check-time"])
-        + Flag.ignored("every record is checked at start", switches: ["experimental-initial-corrupt-check"])
+        + Flag.ignored("every record is checked before use", switches: ["experimental-initial-corrupt-check"])
         + Flag.ignored(
             "remaining times of leases are always kept",
             switches: ["experimental-enable-lease-checkpoint", "experimental-enable-lease-checkpoint-persist"])

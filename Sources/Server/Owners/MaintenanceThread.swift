@@ -31,7 +31,7 @@ final class MaintenanceThread {
         do throws(StoreError) {
             let reader = try store.makeReader()
             var jobs: [MaintenanceJob] = []
-            var pacing = ScrubPacing(now: clock.now())
+            var pacing = ScrubPacing(now: clock.now(), isVerified: store.opening.isVerified)
             var trimming = HeapTrimPacing(now: clock.now())
             while inbox.takeAll(into: &jobs, waiting: patience(pacing, trimming)) {
                 for job in jobs { try job.run(reader) }

@@ -37,6 +37,7 @@ enum Bootstrap {
         options.advancesFirstElection = configuration.initialElectionTickAdvance
         options.forceNewCluster = configuration.forceNewCluster
         options.store.hashesCompactions = true
+        options.store.verifiedAtOpeningBytesMax = 32 << 20
         options.replica.firstContext = WallClock.nanoseconds()
         options.replica.nonce = .random(in: 1...UInt64.max)
         // Equal to the timeout of clients' requests.

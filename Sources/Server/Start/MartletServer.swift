@@ -197,7 +197,11 @@ package final class MartletServer: Sendable {
                 "stored-index": "\(core.recovery.storedIndex.rawValue)",
                 "replayed-entries": "\(core.recovery.replayedEntries)",
                 "revision": "\(core.store.currentRevision)",
+                "scanned-records": "\(core.store.opening.scannedVersions)",
             ])
+        if let fault = core.store.opening.catalogFault {
+            logger.warning("read all records because the store's catalog is unusable", metadata: ["reason": "\(fault)"])
+        }
         warnOfOtherMembers(core, configuration, logger)
         if core.recovery.tornBytes > 0 {
             logger.warning("cut off the torn tail of the log", metadata: ["bytes": "\(core.recovery.tornBytes)"])

@@ -73,6 +73,8 @@ struct StoreDirectory {
             try SnapshotInstall.removeLeftover(in: store, fileSystem)
             var options = LMDBOptions()
             options.isSyncOff = configuration.unsafeNoFsync
+            options.defersPageCheck = true
+            options.addsCatalog = true
             let backend = try LMDBBackend.open(path: store + "/" + SnapshotInstall.storeFileName, options: options)
             try fileSystem.syncDirectory(store)
             let image = try backend.makeReader()

@@ -22,6 +22,7 @@ final class LateIndexBackend: Backend, @unchecked Sendable {
 
     func makeReader() throws(StoreError) -> any BackendReader { try backend.makeReader() }
     var sizes: BackendSizes { backend.sizes }
+    var catalog: Catalog { backend.catalog }
     var path: String { backend.path }
     func close() { backend.close() }
 }

@@ -164,7 +164,7 @@ package final class MemberDriver {
         persister = StoreTurn(
             store: core.store, writer: core.backendWriter, room: options.room, commitDelay: options.commitDelay,
             fault: bug == .keepDiskFull ? .staysFull : nil)
-        scrubbing = ScrubPacing(now: now, passPeriod: options.scrubPeriod)
+        scrubbing = ScrubPacing(now: now, isVerified: core.store.opening.isVerified, passPeriod: options.scrubPeriod)
         comparison = StateComparison(ignoresDifferences: bug == .ignoreDifferences)
     }
 

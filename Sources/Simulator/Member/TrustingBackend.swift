@@ -21,6 +21,7 @@ final class TrustingBackend: Backend, @unchecked Sendable {
     func commit(_ batch: PersistBatch) throws(StoreError) { try backend.commit(batch) }
     func makeReader() throws(StoreError) -> any BackendReader { Reader(try backend.makeReader(), flipped) }
     var sizes: BackendSizes { backend.sizes }
+    var catalog: Catalog { backend.catalog }
     var path: String { backend.path }
     func close() { backend.close() }
 
@@ -59,6 +60,9 @@ final class TrustingBackend: Backend, @unchecked Sendable {
         func seek(_ revision: Revision) throws(StoreError) -> StoredRecord? { trusted(try reader.seek(revision)) }
         func next() throws(StoreError) -> StoredRecord? { trusted(try reader.next()) }
         func recordCount() throws(StoreError) -> Int { try reader.recordCount() }
+        func scanCatalog(from revision: Revision, _ body: (CatalogBlock) -> Bool) throws(StoreError) {
+            try reader.scanCatalog(from: revision, body)
+        }
         func meta(_ key: Bytes) throws(StoreError) -> Bytes? { try reader.meta(key) }
         func allMeta() throws(StoreError) -> [(key: Bytes, value: Bytes)] { try reader.allMeta() }
     }

@@ -166,15 +166,18 @@ extension Simulation {
     }
 
     /// Checks a process that has started. It must have found any damage that is certain to be detectable.
-    func checkDamage(_ machine: Machine) throws(Violation) {
+    func checkDamage(_ machine: Machine, _ opening: StoreOpening) throws(Violation) {
         if let damage = machine.logDamage, damage.isProven {
             throw Violation(
                 "damage", "member \(machine.id.rawValue) starts although a bit of \(damage.path) has flipped")
         }
         machine.logDamage = nil
-        // The start verifies every record. A damaged record was therefore removed by a compaction, or replaced with the
-        // store.
-        if options.bug != .trustRecords { machine.isRecordFlipped = false }
+        let mayBeBehind = options.fillsDisks || options.flipsRecordBits
+        if !options.damagesCatalogs, opening.catalogFault != nil || opening.scannedVersions > 0 && !mayBeBehind {
+            throw Violation("catalog", "member \(machine.id.rawValue) does not start from its catalog: \(opening)")
+        }
+        // If every record is sound, the damaged one was removed by a compaction, or replaced with the store.
+        if opening.isVerified, options.bug != .trustRecords { machine.isRecordFlipped = false }
     }
 
     // MARK: Probes
@@ -184,6 +187,8 @@ extension Simulation {
         queue.add(.probe(member: machine.index), at: now + Duration.second)
         guard machine.status == .running, let driver = machine.driver, isMember(machine) else { return }
         if damageRandom.chance(oneIn: 16) { driver.wantsSpace = true }
+        // A member repairs its catalog by itself, so any number of them may be damaged.
+        if options.damagesCatalogs, damageRandom.chance(oneIn: 4) { machine.backend.damageCatalog(&damageRandom) }
         let marks = driver.ownMarks
         for other in machines where other !== machine && other.status == .running {
             guard !network.isCut(from: machine.index, to: other.index), isMember(other), let hearer = other.driver

@@ -52,7 +52,7 @@ extension Simulation {
                 machine.id, term: raft.term, vote: raft.vote, firstIndex: raft.firstIndex, lastIndex: raft.lastIndex,
                 logTerm: { raft.logTerm(at: $0) })
         }
-        try checkDamage(machine)
+        try checkDamage(machine, core.store.opening)
         try checkState(machine, core, withDigest: true)
     }
 
@@ -87,6 +87,10 @@ extension Simulation {
         }
         machine.isHarmed = false
         counters.diskStops += 1
+        // A large store finds its damage only after each start. The operator reads the reason after some of them.
+        if options.actsLarge, isRefusal(of: machine, reason), damageRandom.chance(oneIn: 2) {
+            return breakDown(machine)
+        }
         kill(
             machine, losesPower: options.losesPower && random.chance(oneIn: 2),
             delay: time(20_000_000..<2_000_000_000))

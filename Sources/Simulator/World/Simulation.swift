@@ -100,6 +100,11 @@ package final class Simulation {
             core.store.tailBytesMax = options.tailBytesMax
             core.store.markBytesMin = options.markBytesMin
             core.store.hashesCompactions = true
+            if options.actsLarge {
+                core.store.verifiedAtOpeningBytesMax = 0
+                core.store.batchDeletionsMax = 40
+                core.store.largeDeletionKeysMin = 2
+            }
             if options.generation < 5 || options.bug == .reuseTerms { core.firstTermStepMax = 1 }
             core.replica.recentEntriesBytesMax = [0, 2000, 32 << 20][random.next(in: 0..<3)]
             core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]

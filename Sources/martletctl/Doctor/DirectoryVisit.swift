@@ -101,6 +101,13 @@ struct DirectoryVisit {
                 remedy: "Add it again, and start it with an empty data directory:",
                 command: "martletctl member add NAME --learner --peer-urls URL")
         }
+        if let fault = store.opening.catalogFault {
+            examination.add(
+                .warning, "unusable-catalog", "The store's catalog cannot be used: \(fault).",
+                why: "No data is lost, but the start reads all records. The disk may be failing.",
+                remedy: "Start the member, which writes the catalog again. If this finding stays, replace the member:",
+                command: "martletctl member remove \(identity.memberID)")
+        }
         examination.checkData()
         verdict.findings = examination.findings
         verdict.subject =

@@ -48,6 +48,16 @@ private struct ScrubModel {
         #expect(model.wakeUps <= (model.passes.count + 1) * steps)
     }
 
+    @Test("A store that the start has not verified is read at once, and faster")
+    func firstPass() {
+        var model = ScrubModel(steps: 100_000)
+        model.pacing = ScrubPacing(now: 0, isVerified: false)
+        model.run(hours: 1)
+        #expect(model.passes.first == ScrubPacing.firstPassDelay && model.wakeUps == model.steps + 1)
+        model.run(hours: 7)
+        #expect(model.passes.count == 2 && model.pacing.cursor != nil)
+    }
+
     @Test("A large store is read without pauses between passes, in a tenth of the time")
     func largeStore() {
         // These steps take seven hours in total.

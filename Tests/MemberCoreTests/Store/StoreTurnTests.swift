@@ -63,6 +63,18 @@ private struct StoreRun {
         #expect(run.isPersisted && run.commits == 2)
     }
 
+    @Test("A catalog that is behind catches up without writes, once the disk has room to spare")
+    func catalog() throws {
+        var run = try StoreRun()
+        run.view.freeBytes = 40 << 20
+        try run.apply(run.fixture.put())
+        try run.run(milliseconds: 5000)
+        #expect(run.isPersisted && run.commits == 1)
+        run.view.freeBytes = 1 << 30
+        try run.run(milliseconds: 5000)
+        #expect(run.commits == 2)
+    }
+
     @Test("A full disk is reported once, and small commits continue in the reserve")
     func fullDisk() throws {
         var run = try StoreRun()
