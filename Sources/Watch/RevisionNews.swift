@@ -37,7 +37,7 @@ package struct RevisionNews {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         if revision - before <= Self.examinedEventsMax,
             let revisions = store.tailEvents(after: before, through: revision, maxBytes: .max),
-            revisions.reduce(0, { $0 + $1.events.count }) <= Self.examinedEventsMax
+            revisions.reduce(0, { $0 + $1.count }) <= Self.examinedEventsMax
         {
             for one in revisions { skippedBytes += one.events.reduce(0) { $0 + $1.footprintBytes } }
             examined = revisions
