@@ -111,7 +111,9 @@ $(REFERENCE)/etcd:
 	@./scripts/reference $(ETCD_VERSION) $(REFERENCE)
 
 BENCH = $(RELEASE)/martlet-bench
-BENCHED := --martlet $(RELEASE)/martlet --etcd $(REFERENCE)/etcd --work .build/bench
+# ETCD=PATH compares with another server.
+ETCD := $(REFERENCE)/etcd
+BENCHED := --martlet $(RELEASE)/martlet --etcd $(ETCD) --work .build/bench
 
 bench-program:
 	$(BUILD) martlet-bench

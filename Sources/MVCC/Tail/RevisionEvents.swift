@@ -56,6 +56,9 @@ package struct RevisionEvents: Sendable, Equatable {
     @inline(__always)
     func record(sub: UInt32) -> Bytes { encoded[Int(sub) - deletedCount(before: Int(sub))].record }
 
+    /// The record of the only event, if that is a put.
+    var soleRecord: Bytes? { deletions == nil && encoded.count == 1 && !encoded[0].isDelete ? encoded[0].record : nil }
+
     mutating func append(_ deletion: LargeDeletion) { deletions = (deletions ?? []) + [deletion] }
 
     /// The number of events in the large deletions that end before a sub revision.

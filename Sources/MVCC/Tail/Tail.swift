@@ -13,6 +13,8 @@ struct Tail: ~Copyable {
     }
 
     private var entries = Deque<Entry>()
+    /// For each entry, its record if the revision is a single put. A read finds it here with one cache miss less.
+    private var soleRecords = Deque<Bytes?>()
     /// The main revision of the oldest entry. If the tail is empty, that of the next entry.
     private(set) var first: Int64
     /// The total memory use of all entries.
@@ -27,6 +29,7 @@ struct Tail: ~Copyable {
     mutating func append(_ revision: RevisionEvents, footprintBytes: Int) {
         invariant(revision.main == next, "revision \(revision.main) does not follow \(next - 1)")
         entries.append(Entry(revision: revision, footprintBytes: footprintBytes))
+        soleRecords.append(revision.soleRecord)
         bytes += footprintBytes
     }
 
@@ -45,12 +48,13 @@ struct Tail: ~Copyable {
     @inline(__always)
     func record(main: Int64, sub: UInt32) -> Bytes? {
         guard main >= first else { return nil }
-        return entries[Int(main - first)].revision.record(sub: sub)
+        return soleRecords[Int(main - first)] ?? entries[Int(main - first)].revision.record(sub: sub)
     }
 
     /// Removes and returns the oldest entry. The caller releases it after the lock, because freeing memory takes time.
     mutating func removeFirst() -> RevisionEvents {
         let entry = entries.removeFirst()
+        soleRecords.removeFirst()
         first += 1
         bytes -= entry.footprintBytes
         return entry.revision
