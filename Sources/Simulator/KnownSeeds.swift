@@ -41,4 +41,7 @@ package let knownSeeds: [KnownSeed] = [
     KnownSeed(
         seed: 14_533, steps: 12_000, members: nil, generation: 6,
         what: "the checker did not allow an isolated member to campaign when a restart had made it the sole voter"),
+    KnownSeed(
+        seed: 673, steps: 12_000, members: nil, generation: 7,
+        what: "the simulator expected a torn sync mark to prove that a log was cut"),
 ]

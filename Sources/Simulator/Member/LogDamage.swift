@@ -79,6 +79,9 @@ struct LogZones {
         guard let segment = segments.last,
             let mark = fileSystem.contents(of: parentDirectory(of: segment.path) + "/synced.mark"), mark.count == 64
         else { return nil }
+        // A mark that a failed write has torn proves nothing.
+        let checksum = mark[..<60].withUnsafeBytes { CRC32C.checksum($0) }
+        guard Int(checksum) == Self.number(mark, 60) else { return nil }
         // The mark and the file's name both have the segment's sequence number.
         let name = segment.path.split(separator: "/").last ?? ""
         guard Int(name.prefix(16), radix: 16) == Self.number(mark, 16) else { return nil }
