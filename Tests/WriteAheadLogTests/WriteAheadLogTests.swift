@@ -155,7 +155,9 @@ import WriteAheadLog
 
     @Test("A batch is one write, and a sync is one sync and the write of its mark")
     func countsOperations() throws {
-        let log = try makeLog(fileSystem, WALOptions(segmentBytes: 1 << 20))
+        var options = WALOptions(segmentBytes: 1 << 20)
+        options.zeroedAheadBytes = 0
+        let log = try makeLog(fileSystem, options)
         let writes = fileSystem.operationCount(of: .write)
         let syncs = fileSystem.operationCount(of: .sync)
         try log.append((1...100).map { testEntry($0) }, hardState: HardState(term: Term(1), commit: LogIndex(100)))
