@@ -22,7 +22,8 @@ export SWIFT_DETERMINISTIC_HASHING := 1
 # SMALL lets the linker drop unused functions and symbols. Line tables suffice for backtraces and profiles.
 SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables-only -function-sections -internalize-at-link)) \
     $(addprefix -Xlinker ,--no-export-dynamic --build-id=sha1 -z pack-relative-relocs)
-BUILD := swift build -c release --static-swift-stdlib $(SMALL) --product
+# With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
+BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) --product
 
 run: libraries
 	$(BUILD) martlet
