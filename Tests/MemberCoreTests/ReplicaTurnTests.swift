@@ -17,6 +17,19 @@ import Testing
         #expect(try #require(world.leader?.driver?.raft.term) > #require(term))
     }
 
+    @Test("A stopping leader passes over a member that has just stopped", arguments: 0..<4)
+    func passesOverStopped(place: Int) throws {
+        let world = try ClusterWorld(seed: 1, count: 5)
+        let leader = try world.elect()
+        try world.tick(2)
+        let stopped = world.nodes.filter { $0 !== leader }[place]
+        let id = try #require(stopped.driver?.core.replica.id)
+        world.crash(stopped)
+        leader.driver?.deliver(.disconnected(id))
+        leader.driver?.isStopping = true
+        try world.wait(ticksMax: 5, "another member leads") { world.leader.map { $0 !== leader } ?? false }
+    }
+
     @Test("Elections without a result do not restart the time without a leader", arguments: 0..<5 as Range<UInt64>)
     func leaderlessSince(seed: UInt64) throws {
         let world = try ClusterWorld(seed: seed, count: 5) { $0.preVote = false }

@@ -22,7 +22,11 @@ extension ReplicaTurn {
     }
 
     private func handOverToStop(into actions: inout ReplicaActions) {
-        let successor = replica.transferCandidate
+        // A member that has just stopped still counts as active, but is no longer replicated to.
+        let reachable = replica.progress.filter { member, progress in
+            member != replica.id && !progress.isLearner && progress.recentlyActive && progress.state == .replicate
+        }
+        let successor = reachable.max { $0.progress.match < $1.progress.match }?.member ?? replica.transferCandidate
         guard replica.transferTarget == .none, successor != .none else { return }
         actions.notes.append(.handsOverToStop(to: successor))
         replica.handle(.transferLeadership(to: successor))
