@@ -11,6 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
+static const char *marker_path;
+
 // A line of /proc/self/maps: START-END PERMISSIONS OFFSET DEVICE INODE PATH.
 struct map_line {
     char text[4096 + 128];
@@ -62,6 +64,7 @@ static void name_file(uintptr_t address) {
             const char *path = path_at(&line, address);
             line.count = 0;
             if (path == NULL) continue;
+            if (marker_path != NULL) (void)open(marker_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
             static const char before[] = "martlet: fatal: the file ";
             static const char after[] =
                 " was cut off or cannot be read while it is in use: check the disk, then start again; if the file is "
@@ -87,7 +90,8 @@ static void handle_bus_error(int number, siginfo_t *info, void *context) {
     signal(number, SIG_DFL);
 }
 
-void martlet_name_files_in_faults(void) {
+void martlet_name_files_in_faults(const char *marker) {
+    marker_path = strdup(marker);
     struct sigaction action;
     memset(&action, 0, sizeof action);
     action.sa_sigaction = handle_bus_error;

@@ -173,6 +173,18 @@ class StoppedMembers(DoctorCase):
         self.damage("store/data.mdb")
         self.says(self.member, "CRITICAL: The store is damaged: revision 3: *", "* restore BACKUP *", self.flag)
 
+    def test_unusable_catalog(self):
+        # In the catalog the revision follows the key. In a record a tag does.
+        store = self.member.directory / "store/data.mdb"
+        store.write_bytes(store.read_bytes().replace(b"/needle\x03", b"/noodle\x03"))
+        self.says(self.member, "WARNING: The store's catalog cannot be used: its block at revision * is damaged.",
+                  "martletctl member remove *", self.flag)
+        self.assertEqual(self.rules(self.member, self.flag), {"unusable-catalog"})
+        self.member.start()
+        eventually(lambda: self.member.ctl("put", "after", "repair"))
+        self.member.stop()
+        self.assertEqual(self.rules(self.member, self.flag), set())
+
     def test_log_in_another_place(self):
         (self.member.directory / "wal").rename(self.member.directory / "moved")
         self.assertIn("name a separate log with --wal-dir", martletctl("doctor", self.flag).stderr)

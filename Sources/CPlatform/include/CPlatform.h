@@ -70,8 +70,8 @@ uintptr_t martlet_thread(void);
 uint64_t martlet_monotonic_nanoseconds(void);
 
 /// When a mapped file turns out to be cut off or unreadable, from now on the process ends with exit code 1 and a line on
-/// standard error that names the file, instead of a bare SIGBUS (faults.c).
-void martlet_name_files_in_faults(void);
+/// standard error that names the file, instead of a bare SIGBUS (faults.c). It creates the file `marker` first.
+void martlet_name_files_in_faults(const char *marker);
 
 /// The process's arguments as the kernel passed them, the program's name first (arguments.c).
 int martlet_argument_count(void);

@@ -5,11 +5,10 @@ import Synchronization
 /// Handles assertions that fail in LMDB because the file is damaged. LMDB alone would end the process without the
 /// file's name.
 package enum LMDBDamage {
-    private static let handler = Mutex<(@Sendable (String) -> Never)?>(nil)
+    private static let handler = Mutex<(@Sendable (StoreError) -> Never)?>(nil)
 
-    /// Sets the function that ends the process. Its argument is a message with the file's name. Without it, the process
-    /// traps with that message.
-    package static func handle(_ end: @escaping @Sendable (String) -> Never) { handler.withLock { $0 = end } }
+    /// Sets the function that ends the process. Its argument names the file. Without the function, the process traps.
+    package static func handle(_ end: @escaping @Sendable (StoreError) -> Never) { handler.withLock { $0 = end } }
 
     /// LMDB calls this on the thread that found the damage. The function must not return.
     static func found(in environment: OpaquePointer?, _ assertion: UnsafePointer<CChar>?) -> Never {
@@ -17,7 +16,7 @@ package enum LMDBDamage {
         if mdb_env_get_path(environment, &path) != 0 { path = nil }
         let detail = "LMDB: " + (assertion.map { String(cString: $0) } ?? "an assertion failed")
         let error = StoreError.corrupted(revision: nil, detail: detail, file: path.map { String(cString: $0) })
-        if let end = handler.withLock({ $0 }) { end("\(error)") }
+        if let end = handler.withLock({ $0 }) { end(error) }
         invariantFailed("\(error)")
     }
 }

@@ -69,7 +69,7 @@ final class ApplyThread {
         do throws(StoreError) {
             try turn.step(items, now: now, view: view, into: &actions)
         } catch {
-            failStop("applying after entry \(store.appliedIndex.rawValue): \(error)")
+            failStop("applying after entry \(store.appliedIndex.rawValue)", error)
         }
         tellOwners()
         deliver()

@@ -81,7 +81,7 @@ final class BackendThread {
             turn.committed(commit, from: start, to: end, foundRoom: true)
             if let index { inboxes.tellReplica(.persisted(through: index)) }
         } catch {
-            guard error == .noSpace else { failStop("persisting the store: \(error)") }
+            guard error == .noSpace else { failStop("persisting the store", error) }
             turn.committed(commit, from: start, to: clock.now(), foundRoom: false)
         }
         return true
@@ -106,7 +106,7 @@ final class BackendThread {
         let start = clock.now()
         guard var pass = turn.nextSlice(view, now: start) else { return }
         do throws(StoreError) { try writer.releaseSpace(&pass) } catch {
-            guard error == .noSpace else { failStop("returning disk space: \(error)") }
+            guard error == .noSpace else { failStop("returning disk space", error) }
             return turn.sliceFoundNoRoom()
         }
         guard let result = turn.finishedSlice(pass, self.view, from: start, to: clock.now()) else { return }

@@ -4,16 +4,24 @@ package import MVCC
 package struct FailStop: Sendable {
     private let logFormat: ServerConfiguration.LogFormat
     private let log: LogQueue
+    private let marker: DamageMarker
 
-    package init(logFormat: ServerConfiguration.LogFormat, log: LogQueue) {
-        self.logFormat = logFormat
+    package init(_ configuration: ServerConfiguration, log: LogQueue) {
+        logFormat = configuration.logFormat
         self.log = log
+        marker = DamageMarker(configuration)
     }
 
     package func callAsFunction(_ reason: String) -> Never {
         ProcessControl.stop(reason: reason, format: logFormat, log: log)
     }
 
+    /// Stops the process because the store has failed during `activity`. Damage makes the next start verify the store.
+    package func callAsFunction(_ activity: String, _ error: StoreError) -> Never {
+        if case .corrupted = error { marker.set() }
+        self("\(activity): \(error)")
+    }
+
     /// Stops the process because the store cannot be read.
-    package func reading(_ error: StoreError) -> Never { self("reading the store: \(error)") }
+    package func reading(_ error: StoreError) -> Never { self("reading the store", error) }
 }

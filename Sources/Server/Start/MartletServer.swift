@@ -121,12 +121,17 @@ package final class MartletServer: Sendable {
         let peerTLS = try PeerSide.security(configuration, logger: logger)
         let backups = try BackupThread(configuration.backup, logger: logger)
         try await EtcdTakeover.run(configuration, logger: logger)
-        let directory = try StoreDirectory.open(configuration)
-        let options = try await Bootstrap.options(
+        let marker = DamageMarker(configuration)
+        let wasDamaged = marker.isSet
+        if wasDamaged { logger.warning("verifying the whole store, because an earlier run found damage in it") }
+        let directory = try StoreDirectory.open(configuration, checksAllPages: wasDamaged)
+        var options = try await Bootstrap.options(
             configuration, isEmpty: directory.isEmpty, tls: peerTLS, group: group, logger: logger)
+        if wasDamaged { options.store.verifiedAtOpeningBytesMax = .max }
         for note in directory.notes { logger.warning("\(note)") }
         let core = try MemberParts.open(
             options, fileSystem: SystemFileSystem(), backend: directory.backend, random: &random)
+        if wasDamaged { marker.clear() }
         DirectorySwitch.keepEtcdOut(of: configuration.effectiveDataDirectory)
         report(core, configuration, logger)
 
@@ -136,7 +141,7 @@ package final class MartletServer: Sendable {
         let status = MemberStatus(applied: AppliedStatus(AppliedView(stateMachine)))
         let inboxes = Inboxes(loops: group.makeIterator().map { LoopInbox(eventLoop: $0) })
         let metrics = ServerMetrics()
-        let failStop = FailStop(logFormat: configuration.logFormat, log: logQueue)
+        let failStop = FailStop(configuration, log: logQueue)
         let alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
         let consistency = ConsistencyCheck(
             stateMachine: stateMachine, raft: status.raft, alarms: alarms, logger: logger)

@@ -19,8 +19,8 @@ package enum ServerMain {
             ProcessControl.stop(reason: "--log-outputs: \(error)", format: configuration.logFormat)
         }
         _ = WorkerThread.start("martlet-logs") { queue.run() }
-        martlet_name_files_in_faults()
-        LMDBDamage.handle { ProcessControl.stop(reason: $0, format: configuration.logFormat, log: queue) }
+        martlet_name_files_in_faults(DamageMarker(configuration).path)
+        LMDBDamage.handle { FailStop(configuration, log: queue).reading($0) }
         TaskThreads.start()
         let (ends, life) = AsyncStream<LifeEnd>.makeStream()
         let isRunning = RunningFlag()

@@ -60,8 +60,9 @@ struct StoreDirectory {
 
     /// Opens the backend in a directory that is locked.
     ///
+    /// - Parameter checksAllPages: checks the pages of records now, instead of before their first use.
     /// - Throws: `StartError`.
-    static func open(_ configuration: ServerConfiguration) throws(StartError) -> StoreDirectory {
+    static func open(_ configuration: ServerConfiguration, checksAllPages: Bool) throws(StartError) -> StoreDirectory {
         let fileSystem = SystemFileSystem()
         let store = storePath(configuration)
         try DataDirectoryRestore.checkFinished(in: configuration.effectiveDataDirectory, fileSystem)
@@ -73,7 +74,7 @@ struct StoreDirectory {
             try SnapshotInstall.removeLeftover(in: store, fileSystem)
             var options = LMDBOptions()
             options.isSyncOff = configuration.unsafeNoFsync
-            options.defersPageCheck = true
+            options.defersPageCheck = !checksAllPages
             options.addsCatalog = true
             let backend = try LMDBBackend.open(path: store + "/" + SnapshotInstall.storeFileName, options: options)
             try fileSystem.syncDirectory(store)

@@ -49,6 +49,40 @@ extension ServerTests {
             await server.discard()
         }
 
+        @Test("a large store is refused after its damage was found, until it is sound again")
+        func largeDamagedStore() async throws {
+            let server = try await TestServer.started()
+            let client = try server.client()
+            let needle = String(repeating: "needle", count: 2000)
+            try await client.put("first", needle)
+            for number in 0..<33 { try await client.put("key\(number)", String(repeating: "v", count: 1 << 20)) }
+            await client.close()
+            await server.terminate()
+            let store = server.folder.path("data/store/data.mdb")
+            let file = try #require(FileHandle(forUpdatingAtPath: store))
+            let offset = try #require(try file.readToEnd()?.range(of: Data(needle.utf8))).lowerBound
+            func overwrite(with text: String) throws {
+                try file.seek(toOffset: UInt64(offset))
+                try file.write(contentsOf: Data(text.utf8))
+            }
+            try overwrite(with: "noodle")
+            for isKnown in [false, true, true] {
+                try server.launch()
+                #expect(await server.waitForEnd(within: .seconds(60)) == 1)
+                let log = try #require(server.logText.components(separatedBy: "starting Martlet").last)
+                #expect(log.contains("the data file \(store) is damaged: record of revision 2.0"), "\(log)")
+                #expect(log.contains("opened the data directory") == !isKnown, "\(log)")
+            }
+            try overwrite(with: "needle")
+            try file.close()
+            try await server.start()
+            let again = try server.client()
+            #expect(try await again.get("first").kvs.first?.value == Data(needle.utf8))
+            #expect(try files(server, "store", "damaged").isEmpty)
+            await again.close()
+            await server.discard()
+        }
+
         @Test("the error for a store that is truncated while in use names the file")
         func cutStore() async throws {
             let server = try await TestServer.started()
@@ -67,6 +101,7 @@ extension ServerTests {
             #expect(await server.waitForEnd(within: .seconds(30)) == 1)
             // The path comes from the system and has no double slashes.
             #expect(server.logText.contains("/data/store/data.mdb was cut off"), "\(server.logTail)")
+            #expect(try files(server, "store", "damaged").count == 1)
             try server.launch()
             #expect(await server.waitForEnd(within: .seconds(60)) == 1)
             #expect(server.logText.contains("the data file \(store) is damaged"), "\(server.logTail)")

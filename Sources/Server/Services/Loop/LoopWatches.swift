@@ -33,7 +33,7 @@ final class LoopWatches {
     }
 
     private func turn() {
-        do throws(StoreError) { try hub.turn() } catch { failStop("reading history: \(error)") }
+        do throws(StoreError) { try hub.turn() } catch { failStop("reading history", error) }
     }
 
     var counters: WatchCounters { hub.counters }
