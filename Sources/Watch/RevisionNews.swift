@@ -15,6 +15,8 @@ package struct RevisionNews {
     /// The newest revision at the last `update`.
     package private(set) var revision: Int64
     private var compactRevision: Int64
+    /// The revision before those of the last `update`; nil once they are examined.
+    private var unexaminedAfter: Int64?
     private var examined: [RevisionEvents] = []
     private var concernsAll = false
     private var skippedBytes = 0
@@ -27,14 +29,25 @@ package struct RevisionNews {
         compactRevision = store.compactRevision
     }
 
-    /// Looks at the revisions that were published since the last call.
+    /// Notes the revisions that were published since the last call.
     package mutating func update() {
-        let (before, compactedBefore) = (revision, compactRevision)
-        (revision, compactRevision) = (store.currentRevision, store.compactRevision)
+        unexaminedAfter = exchange(&revision, with: store.currentRevision)
         examined = []
+        atomicMemoryFence(ordering: .sequentiallyConsistent)
+    }
+
+    /// Returns whether a hub must be told of the revisions of the last `update`.
+    package mutating func concerns(_ hub: WatchInterest) -> Bool {
+        if hub.isEmpty { return false }
+        if let before = unexaminedAfter.take() { examine(after: before) }
+        return concernsAll || examined.contains { $0.events.contains { $0.withKey(hub.mayContain) } }
+    }
+
+    /// Takes the store's lock, so it runs only if a hub has watchers.
+    private mutating func examine(after before: Int64) {
+        let compactedBefore = exchange(&compactRevision, with: store.compactRevision)
         concernsAll = compactRevision != compactedBefore
         if revision == before { return }
-        atomicMemoryFence(ordering: .sequentiallyConsistent)
         if revision - before <= Self.examinedEventsMax,
             let revisions = store.tailEvents(after: before, through: revision, maxBytes: .max),
             revisions.reduce(0, { $0 + $1.count }) <= Self.examinedEventsMax
@@ -45,11 +58,5 @@ package struct RevisionNews {
         }
         concernsAll = true
         skippedBytes = 0
-    }
-
-    /// Returns whether a hub must be told of the revisions of the last `update`.
-    package func concerns(_ hub: WatchInterest) -> Bool {
-        if hub.isEmpty { return false }
-        return concernsAll || examined.contains { $0.events.contains { $0.withKey(hub.mayContain) } }
     }
 }

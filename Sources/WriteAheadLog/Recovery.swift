@@ -4,11 +4,6 @@ import Primitives
 /// Opens a log: reads every segment once, tells a torn tail from damage, and repairs the torn tail. WriteAheadLog.swift
 /// describes which damage it detects.
 struct Recovery {
-    enum Failure: Error {
-        case refused(WALError)
-        case io(IOError)
-    }
-
     private let directory: String
     private let fileSystem: any FileSystem
     /// Recovery returns only the entries after this index.
@@ -37,7 +32,10 @@ struct Recovery {
     }
 
     /// Reads and checks all segments without changing them.
-    mutating func examine(expecting: WALMetadata?) throws(Failure) -> WALExamination {
+    mutating func examine(expecting: WALMetadata?) throws(WALError) -> WALExamination {
+        guard try WriteAheadLog.exists(in: directory, fileSystem) else {
+            throw refuse(.notFound, "the directory holds no log", directory)
+        }
         mark = try io { () throws(IOError) in try SyncMark.read(in: directory, fileSystem) }
         for name in try segmentNames() {
             let (segment, checksum) = try openSegment(name, expecting: expecting)
@@ -57,16 +55,17 @@ struct Recovery {
         try checkMark(last)
         let reader = SegmentReader(last.file, size: last.size, salt: last.salt)
         var tail = TailExamination(reader, at: offset, isRecycled: last.header.isRecycled)
-        let tornBytes = try tail.run(last)
+        let damage = try io { () throws(IOError) in try tail.examine() }
+        if let damage { throw refuse(.corrupt, damage, last.path, offset) }
         try checkResult(last)
         return WALExamination(
             metadata: last.header.metadata, lastIndex: map.last, term: map.term(at: after),
-            entryCount: entries.count, tornBytes: tornBytes)
+            entryCount: entries.count, tornBytes: tail.tornBytes)
     }
 
     mutating func run(
         expecting: WALMetadata?
-    ) throws(Failure) -> (log: WriteAheadLog, recovered: WALRecovered) {
+    ) throws(WALError) -> (log: WriteAheadLog, recovered: WALRecovered) {
         let tornBytes = try examine(expecting: expecting).tornBytes
         let last = segments[segments.count - 1]
         try repair(last, tornBytes: tornBytes, SegmentReader(last.file, size: last.size, salt: last.salt))
@@ -83,7 +82,7 @@ struct Recovery {
 
     // MARK: Files
 
-    private func segmentNames() throws(Failure) -> [String] {
+    private func segmentNames() throws(WALError) -> [String] {
         let names = try io { () throws(IOError) in try fileSystem.list(directory) }.filter { $0.hasSuffix(".wal") }
         var expected: UInt64?
         for name in names {
@@ -100,7 +99,7 @@ struct Recovery {
 
     private func openSegment(
         _ name: String, expecting: WALMetadata?
-    ) throws(Failure) -> (segment: Segment, checksum: UInt32) {
+    ) throws(WALError) -> (segment: Segment, checksum: UInt32) {
         let path = path(name)
         let file = try io { () throws(IOError) in try fileSystem.open(path, .readWrite) }
         let size = try io { () throws(IOError) in try file.size() }
@@ -130,7 +129,7 @@ struct Recovery {
     }
 
     /// Checks that `next` continues the checksum chain and the entries of `last`.
-    private func checkLink(from last: Segment, to next: Segment) throws(Failure) {
+    private func checkLink(from last: Segment, to next: Segment) throws(WALError) {
         let header = next.header
         guard header.previous == chain, header.logSalt == last.header.logSalt else {
             throw refuse(
@@ -145,7 +144,7 @@ struct Recovery {
     // MARK: Records
 
     /// Reads the records of a segment up to the first one that does not continue the checksum chain.
-    private mutating func readRecords(of segment: Segment) throws(Failure) {
+    private mutating func readRecords(of segment: Segment) throws(WALError) {
         let reader = SegmentReader(segment.file, size: segment.size, salt: segment.salt, windowBytes: 1 << 20)
         offset = SegmentHeader.bytes
         syncedOffset = offset
@@ -165,7 +164,7 @@ struct Recovery {
 
     private mutating func apply(
         _ header: RecordHeader, _ body: UnsafeRawBufferPointer, in segment: Segment
-    ) throws(Failure) {
+    ) throws(WALError) {
         let isWellFormed =
             switch RecordType(rawValue: header.type) {
             case .entry: try applyEntry(header, body, in: segment)
@@ -194,7 +193,7 @@ struct Recovery {
 
     private mutating func applyEntry(
         _ header: RecordHeader, _ body: UnsafeRawBufferPointer, in segment: Segment
-    ) throws(Failure) -> Bool {
+    ) throws(WALError) -> Bool {
         guard body.count >= 16 else { return false }
         let index = LogIndex(body.number(at: 0))
         if index <= map.base, index > .zero, isBaseMovable {
@@ -230,7 +229,7 @@ struct Recovery {
 
     /// Checks that the segment has its original length. A segment gets its length before its name, so a crash never
     /// leaves a shorter one.
-    private func checkLength(of segment: Segment) throws(Failure) {
+    private func checkLength(of segment: Segment) throws(WALError) {
         let made = segment.header.size
         // Early versions did not store the length. Their segments are all a multiple of 4096 bytes long.
         guard segment.size < made || segment.size % 4096 != 0 else { return }
@@ -241,7 +240,7 @@ struct Recovery {
     }
 
     /// Checks that the log reaches as far as the sync mark says.
-    private func checkMark(_ last: Segment) throws(Failure) {
+    private func checkMark(_ last: Segment) throws(WALError) {
         guard let mark, mark.logSalt == last.header.logSalt else { return }
         if mark.sequence > last.header.sequence {
             throw refuse(
@@ -254,7 +253,7 @@ struct Recovery {
     }
 
     /// Checks that the record before the mark's offset is the one that was there when the mark was written.
-    private func checkMark(in segment: Segment) throws(Failure) {
+    private func checkMark(in segment: Segment) throws(WALError) {
         guard let mark, offset == mark.offset, mark.sequence == segment.header.sequence, chain != mark.chain,
             mark.logSalt == segment.header.logSalt
         else { return }
@@ -269,7 +268,7 @@ struct Recovery {
             ? "entry \(first) is lost" : "entries \(first) to \(mark.last.rawValue) are lost"
     }
 
-    private func checkResult(_ last: Segment) throws(Failure) {
+    private func checkResult(_ last: Segment) throws(WALError) {
         guard hardState.commit <= map.last else {
             throw refuse(
                 .corrupt, "entry \(hardState.commit.rawValue) was committed, but the log ends at \(map.last.rawValue)",
@@ -285,7 +284,7 @@ struct Recovery {
 
     /// Zeroes the torn tail, and writes the records after the last known sync again. A failed sync may have left those
     /// records in the page cache, marked as clean although they never reached the disk.
-    private func repair(_ last: Segment, tornBytes: Int, _ reader: SegmentReader) throws(Failure) {
+    private func repair(_ last: Segment, tornBytes: Int, _ reader: SegmentReader) throws(WALError) {
         try io { () throws(IOError) in
             var start = syncedOffset
             while start < offset {
@@ -296,22 +295,12 @@ struct Recovery {
                 try last.file.write(bytes, at: start)
                 start += count
             }
-            let end = offset + tornBytes
             if tornBytes >= RecordHeader.bytes {
                 // Zero the last byte of the torn header first. If the repair is interrupted later, the next recovery
                 // must not take the header for one that was written whole and damaged afterwards.
-                try Bytes([0]).withUnsafeBytes { (bytes) throws(IOError) in
-                    try last.file.write(bytes, at: offset + RecordHeader.bytes - 1)
-                }
+                try last.file.writeZeros(1, at: offset + RecordHeader.bytes - 1)
             }
-            let zeros = Bytes([UInt8](repeating: 0, count: min(tornBytes, 1 << 20)))
-            while start < end {
-                let count = min(1 << 20, end - start)
-                try zeros.withUnsafeBytes { bytes throws(IOError) in
-                    try last.file.write(UnsafeRawBufferPointer(rebasing: bytes[..<count]), at: start)
-                }
-                start += count
-            }
+            try last.file.writeZeros(tornBytes, at: offset)
             try last.file.syncData()
             // An earlier process may have died before it synced the directory.
             try fileSystem.syncDirectory(directory)
@@ -322,11 +311,13 @@ struct Recovery {
 
     private func path(_ name: String) -> String { "\(directory)/\(name)" }
 
-    private func io<Value>(_ body: () throws(IOError) -> Value) throws(Failure) -> Value {
-        do throws(IOError) { return try body() } catch { throw .io(error) }
+    private func io<Value>(_ body: () throws(IOError) -> Value) throws(WALError) -> Value {
+        do throws(IOError) { return try body() } catch {
+            throw WALError(.failed, "the log can not be read or repaired", file: directory, cause: error)
+        }
     }
 
-    private func refuse(_ code: WALError.Code, _ message: String, _ file: String, _ offset: Int? = nil) -> Failure {
-        .refused(WALError(code, message, file: file, offset: offset))
+    private func refuse(_ code: WALError.Code, _ message: String, _ file: String, _ offset: Int? = nil) -> WALError {
+        WALError(code, message, file: file, offset: offset)
     }
 }

@@ -21,17 +21,11 @@ struct TailExamination {
         writtenEnd = min(reader.file.writtenEnd, reader.size)
     }
 
-    /// Returns the length of the torn tail in bytes, or 0 if there is none. Throws `.corrupt` if synced records are
-    /// damaged.
-    mutating func run(_ segment: Segment) throws(Recovery.Failure) -> Int {
-        let damage: String?
-        do throws(IOError) { damage = try examine() } catch { throw .io(error) }
-        if let damage { throw .refused(WALError(.corrupt, damage, file: segment.path, offset: start)) }
-        return min(end, reader.size) - start
-    }
+    /// The length of the torn tail after `examine`, or 0 if there is none.
+    var tornBytes: Int { min(end, reader.size) - start }
 
     /// Returns the proof that the record at `start` was synced and damaged afterwards, or nil if there is no proof.
-    private mutating func examine() throws(IOError) -> String? {
+    mutating func examine() throws(IOError) -> String? {
         switch try reader.record(at: start) {
         case .valid: return "a record does not follow the one before it"
         case .brokenBody(let header):

@@ -40,6 +40,18 @@ package struct WALOptions: Hashable, Sendable {
     }
 }
 
+/// The result of `WriteAheadLog.examine`: the state of a log that can be opened.
+package struct WALExamination {
+    package let metadata: WALMetadata
+    package let lastIndex: LogIndex
+    /// The term of the entry at the given index, if the log knows it.
+    package let term: Term?
+    /// The number of entries after the given index.
+    package let entryCount: Int
+    /// The size of the torn tail that opening the log would remove.
+    package let tornBytes: Int
+}
+
 /// The result of `WriteAheadLog.open`.
 package struct WALRecovered: Sendable {
     package var metadata: WALMetadata

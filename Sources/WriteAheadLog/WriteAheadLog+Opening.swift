@@ -79,18 +79,15 @@ extension WriteAheadLog {
         in directory: String, _ fileSystem: any FileSystem, expecting: WALMetadata? = nil, after index: LogIndex,
         options: WALOptions = WALOptions()
     ) throws(WALError) -> (log: WriteAheadLog, recovered: WALRecovered) {
-        guard try exists(in: directory, fileSystem) else {
-            throw WALError(.notFound, "the directory holds no log", file: directory)
-        }
         var recovery = Recovery(directory, fileSystem, after: index, options: options)
-        do throws(Recovery.Failure) {
-            return try recovery.run(expecting: expecting)
-        } catch {
-            switch error {
-            case .refused(let error): throw error
-            case .io(let error):
-                throw WALError(.failed, "the log can not be read or repaired", file: directory, cause: error)
-            }
-        }
+        return try recovery.run(expecting: expecting)
+    }
+
+    /// Makes the checks of `open` and throws its errors, but changes no file.
+    package static func examine(
+        in directory: String, _ fileSystem: any FileSystem, after index: LogIndex
+    ) throws(WALError) -> WALExamination {
+        var recovery = Recovery(directory, fileSystem, after: index, options: WALOptions())
+        return try recovery.examine(expecting: nil)
     }
 }

@@ -115,7 +115,7 @@ extension WriteAheadLog {
                 // A file can have its length without its blocks, or with blocks that a failed sync lost. Reserve it
                 // again and write its last byte, so that the next sync makes it durable.
                 try file.preallocate(size)
-                try Bytes([0]).withUnsafeBytes { (bytes) throws(IOError) in try file.write(bytes, at: size - 1) }
+                try file.writeZeros(1, at: size - 1)
                 // The file may have been an old segment, so its content is not known to be zeros.
                 spare = Spare(file: file, size: size, writtenBytes: size, isRecycled: true)
             } else {
@@ -315,8 +315,12 @@ extension WriteAheadLog {
 }
 
 extension File {
-    fileprivate func writeZeros(_ count: Int, at offset: Int) throws(IOError) {
-        let zeros = Bytes([UInt8](repeating: 0, count: count))
-        try zeros.withUnsafeBytes { bytes throws(IOError) in try write(bytes, at: offset) }
+    /// Writes zeros, in pieces that limit the memory.
+    func writeZeros(_ count: Int, at offset: Int) throws(IOError) {
+        let pieceBytes = 1 << 20
+        for start in stride(from: 0, to: count, by: pieceBytes) {
+            let zeros = Bytes([UInt8](repeating: 0, count: min(pieceBytes, count - start)))
+            try zeros.withUnsafeBytes { bytes throws(IOError) in try write(bytes, at: offset + start) }
+        }
     }
 }

@@ -180,8 +180,8 @@ class StoppedMembers(DoctorCase):
         self.says(self.member, "WARNING: The store's catalog cannot be used: its block at revision * is damaged.",
                   "martletctl member remove *", self.flag)
         self.assertEqual(self.rules(self.member, self.flag), {"unusable-catalog"})
-        self.member.start()
-        eventually(lambda: self.member.ctl("put", "after", "repair"))
+        self.launch([self.member])
+        self.member.put("after", "repair")
         self.member.stop()
         self.assertEqual(self.rules(self.member, self.flag), set())
 

@@ -41,7 +41,8 @@ import Watch
         #expect(told == [false, false, true, false])
         try fixture.compact(to: fixture.currentRevision)
         news.update()
-        #expect(news.concerns(interest))
+        let isToldOfCompaction = news.concerns(interest)
+        #expect(isToldOfCompaction)
     }
 
     @Test("A watcher survives the compaction of skipped revisions before a large one")

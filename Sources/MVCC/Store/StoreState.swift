@@ -51,6 +51,9 @@ package struct StoreNumbers: Equatable, Sendable {
     /// Removals that wait for the backend.
     package var pendingDeletions: Int
 
+    /// True if no compaction waits for its sweep. A compaction up to revision 1 has nothing to remove.
+    package var isSwept: Bool { compactRevision <= max(sweptRevision, 1) }
+
     /// The approximate part of `liveBytes` that a compaction to the current revision would remove.
     package var historyBytes: Int { max(0, liveBytes - metaBytes - rowBytes - keys * Store.versionOverheadBytes) }
 }

@@ -151,7 +151,7 @@ package struct ApplyTurn {
         // Nothing is swept for a compaction below revision 2.
         upkeep.isSettled =
             numbers.persistedIndex == numbers.appliedIndex && numbers.pendingDeletions == 0
-            && numbers.compactRevision <= max(numbers.sweptRevision, 1) && spaceAlarms.isQuiet
+            && numbers.isSwept && spaceAlarms.isQuiet
         return upkeep
     }
 

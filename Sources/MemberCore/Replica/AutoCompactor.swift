@@ -25,7 +25,7 @@ extension HistorySpace {
         self.init(
             currentRevision: numbers.currentRevision, compactRevision: numbers.compactRevision,
             // Nothing is swept for a compaction below revision 2.
-            isSwept: numbers.compactRevision <= max(numbers.sweptRevision, 1),
+            isSwept: numbers.isSwept,
             historyBytes: numbers.historyBytes, usedBytes: numbers.liveBytes,
             freeBytes: quota.bytes < 0 ? .max : max(0, Int(quota.bytes) - numbers.liveBytes),
             isOutOfSpace: isOutOfSpace)

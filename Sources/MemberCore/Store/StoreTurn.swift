@@ -227,9 +227,8 @@ package struct StoreTurn {
         if releasing.mustLook(now: now) { releasing.look(writer.sizes, isFull: isFull || view.isLogFull, now: now) }
         if releasing.isIdle { return nil }
         let numbers = store.numbers()
-        // Nothing is swept for a compaction below revision 2.
-        let isSwept = numbers.compactRevision <= max(numbers.sweptRevision, 1)
-        switch releasing.next(hasRemovals: !isSwept || hasRemovals(numbers) || urgentThrough != nil, now: now) {
+        let isRemoving = !numbers.isSwept || hasRemovals(numbers) || urgentThrough != nil
+        switch releasing.next(hasRemovals: isRemoving, now: now) {
         case .nothing: return nil
         case .persist:
             hasten()

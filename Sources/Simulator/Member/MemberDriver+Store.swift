@@ -16,7 +16,7 @@ extension MemberDriver {
     /// True if everything is persisted, compacted history is removed, and no call waits for disk space.
     var isStoreSettled: Bool {
         let numbers = core.store.numbers()
-        return !hasStoreWork && numbers.compactRevision <= max(numbers.sweptRevision, 1)
+        return !hasStoreWork && numbers.isSwept
     }
 
     /// One turn of the backend thread: a commit if one is due, and a part of returning disk space.
