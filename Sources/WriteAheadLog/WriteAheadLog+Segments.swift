@@ -28,9 +28,8 @@ struct Spare {
 
     var file: any File
     var size: Int
-    /// The number of bytes that were written and synced already. Syncs of later writes to these bytes need no metadata
-    /// write.
-    var writtenBytes: Int
+    /// See `Segment.writtenBytes`.
+    var writtenBytes = 0
     /// True if the file holds bytes of an old segment.
     var isRecycled: Bool
 }
@@ -39,14 +38,7 @@ extension WriteAheadLog {
     /// The largest segment in bytes, and so the limit of a batch.
     static let segmentBytesMax = 1 << 30
 
-    // MARK: Preparing the next segment
-
-    /// True if the next segment is reserved and zeroed, so that `prepareNextSegment` has nothing to do.
-    package var isNextSegmentReady: Bool { spare.map { $0.writtenBytes >= $0.size } ?? false }
-
-    /// True if the next segment is needed soon enough to zero it. Zeroing 64 MB takes a tenth of a second of CPU time,
-    /// which a store that is hardly written never gets back.
-    package var isNextSegmentNear: Bool { segments[segments.count - 1].size - offset < 32 << 20 }
+    // MARK: Reserving the next segment
 
     /// True if space for the next segment is reserved.
     package var isNextSegmentReserved: Bool { spare != nil }
@@ -67,32 +59,11 @@ extension WriteAheadLog {
         return free.map { Int(clamping: $0) } ?? .max
     }
 
-    /// Prepares the next segment in advance. Call it when the log is idle until it returns true.
-    ///
-    /// The first call reserves the file, if the file system has space to spare. Each call then writes up to `bytesMax`
-    /// zeros. Without the zeros, the first write to a reserved block makes its sync write metadata as well (measured on
-    /// ext4: 150 instead of 95 us for 32 KB).
+    /// Reserves the file of the next segment in advance, if the file system has space to spare.
     ///
     /// Errors: `.noSpace` if there is no space to spare, the log stays usable; `.failed`; `.closed`.
-    @discardableResult
-    package func prepareNextSegment(bytesMax: Int = 1 << 20) throws(WALError) -> Bool {
+    package func reserveNextSegment() throws(WALError) {
         try enter()
-        if spare == nil { try reserveAhead() }
-        guard var next = spare, next.writtenBytes < next.size else { return true }
-        let count = min(max(bytesMax, 1), next.size - next.writtenBytes)
-        do throws(IOError) {
-            try next.file.writeZeros(count, at: next.writtenBytes)
-            try next.file.syncData()
-        } catch {
-            throw failUnlessNoSpace(error)
-        }
-        next.writtenBytes += count
-        spare = next
-        return next.writtenBytes == next.size
-    }
-
-    /// Reserves the file of the next segment if the file system has space to spare.
-    private func reserveAhead() throws(WALError) {
         do throws(IOError) { try adoptSpare() } catch { throw refuseSpare(error) }
         if spare != nil { return }
         let free = freeBytes
@@ -117,7 +88,7 @@ extension WriteAheadLog {
                 try file.preallocate(size)
                 try file.writeZeros(1, at: size - 1)
                 // The file may have been an old segment, so its content is not known to be zeros.
-                spare = Spare(file: file, size: size, writtenBytes: size, isRecycled: true)
+                spare = Spare(file: file, size: size, isRecycled: true)
             } else {
                 try fileSystem.remove(path)
             }
@@ -136,11 +107,10 @@ extension WriteAheadLog {
                 next = spare
             } else {
                 let file = try fileSystem.open(path(Spare.fileName), .createExclusive)
-                next = Spare(file: file, size: 0, writtenBytes: 0, isRecycled: false)
+                next = Spare(file: file, size: 0, isRecycled: false)
                 spare = next
             }
             try next.file.preallocate(bytes)
-            if next.isRecycled { next.writtenBytes = bytes }
             next.size = bytes
             spare = next
         } catch {
@@ -196,10 +166,9 @@ extension WriteAheadLog {
             knowsBaseTerm: map.term(at: map.last) != nil, hardState: hardState, size: next.size)
         let path = path(header.fileName)
         let checksum: UInt32
-        do throws(IOError) {
-            checksum = try Self.write(header, to: next.file)
-            try fileSystem.rename(self.path(Spare.fileName), to: path)
-        } catch {
+        // A failed sync may have lost the file's length, and another sync would not restore it.
+        do throws(IOError) { checksum = try Self.write(header, to: next.file) } catch { throw refuseSpare(error) }
+        do throws(IOError) { try fileSystem.rename(self.path(Spare.fileName), to: path) } catch {
             throw failUnlessNoSpace(error)
         }
         do throws(IOError) { try fileSystem.syncDirectory(directory) } catch { throw fail(error) }
@@ -242,11 +211,11 @@ extension WriteAheadLog {
 
     /// Removes the oldest segments whose entries are all at or before `index`. The caller has these entries in a
     /// durable store. Keeps up to `retainedBytes` of them for lagging followers, but at most half of the free space.
-    /// The newest hard state is kept always.
+    /// Keeps none without `hasPeers`, because each start reads them. The newest hard state is kept always.
     ///
     /// Errors: `.failed`, `.closed`.
-    package func truncatePrefix(through index: LogIndex) throws(WALError) {
-        try truncatePrefix(through: index) { sizing.retained(free: freeBytes) }
+    package func truncatePrefix(through index: LogIndex, hasPeers: Bool = true) throws(WALError) {
+        try truncatePrefix(through: index) { hasPeers ? sizing.retained(free: freeBytes) : 0 }
     }
 
     /// Releases disk space when it runs out. Removes all segments whose entries are at or before `index`, without

@@ -113,9 +113,7 @@ import WriteAheadLog
         let fileSystem = MemoryFileSystem(seed: 1)
         let writer = try Self.smallLog(fileSystem)
         #expect(try writer.reserve(now: 0))
-        #expect(writer.isPreparing)
-        while try !writer.prepare() {}
-        #expect(writer.isPrepared)
+        #expect(writer.isNextSegmentReserved)
         let spare = writer.bytesOnDisk
         fileSystem.setCapacity(bytes: spare + 1000)
         let looks = fileSystem.operationCount(of: .freeBytes)

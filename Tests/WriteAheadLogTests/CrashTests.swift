@@ -53,9 +53,13 @@ import WriteAheadLog
     func everyOperationFailsOnATightDisk() throws {
         var met = 0
         var relieved = 0
-        for seed in 200..<204 as Range<UInt64> {
+        var seedsLeft = 4
+        for seed in 200..<300 as Range<UInt64> where seedsLeft > 0 {
             var clean = LogDriver(seed: seed, isTight: true)
             for _ in 0..<120 { try clean.step() }
+            // Only some runs make the log give up segments.
+            guard clean.relieved > 0 else { continue }
+            seedsLeft -= 1
             let operations = clean.fileSystem.operationCount
             for n in stride(from: 1, through: operations, by: 3) {
                 var driver = LogDriver(seed: seed, isTight: true)

@@ -138,7 +138,7 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
             try log.append([entry])
             try log.sync()
             if entry.index.rawValue % 10 == 0 {
-                try log.prepareNextSegment()
+                try log.reserveNextSegment()
                 try log.truncatePrefix(through: LogIndex(entry.index.rawValue / 2))
             }
         }

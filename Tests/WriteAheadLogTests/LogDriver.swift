@@ -53,7 +53,7 @@ struct LogDriver {
             case 10..<15:
                 try log.sync()
                 model.sync()
-            case 15..<18: _ = try log.prepareNextSegment(bytesMax: random.next(in: 1..<5000))
+            case 15..<18: try log.reserveNextSegment()
             case 18 where isTight && random.chance(oneIn: 2):
                 if try log.releaseSpace(through: truncated) { relieved += 1 }
             case 18:

@@ -51,11 +51,11 @@ import WriteAheadLog
     func reserve() throws {
         let log = try makeLog(fileSystem, Self.options)
         try leave(12 * Self.kilobyte - 1)
-        #expect(walError { try log.prepareNextSegment() }?.code == .noSpace)
+        #expect(walError { try log.reserveNextSegment() }?.code == .noSpace)
         #expect(try segmentPaths(fileSystem).count == 1 && !fileSystem.exists("wal/next.spare"))
         try leave(12 * Self.kilobyte)
-        while try !log.prepareNextSegment() {}
-        #expect(log.isNextSegmentReady)
+        try log.reserveNextSegment()
+        #expect(log.isNextSegmentReserved)
         #expect(log.bytesOnDisk == 68 * Self.kilobyte)
     }
 
@@ -108,7 +108,7 @@ import WriteAheadLog
     @Test("An almost full disk has no prepared segment, and gets one again when there is room")
     func spare() throws {
         let log = try makeLog(fileSystem, Self.options)
-        while try !log.prepareNextSegment() {}
+        try log.reserveNextSegment()
         #expect(log.bytesOnDisk == 128 * Self.kilobyte)
         try leave(16 * Self.kilobyte)
         #expect(!log.isSpaceScarce)
@@ -119,18 +119,18 @@ import WriteAheadLog
         #expect(log.bytesOnDisk == 64 * Self.kilobyte)
         #expect(try used() == 64 * Self.kilobyte + Self.markBytes)
         fileSystem.setCapacity(bytes: .max)
-        while try !log.prepareNextSegment() {}
+        try log.reserveNextSegment()
         #expect(log.bytesOnDisk == 128 * Self.kilobyte)
     }
 
     @Test("A prepared segment of an earlier process is used if there is enough room", arguments: [true, false])
     func earlierSpare(isTight: Bool) throws {
         var log = try makeLog(fileSystem, Self.options)
-        while try !log.prepareNextSegment() {}
+        try log.reserveNextSegment()
         try log.close()
         log = try openLog(fileSystem, Self.options).log
         if isTight { try leave(8 * Self.kilobyte) }
-        while try !log.prepareNextSegment() {}
+        try log.reserveNextSegment()
         #expect(log.bytesOnDisk == (isTight ? 72 : 128) * Self.kilobyte)
         #expect(try used() == log.bytesOnDisk + Self.markBytes)
         var entries: [Entry] = []

@@ -20,7 +20,7 @@ import WriteAheadLog
         let writes = fileSystem.operationCount(of: .write)
         for _ in 0..<3 {
             #expect(walError { try log.append([large(3)]) }?.code == .noSpace)
-            #expect(walError { try log.prepareNextSegment() }?.code == .noSpace)
+            #expect(walError { try log.reserveNextSegment() }?.code == .noSpace)
         }
         #expect(fileSystem.operationCount(of: .write) == writes)
         #expect(log.failure == nil)
@@ -38,7 +38,7 @@ import WriteAheadLog
     @Test("A prepared segment can be used on a full disk")
     func preparedRoom() throws {
         let log = try makeLog(fileSystem, WALOptions(segmentBytes: 4096, retainedBytes: 0))
-        while try !log.prepareNextSegment() {}
+        try log.reserveNextSegment()
         fileSystem.setCapacity(bytes: 8192)
         #expect(log.reservedBytes == 4096 - 512 + 4096 - 512)
         try log.append([large(1)])
@@ -46,10 +46,18 @@ import WriteAheadLog
         #expect(walError { try log.append([large(3)]) }?.code == .noSpace)
         // Removing the oldest segment gives a new one to continue with.
         try log.truncatePrefix(through: LogIndex(1))
-        #expect(log.isNextSegmentReady)
+        #expect(log.isNextSegmentReserved)
         try log.append([large(3)])
         try log.close()
         #expect(try openLog(fileSystem, after: 1).recovered.entries == [large(2), large(3)])
+    }
+
+    @Test("A member without peers retains nothing")
+    func noRetentionWithoutPeers() throws {
+        let log = try makeLog(fileSystem, WALOptions(segmentBytes: 4096, retainedBytes: 20000))
+        for index in 1...10 as ClosedRange<UInt64> { try log.append([large(index)]) }
+        try log.truncatePrefix(through: LogIndex(6), hasPeers: false)
+        #expect(log.firstIndex == LogIndex(7))
     }
 
     @Test("Retention keeps the given number of removable bytes", arguments: [0, 4096, 8191, 8192, 20000])

@@ -69,7 +69,7 @@ import WriteAheadLog
             entries.append(entry)
             try log.append([entry], hardState: HardState(term: entry.term, commit: LogIndex(index)))
             if index % 3 == 0 { try log.sync() }
-            if index % 2 == 0 { try log.prepareNextSegment() }
+            if index % 2 == 0 { try log.reserveNextSegment() }
         }
         try log.sync()
         #expect(log.segmentCount > 15)
@@ -186,19 +186,18 @@ import WriteAheadLog
         #expect(try openLog(fileSystem, after: 0).recovered.entries == entries)
     }
 
-    @Test("The next segment is prepared in steps, so that a change of segment needs no preparation")
-    func preparesAhead() throws {
+    @Test("The next segment is reserved ahead, so that a change of segment needs no new space")
+    func reservesAhead() throws {
         let log = try makeLog(fileSystem)
-        #expect(!log.isNextSegmentReady)
-        #expect(try !log.prepareNextSegment(bytesMax: 4000))
+        #expect(!log.isNextSegmentReserved)
+        try log.reserveNextSegment()
         #expect(log.reservedBytes >= 7000)
-        #expect(try log.prepareNextSegment(bytesMax: 4000))
-        #expect(log.isNextSegmentReady)
+        #expect(log.isNextSegmentReserved)
         let preallocations = fileSystem.operationCount(of: .preallocate)
         try log.append([testEntry(1, payload: Bytes([UInt8](repeating: 1, count: 3000)))])
         try log.append([testEntry(2, payload: Bytes([UInt8](repeating: 1, count: 3000)))])
         #expect(log.segmentCount == 2)
         #expect(fileSystem.operationCount(of: .preallocate) == preallocations)
-        #expect(!log.isNextSegmentReady)
+        #expect(!log.isNextSegmentReserved)
     }
 }

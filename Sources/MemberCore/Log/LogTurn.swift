@@ -1,4 +1,4 @@
-// The log owner's decisions: writes and syncs batches, keeps those that a full disk does not take, cuts the log, prepares
+// The log owner's decisions: writes and syncs batches, keeps those that a full disk does not take, cuts the log, reserves
 // segments ahead of need, and reads entries back for members that lag.
 //
 // Callers: `LogRunner` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `write`, hands on the
@@ -49,8 +49,6 @@ package struct LogTurn {
 
     /// The time that a write that found the disk full waits until it is tried again.
     private static let fullPatienceNanoseconds: UInt64 = 200_000_000
-    /// Without a write for so long the log is idle.
-    private static let idlePatienceNanoseconds: UInt64 = 20_000_000
     /// Room on the disk is looked at this often at least, because others use it too.
     private static let lookNanoseconds: UInt64 = 2_000_000_000
 
@@ -75,8 +73,7 @@ package struct LogTurn {
 
     /// The time that the owner may sleep without an item.
     package var patienceNanoseconds: UInt64 {
-        if isBehind || isDiskFull { return Self.fullPatienceNanoseconds }
-        return writer.isPreparing ? Self.idlePatienceNanoseconds : Self.lookNanoseconds
+        isBehind || isDiskFull ? Self.fullPatienceNanoseconds : Self.lookNanoseconds
     }
 
     // MARK: Writing
@@ -138,28 +135,20 @@ package struct LogTurn {
     ///
     /// - Parameters:
     ///   - now: monotonic nanoseconds.
-    ///   - isIdle: the inbox was empty: there is time to fill a part of the next segment.
+    ///   - hasPeers: false if no other member can need old entries.
     /// - Throws: when the log can no longer be trusted; the process must stop.
     package mutating func lookAfterSegments(
-        now: UInt64, isIdle: Bool, into actions: inout LogActions
+        now: UInt64, hasPeers: Bool, into actions: inout LogActions
     ) throws(WALError) {
         actions.removeAll()
-        if let cut { try writer.cut(through: cut) }
+        if let cut { try writer.cut(through: cut, hasPeers: hasPeers) }
         cut = nil
         let hasRoom = try writer.reserve(now: now)
         // Batches that wait for room keep the disk full, whatever is reserved for later ones.
         isDiskFull = !hasRoom || isBehind
         if let first = writer.takeNewFirstIndex() { actions.events.append(.logBegins(at: first)) }
-        if isIdle, writer.isPreparing { try prepare() }
         if let read { actions.events.append(try writer.read(read)) }
         read = nil
-    }
-
-    /// Fills a part of the next segment. A disk without room for it, though it was reserved, costs speed only.
-    private func prepare() throws(WALError) {
-        do throws(WALError) { _ = try writer.prepare() } catch {
-            guard error.code == .noSpace else { throw error }
-        }
     }
 
     package func close() throws(WALError) { try writer.close() }

@@ -79,9 +79,9 @@ package final class LogWriter {
 
     /// Drops whole segments that hold nothing after `index`, which the store has persisted, as far as the log's
     /// retention lets them go. `takeNewFirstIndex` tells the first entry that is left.
-    package func cut(through index: LogIndex) throws(WALError) {
+    package func cut(through index: LogIndex, hasPeers: Bool = true) throws(WALError) {
         unneeded = max(unneeded, index)
-        try log.truncatePrefix(through: unneeded)
+        try log.truncatePrefix(through: unneeded, hasPeers: hasPeers)
     }
 
     /// The log's first entry, when it is another one than at the last call: the log was cut, or a full disk made it
@@ -102,11 +102,8 @@ package final class LogWriter {
         return .logEntries(entries)
     }
 
-    /// True if `prepare` has nothing to do.
-    package var isPrepared: Bool { log.isNextSegmentReserved && !isPreparing }
-
-    /// True if room is reserved that `prepare` has to fill.
-    package var isPreparing: Bool { log.isNextSegmentReserved && !log.isNextSegmentReady && log.isNextSegmentNear }
+    /// True if the next segment has its room on the disk.
+    package var isNextSegmentReserved: Bool { log.isNextSegmentReserved }
 
     /// Looks after the log's room on the disk: reserves the next segment, and gives up what is kept for members that
     /// lag when the disk is nearly full. Cheap: it looks at the disk when a segment has been begun, and else once a
@@ -119,9 +116,7 @@ package final class LogWriter {
         let begun = log.statistics.segmentsStarted
         if lookedAfter != begun || now >= looksAgainAt {
             if log.isSpaceScarce { _ = try log.releaseSpace(through: unneeded) }
-            do throws(WALError) {
-                if !log.isNextSegmentReserved { _ = try log.prepareNextSegment(bytesMax: 4096) }
-            } catch {
+            do throws(WALError) { try log.reserveNextSegment() } catch {
                 guard error.code == .noSpace else { throw error }
             }
             lookedAfter = begun
@@ -133,11 +128,6 @@ package final class LogWriter {
     /// The time that the room that the disk was found to have is relied on, and the lack of it, in nanoseconds.
     private static let lookPeriod: UInt64 = 1_000_000_000
     private static let fullLookPeriod: UInt64 = 200_000_000
-
-    /// Uses idle time: writes a part of the next segment, so that later syncs are cheaper. True when it is ready.
-    ///
-    /// - Throws: `.noSpace` when the disk has no room for it.
-    package func prepare() throws(WALError) -> Bool { try log.prepareNextSegment() }
 
     package func close() throws(WALError) { try log.close() }
 

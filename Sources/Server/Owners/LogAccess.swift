@@ -35,9 +35,7 @@ final class LogAccess {
     var answers: [ReplicaEvent] { own?.actions.events ?? [] }
 
     /// Hands items to the log's owner. Returns true when that is this thread and has answers for the replica.
-    ///
-    /// - Parameter isIdle: the replica's inbox was empty.
-    func take(_ items: [LogItem], hasPeers: Bool, isIdle: Bool) -> Bool {
+    func take(_ items: [LogItem], hasPeers: Bool) -> Bool {
         if hasPeers, let own { startThread(own) }
         guard let own else {
             for item in items { inboxes.hand(item, to: inboxes.log) }
@@ -46,7 +44,7 @@ final class LogAccess {
         own.write(items)
         // While a member joins it has no configuration, and members that are not its peers yet write to it.
         if !own.actions.messages.isEmpty { peers.send(own.actions.messages) }
-        if own.actions.events.isEmpty { own.lookAfterSegments(isIdle: isIdle) }
+        if own.actions.events.isEmpty { own.lookAfterSegments(hasPeers: false) }
         return !own.actions.events.isEmpty
     }
 

@@ -51,10 +51,10 @@ final class LogRunner {
         publish()
     }
 
-    /// Prepares and removes segments. Called after the results of `write` were handed on.
-    func lookAfterSegments(isIdle: Bool) {
+    /// Reserves and removes segments. Called after the results of `write` were handed on.
+    func lookAfterSegments(hasPeers: Bool) {
         useDisk { () throws(WALError) in
-            try turn.lookAfterSegments(now: clock.now(), isIdle: isIdle, into: &actions)
+            try turn.lookAfterSegments(now: clock.now(), hasPeers: hasPeers, into: &actions)
         }
         publish()
     }

@@ -20,7 +20,7 @@ final class LogThread {
         while inboxes.log.takeAll(into: &items, waiting: log.patienceNanoseconds) {
             log.write(items)
             handOn()
-            log.lookAfterSegments(isIdle: items.isEmpty)
+            log.lookAfterSegments(hasPeers: true)
             handOn()
         }
         log.close()

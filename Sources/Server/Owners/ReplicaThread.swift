@@ -66,7 +66,7 @@ final class ReplicaThread {
 
     private func takeTurn(_ events: [ReplicaEvent]) -> UInt64 {
         step(events)
-        while log.take(actions.logItems, hasPeers: turn.hasPeers, isIdle: events.isEmpty) { step(log.answers) }
+        while log.take(actions.logItems, hasPeers: turn.hasPeers) { step(log.answers) }
         guard let patience = log.patienceNanoseconds else { return turn.wakeTime }
         return min(turn.wakeTime, clock.now() + patience)
     }

@@ -6,20 +6,20 @@ import WriteAheadLog
 /// Runs `LogTurn`, as `LogRunner` does in production. On a member with peers the log has turns of its own; without
 /// peers the replica's turn writes it.
 extension MemberDriver {
-    /// Takes up to `itemsMax` items of the inbox. Without items the log prepares its next segment.
+    /// Takes up to `itemsMax` items of the inbox. Without items the log reserves its next segment.
     func logTurn(_ itemsMax: Int) throws(WALError) {
         let items = Array(logInbox.prefix(itemsMax))
         logInbox.removeFirst(items.count)
         try write(items)
         replicaInbox += logActions.events
-        try appender.lookAfterSegments(now: now, isIdle: items.isEmpty, into: &logActions)
+        try appender.lookAfterSegments(now: now, hasPeers: true, into: &logActions)
         replicaInbox += logActions.events
     }
 
     /// Writes the log within the replica's turn. Returns true if the log has answers for the replica.
     func answersItself() throws(WALError) -> Bool {
         try write(replicaActions.logItems)
-        if logActions.events.isEmpty { try appender.lookAfterSegments(now: now, isIdle: false, into: &logActions) }
+        if logActions.events.isEmpty { try appender.lookAfterSegments(now: now, hasPeers: false, into: &logActions) }
         return !logActions.events.isEmpty
     }
 

@@ -213,7 +213,7 @@ package final class MemberDriver {
         case .tick: now >= nextTick
         case .log:
             !writesLogItself && !isLogStalled && (!logInbox.isEmpty || isLogWaiting)
-        case .idleLog: logInbox.isEmpty && !isLogWaiting && !core.logWriter.isPrepared
+        case .idleLog: logInbox.isEmpty && !isLogWaiting && !core.logWriter.isNextSegmentReserved
         case .apply: !applyInbox.isEmpty
         // The apply thread also has turns without items.
         case .idleApply: true
