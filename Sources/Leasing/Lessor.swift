@@ -49,11 +49,11 @@ package final class Lessor: Sendable {
     /// the stored lease.
     ///
     /// - Throws: `.notFound`.
-    package func revoke(id: LeaseID) throws(LeaseError) -> [Bytes] {
+    package func revoke(id: LeaseID) throws(LeaseError) -> DeletedKeys {
         let keys = try state.withLock { (state) throws(LeaseError) in try state.revoke(id: id) }
         // Sorted without the lock, so that renewals need not wait.
-        let sorted = KeyOrder.sorted(keys)
-        state.withLock { $0.detach(ascending: DeletedKeys(sorted), isRevocation: true) }
+        let sorted = DeletedKeys(sorting: keys)
+        state.withLock { $0.detach(ascending: sorted, revoked: keys) }
         return sorted
     }
 
@@ -77,7 +77,7 @@ package final class Lessor: Sendable {
 
     /// Detaches the keys of one deletion, which must ascend. For more than `detachedKeysMax` keys this takes constant time.
     package func detach(ascending keys: DeletedKeys) {
-        state.withLock { $0.detach(ascending: keys, isRevocation: false) }
+        state.withLock { $0.detach(ascending: keys, revoked: nil) }
     }
 
     /// Frees the memory of up to `detachedKeysMax` detached keys. No answer changes. Call it at every tick, on any thread.
@@ -186,7 +186,7 @@ package final class Lessor: Sendable {
 
     /// The keys attached to a lease, in ascending order; empty for an unknown lease.
     package func keys(of id: LeaseID) -> [Bytes] {
-        KeyOrder.sorted(state.withLock { $0.keys(of: id) })
+        Array(DeletedKeys(sorting: state.withLock { $0.keys(of: id) }))
     }
 
     /// The lease that a key is attached to, or `.none`.

@@ -14,8 +14,8 @@ struct PendingDeletion {
     var keys: DeletedKeys
     /// The value of `LessorState.deletionCount` after the deletion. It does not concern later attachments.
     let number: UInt64
-    /// True if the keys are those of a revoked lease. They have left the key sets of leases already.
-    let isRevocation: Bool
+    /// The key set of the lease, if the deletion revokes one. The sweep empties it, because freeing it at once is slow.
+    var revoked: Set<Bytes>?
 }
 
 /// The keys of leases. Removing a key from the tables takes a microsecond, which is five times as long as deleting it
@@ -37,12 +37,12 @@ extension LessorState {
         leases[id]?.keys.remove(key)
     }
 
-    mutating func detach(ascending keys: DeletedKeys, isRevocation: Bool) {
+    mutating func detach(ascending keys: DeletedKeys, revoked: Set<Bytes>?) {
         if keys.count <= configuration.detachedKeysMax {
             for key in keys { detach(key: key) }
         } else {
             deletionCount += 1
-            deletions.append(PendingDeletion(keys: keys, number: deletionCount, isRevocation: isRevocation))
+            deletions.append(PendingDeletion(keys: keys, number: deletionCount, revoked: revoked))
         }
     }
 
@@ -50,6 +50,7 @@ extension LessorState {
         for _ in 0..<keysMax {
             guard let number = deletions.first?.number else { return }
             let key = deletions[0].keys.removeLast()
+            deletions[0].revoked?.remove(key)
             if deletions[0].keys.isEmpty { deletions.removeFirst() }
             if let attachment = attachments[key], attachment.deletionCount < number { detach(key: key) }
         }
@@ -61,11 +62,11 @@ extension LessorState {
         return isDeleted ? .none : attachment.lease
     }
 
-    /// The keys of a lease, in no order.
-    func keys(of id: LeaseID) -> [Bytes] {
-        var keys = Array(leases[id]?.keys ?? [])
-        for deletion in deletions where !deletion.isRevocation {
-            keys.removeAll { deletion.keys.contains($0) && lease(of: $0) != id }
+    /// The keys of a lease.
+    func keys(of id: LeaseID) -> Set<Bytes> {
+        var keys = leases[id]?.keys ?? []
+        for deletion in deletions where deletion.revoked == nil {
+            for key in keys where deletion.keys.contains(key) && lease(of: key) != id { keys.remove(key) }
         }
         return keys
     }

@@ -97,7 +97,7 @@ struct LessorState {
     }
 
     /// Removes a lease and returns its keys. The caller detaches them.
-    mutating func revoke(id: LeaseID) throws(LeaseError) -> [Bytes] {
+    mutating func revoke(id: LeaseID) throws(LeaseError) -> Set<Bytes> {
         let keys = keys(of: id)
         guard let lease = leases.removeValue(forKey: id) else { throw .notFound }
         if lease.isOffered { offered.removeAll { $0.id == id } }

@@ -25,7 +25,7 @@ extension StateMachine {
     func leaseRevoke(_ bytes: UnsafeRawBufferPointer) throws(ApplyFailure) -> Bytes {
         let request = try decoding { () throws(WireError) in try LeaseRevokeRequest(decoding: bytes) }
         let id = LeaseID(request.id)
-        let keys: [Bytes]
+        let keys: DeletedKeys
         do throws(LeaseError) { keys = try lessor.revoke(id: id) } catch { throw .refused(RequestError(error)) }
         store.setMeta(MetaKeys.lease(id), nil)
         defer { closeTally() }

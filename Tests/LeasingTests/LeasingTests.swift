@@ -39,7 +39,7 @@ let seeds: [UInt64] = Array(1...12)
             case 3, 4, 5: attach(lessor, &model, key, id)
             case 6 where random.chance(oneIn: 3):
                 let keys = (0..<40).map { Bytes(utf8: "k\($0)") }.filter { $0 >= key }.sorted()
-                lessor.detach(ascending: DeletedKeys(keys))
+                lessor.detach(ascending: DeletedKeys(sorting: Set(keys)))
                 for key in keys { model.leaseOfKey[key] = nil }
             case 11 where random.chance(oneIn: 2): lessor.sweep()
             case 6:
@@ -74,7 +74,7 @@ let seeds: [UInt64] = Array(1...12)
 
     func revoke(_ lessor: Lessor, _ model: inout Model, _ id: Int64) {
         do throws(LeaseError) {
-            let keys = try lessor.revoke(id: LeaseID(id))
+            let keys = Array(try lessor.revoke(id: LeaseID(id)))
             #expect(model.ttl[id] != nil)
             #expect(keys == model.keys(id))
             model.ttl[id] = nil
@@ -152,7 +152,7 @@ let seeds: [UInt64] = Array(1...12)
         }
         for key in keys { try lessor.attach(key: key, to: LeaseID(1)) }
         #expect(lessor.keys(of: LeaseID(1)) == keys.sorted())
-        #expect(try lessor.revoke(id: LeaseID(1)) == keys.sorted())
+        #expect(try Array(lessor.revoke(id: LeaseID(1))) == keys.sorted())
     }
 }
 

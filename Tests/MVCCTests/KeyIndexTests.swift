@@ -223,8 +223,8 @@ import Testing
     func sortedAndLoaded(count: Int, shape: Int) {
         var random = PRNG(seed: UInt64(count))
         let keys = (0..<count).map { _ in Self.key(&random, shape: shape) }
-        let sorted = KeyOrder.sorted(keys)
-        #expect(sorted == keys.sorted())
+        let sorted = keys.sorted()
+        #expect(Array(DeletedKeys(sorting: Set(keys))) == Set(keys).sorted())
         var index = KeyIndex()
         var path = IndexPath()
         var expected = Expected()

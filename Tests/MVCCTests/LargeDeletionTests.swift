@@ -21,7 +21,6 @@ import Testing
         options.largeDeletionKeysMin = keys
         let fixture = try Fixture(options: options)
         for number in 1000..<6000 { try fixture.put(Self.key(number), "v", lease: LeaseID(1)) }
-        fixture.store.keepPrevious = true
         var leased = DeletedKeys()
         try fixture.store.write { (transaction) throws(StoreError) in
             for (start, end) in [("2", "5"), ("1", "3")] as [(Bytes, Bytes)] {
@@ -48,12 +47,31 @@ import Testing
         return (outcome, leased)
     }
 
+    /// The list has neighbours, distant keys, missing keys and, in the second round, deleted ones.
+    @Test func listedKeysAreDeleted() throws {
+        let fixture = try Fixture(options: StoreOptions())
+        var left = Set((1000..<4000).map(Self.key))
+        for key in left.sorted() { try fixture.put(key, "v") }
+        for step in [200, 2] {
+            let keys = Set(stride(from: 0, to: 9000, by: step).map(Self.key))
+            let before = fixture.store.currentRevision
+            try fixture.store.write { (transaction) throws(StoreError) in
+                try transaction.delete(DeletedKeys(sorting: keys))
+            }
+            let events = try #require(fixture.store.tailEvents(after: before, through: .max, maxBytes: 1))[0].events
+            let deleted = events.map { event in event.withKey { Bytes(copying: $0) } }
+            #expect(deleted == left.intersection(keys).sorted())
+            left.subtract(keys)
+            #expect(fixture.store.numbers().keys == left.count)
+            fixture.store.withState { $0.index.checkInvariants() }
+        }
+    }
+
     @Test(arguments: [false, true])
     func equalsAnOrdinaryDeletion(sweeps: Bool) throws {
         let (large, leased) = try run(largeFrom: 100, sweeps: sweeps)
         let (ordinary, expected) = try run(largeFrom: .max, sweeps: false)
         #expect(large == ordinary && large.revisions[0].deletions?.count == 2)
-        #expect(large.revisions[0].events.allSatisfy { !$0.isDelete || $0.previous != nil })
         #expect(Array(leased) == Array(expected) && expected.allSatisfy { leased.contains($0) })
         #expect(!leased.contains("0") && !leased.contains("15") && !leased.contains("2"))
         for sub in [0, 1, 700, 3001, 3002, 3500, 4005] as [UInt32] {

@@ -1,5 +1,4 @@
 package import Primitives
-import Wire
 
 /// The encoding of a revision on disk: 12 bytes, big-endian, so that the bytes sort like revisions.
 package enum RevisionKey {
@@ -39,35 +38,41 @@ package enum RecordChecksum {
         return CRC32C.checksum(record, continuing: start)
     }
 
-    /// Continues `hash` over the checksums of the tombstones of `keys`, which have consecutive revisions. Works in
-    /// groups, so that the cache misses and the checksums of different keys overlap.
+    /// Continues `hash` over the checksums of the tombstones of `keys`, which have consecutive revisions. Does not
+    /// encode their records.
     static func chain(_ hash: UInt32, tombstonesOf keys: [KeyReference], from first: Revision) -> UInt32 {
-        let groupMax = 16
-        let slotBytes = RevisionKey.byteCount + 2 + FieldWriter.numberBytesMax + keys.reduce(0) { max($0, $1.count) }
-        let slots = UnsafeMutableRawPointer.allocate(byteCount: groupMax * slotBytes, alignment: 8)
-        defer { slots.deallocate() }
+        let (groupMax, lookAhead) = (64, 32)
         let sums = UnsafeMutablePointer<UInt32>.allocate(capacity: groupMax)
         defer { sums.deallocate() }
+        let afterMain = withUnsafeBytes(of: first.main.bigEndian) { CRC32C.checksum($0) }
         var hash = hash
         for start in stride(from: 0, to: keys.count, by: groupMax) {
-            let count = min(groupMax, keys.count - start)
-            for index in 0..<count {
-                let slot = slots + index * slotBytes
-                RevisionKey.write(Revision(main: first.main, sub: first.sub + UInt32(start + index)), to: slot)
-                var writer = FieldWriter(position: slot + RevisionKey.byteCount)
-                writer.number(Int64(tombstoneFlag))
-                // The tag of `KeyValue.key`.
-                writer.number(0x0a)
-                writer.bytes(keys[start + index].bytes)
+            let group = start..<min(start + groupMax, keys.count)
+            for index in group {
+                keys[min(index + lookAhead, keys.count - 1)].prefetch()
+                let sum = ofTombstone(keys[index].bytes, sub: first.sub + UInt32(index), afterMain: afterMain)
+                sums[index - start] = sum.littleEndian
             }
-            for index in 0..<count {
-                keys[min(start + index + 2 * groupMax, keys.count - 1)].prefetch()
-                let size = RevisionKey.byteCount + 1 + ProtoSize.bytes(1, count: keys[start + index].count)
-                let bytes = UnsafeRawBufferPointer(start: slots + index * slotBytes, count: size)
-                sums[index] = CRC32C.checksum(bytes).littleEndian
-            }
-            hash = CRC32C.checksum(UnsafeRawBufferPointer(start: sums, count: 4 * count), continuing: hash)
+            hash = CRC32C.checksum(UnsafeRawBufferPointer(start: sums, count: 4 * group.count), continuing: hash)
         }
         return hash
+    }
+
+    /// The result of `of` for a tombstone, continued from the checksum of its main revision.
+    @inline(__always)
+    private static func ofTombstone(_ key: UnsafeRawBufferPointer, sub: UInt32, afterMain: UInt32) -> UInt32 {
+        // The sub revision, the flags, and the tag and length of `KeyValue.key`, in 16 bytes on the stack.
+        var head = (UInt64(0), UInt64(0))
+        let afterHead = withUnsafeMutableBytes(of: &head) { buffer in
+            let start = buffer.baseAddress.unsafelyUnwrapped
+            start.storeBytes(of: sub.bigEndian, as: UInt32.self)
+            var writer = FieldWriter(position: start + 4)
+            writer.number(Int64(tombstoneFlag))
+            writer.number(0x0a)
+            writer.number(Int64(key.count))
+            let bytes = UnsafeRawBufferPointer(start: start, count: writer.position - start)
+            return CRC32C.checksum(bytes, continuing: afterMain)
+        }
+        return CRC32C.checksum(key, continuing: afterHead)
     }
 }

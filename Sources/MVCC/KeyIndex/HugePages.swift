@@ -9,8 +9,8 @@ import Glibc
 enum HugePages {
     static let pageBytes = 2 << 20
 
-    /// Allocates `count` pages.
-    static func allocate(_ count: Int) -> UnsafeMutableRawPointer {
+    /// Allocates `count` pages. Without `isHuge`, only the parts that are used take memory.
+    static func allocate(_ count: Int, isHuge: Bool = true) -> UnsafeMutableRawPointer {
         let bytes = count * pageBytes
         let map = mmap(nil, bytes + pageBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
         guard let map, map != MAP_FAILED else { fatalError("out of memory for the key index") }
@@ -19,7 +19,7 @@ enum HugePages {
         let start = map + (pageBytes - excess)
         munmap(map, start - map)
         if excess > 0 { munmap(start + bytes, excess) }
-        _ = madvise(start, bytes, MADV_HUGEPAGE)
+        _ = madvise(start, bytes, isHuge ? MADV_HUGEPAGE : MADV_NOHUGEPAGE)
         return start
     }
 

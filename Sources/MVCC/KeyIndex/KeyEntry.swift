@@ -62,6 +62,8 @@ struct KeyEntry {
     var isDeleted: Bool { bits & Self.tombstoneFlag != 0 }
     var hasLease: Bool { bits & Self.leaseFlag != 0 }
     var revision: Revision { Revision(main: main, sub: sub) }
+    /// The size of the stored record of a tombstone.
+    var tombstoneBytes: Int { ProtoSize.bytes(1, count: key.count) }
     /// The size of the row of a key that is not deleted.
     var rowBytes: Int { latest(createRevision: 0, version: 0).rowBytes }
 
@@ -71,7 +73,12 @@ struct KeyEntry {
         if isDeleted {
             return .tombstone(main: main, sub: sub, recordBytes: isFolded ? tombstoneBytes : Int(recordBytes))
         }
-        if let annex { return annex.pointee.last }
+        return annex?.pointee.last ?? unpacked
+    }
+
+    /// The version of a key that is not deleted and has no annex.
+    @inline(__always)
+    private var unpacked: KeyVersion {
         let numbers = Int64(bits >> Self.flagWidth)
         return latest(
             createRevision: main - numbers >> Self.versionWidth, version: numbers & (1 << Self.versionWidth - 1))
@@ -121,11 +128,13 @@ struct KeyEntry {
     // (23), its version number (10), its lease (1). In `recordBytes`: its size (22), its sub revision (10).
 
     private var isFolded: Bool { isDeleted && bits & Self.annexFlag == 0 && bits >> Self.flagWidth != 0 }
-    private var tombstoneBytes: Int { ProtoSize.bytes(1, count: key.count) }
 
-    /// Stores a put and the tombstone after it. Returns false, and changes nothing, if they do not fit.
+    /// Adds a tombstone to a key whose only version is a put. Returns false, and changes nothing, for other keys and if
+    /// the versions do not fit. This is the part of `push` that is small enough to be inlined into a loop.
     @inline(__always)
-    private mutating func fold(_ put: KeyVersion, under tombstone: KeyVersion) -> Bool {
+    mutating func fold(under tombstone: KeyVersion) -> Bool {
+        guard bits & (Self.annexFlag | Self.tombstoneFlag) == 0 else { return false }
+        let put = unpacked
         let (distance, age) = (tombstone.main &- put.main, put.main &- put.createRevision)
         guard distance >> 27 == 0, age >> 23 == 0, put.version >> 10 == 0, put.recordBytes >> 22 == 0,
             put.sub >> 10 == 0, tombstone.recordBytes == tombstoneBytes
@@ -173,8 +182,8 @@ struct KeyEntry {
     /// Makes `version` the newest, and moves the previous one to the history.
     @inline(__always)
     mutating func push(_ version: KeyVersion, _ pool: inout IndexPool) {
+        if version.isTombstone, fold(under: version) { return }
         var block = annex
-        if block == nil, !isDeleted, version.isTombstone, fold(latest, under: version) { return }
         if isFolded { block = Self.append(unfolded, to: nil, &pool) }
         if block == nil || isDeleted { block = Self.append(latest, to: block, &pool) }
         if !version.isTombstone { block = Self.append(version, to: block, &pool) }

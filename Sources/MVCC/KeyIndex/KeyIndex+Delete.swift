@@ -1,18 +1,16 @@
 import CPlatform
 import Primitives
-import Wire
 
 /// The tombstones that one operation has added to the index. They have consecutive revisions.
 struct Tombstones {
     let first: Revision
     /// See `LargeDeletion`.
     let isLarge: Bool
-    let notesPrevious: Bool
     var keys: [KeyReference] = []
-    /// The deleted version of each key, with `notesPrevious`. A large deletion turns them into `previousRecords`.
+    /// The deleted version of each key; empty for a large deletion.
     var previous: [KeyVersion] = []
-    /// Nil for a record that is not in memory.
-    var previousRecords: [Bytes?] = []
+    /// The size of the stored records.
+    var storedBytes = 0
     /// True if one of the keys was attached to a lease.
     var hasLease = false
 }
@@ -25,25 +23,27 @@ extension KeyIndex {
         let next = countMax > 1 ? leaf.pointee.next ?? leaf : leaf
         martlet_prefetch(next)
         if countMax > 1 { for index in path.leafIndex..<leaf.count { leaf.entries[index].prefetchAnnex() } }
-        var change = IndexTotals()
-        var count = 0
+        let (main, firstSub) = (tombstones.first.main, tombstones.first.sub + UInt32(tombstones.keys.count))
+        var (count, storedBytes, rowBytes) = (0, 0, 0)
         for index in path.leafIndex..<leaf.count where !leaf.entries[index].isDeleted {
             martlet_prefetch(next.entries + index)
             let entry = leaf.entries + index
-            let version = KeyVersion.tombstone(
-                main: tombstones.first.main, sub: tombstones.first.sub + UInt32(tombstones.keys.count),
-                recordBytes: ProtoSize.bytes(1, count: entry.pointee.keyCount))
             tombstones.keys.append(entry.pointee.key)
-            if tombstones.notesPrevious { tombstones.previous.append(entry.pointee.latest) }
+            if !tombstones.isLarge { tombstones.previous.append(entry.pointee.latest) }
             if entry.pointee.hasLease { tombstones.hasLease = true }
-            change.add(entry.pointee, sign: -1)
-            entry.pointee.push(version, &pool)
-            change.add(entry.pointee, sign: 1)
-            recordBytes += Int(version.recordBytes)
+            let version = KeyVersion.tombstone(
+                main: main, sub: firstSub + UInt32(count), recordBytes: entry.pointee.tombstoneBytes)
+            rowBytes += entry.pointee.rowBytes
+            storedBytes += Int(version.recordBytes)
+            if !entry.pointee.fold(under: version) { entry.pointee.push(version, &pool) }
             count += 1
             if count == countMax { break }
         }
+        guard count > 0 else { return }
+        tombstones.storedBytes += storedBytes
+        recordBytes += storedBytes
         versionCount += count
-        add(change, along: path)
+        // A compaction may now remove both the put and the tombstone of each key.
+        add(IndexTotals(liveKeys: -count, liveRowBytes: -rowBytes, superseded: 2 * count, newest: main), along: path)
     }
 }

@@ -1,12 +1,12 @@
 import CPlatform
-package import Primitives
+import Primitives
 
 /// Sorts many keys that are spread over memory. Equal keys keep their order.
 ///
 /// A comparison of two keys is a cache miss. So this radix sort copies seven bytes of each key into an array and sorts
 /// that. It reads further bytes only of keys that are equal so far. Memory: 16 bytes for each key, and twice that
 /// during the sort.
-package struct KeyOrder: ~Copyable {
+struct KeyOrder: ~Copyable {
     private struct Item {
         /// Seven bytes of the key, padded with zeros. The lowest byte is their number, or 8 if the key goes on.
         var head: UInt64
@@ -42,31 +42,20 @@ package struct KeyOrder: ~Copyable {
     init(capacity: Int) {
         self.capacity = capacity
         pages = 0..<capacity / Self.itemsPerPage + 1
-        items = HugePages.allocate(pages.count).bindMemory(to: Item.self, capacity: capacity)
+        items = Self.allocate(pages: pages.count)
     }
 
     deinit { HugePages.free(items + pages.lowerBound * Self.itemsPerPage, pages.count) }
 
-    /// Returns `keys` in ascending order.
-    package static func sorted(_ keys: [Bytes]) -> [Bytes] {
-        if keys.count < 1000 { return keys.sorted() }
-        let bytes = keys.reduce(0) { $0 + $1.count + 2 * FieldWriter.numberBytesMax }
-        let memory = UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: 1)
-        defer { memory.deallocate() }
-        var writer = FieldWriter(position: memory)
-        var order = KeyOrder(capacity: keys.count)
-        for index in keys.indices {
-            order.append(writer.position)
-            keys[index].withUnsafeBytes { writer.bytes($0) }
-            writer.number(Int64(index))
+    /// Sorts offsets by the keys that `FieldWriter.bytes` has written at them.
+    static func sort(_ offsets: inout [Int], in fields: [UInt8]) {
+        fields.withUnsafeBytes { fields in
+            guard let base = fields.baseAddress else { return }
+            var order = KeyOrder(capacity: offsets.count)
+            for offset in offsets { order.append(base + offset) }
+            order.sort()
+            for index in offsets.indices { offsets[index] = order.items[index].field - base }
         }
-        var result: [Bytes] = []
-        result.reserveCapacity(keys.count)
-        order.drain { reader in
-            _ = reader.bytes()
-            result.append(keys[Int(reader.number())])
-        }
-        return result
     }
 
     /// Adds a key that `FieldWriter.bytes` has written. Its memory must outlive the order.
@@ -93,9 +82,14 @@ package struct KeyOrder: ~Copyable {
         }
     }
 
+    /// Few items get ordinary pages, because clearing a huge page takes longer than sorting them.
+    private static func allocate(pages: Int) -> UnsafeMutablePointer<Item> {
+        HugePages.allocate(pages, isHuge: pages > 1).bindMemory(to: Item.self, capacity: pages * itemsPerPage)
+    }
+
     private func sort() {
         guard count > 1 else { return }
-        let scratch = HugePages.allocate(pages.count).bindMemory(to: Item.self, capacity: count)
+        let scratch = Self.allocate(pages: pages.count)
         defer { HugePages.free(scratch, pages.count) }
         let counts = UnsafeMutablePointer<Int>.allocate(capacity: 1 << Self.digitWidthMax)
         defer { counts.deallocate() }

@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 package struct DeleteResult {
     /// The number of deleted keys.
@@ -8,7 +8,7 @@ package struct DeleteResult {
 }
 
 /// Deletions. One request can delete every key while all other writes wait. So a large deletion only marks the entries,
-/// a leaf at a time, and extends the state hash. It allocates 8 bytes for a key, or 16 with previous records.
+/// a leaf at a time, and extends the state hash. It allocates 8 bytes for a key.
 extension WriteTransaction {
     /// Deletes the existing keys of a range. `end` is as in `RangeQuery`.
     package mutating func deleteRange(
@@ -16,7 +16,7 @@ extension WriteTransaction {
     ) throws(StoreError) -> DeleteResult {
         if end.count == 0 {
             var tombstones = makeTombstones(expecting: 1)
-            addTombstone(key, &tombstones)
+            addTombstone(store.state.pointee.index.locate(key, &store.applier.pointee.path), &tombstones)
             return try stage(tombstones)
         }
         guard let span = RangeQuery(key: key, end: end).span else { return DeleteResult() }
@@ -32,43 +32,37 @@ extension WriteTransaction {
         return try stage(tombstones)
     }
 
-    /// Deletes those of `keys` that exist. The keys must ascend.
-    package mutating func delete(_ keys: [Bytes]) throws(StoreError) {
+    /// Deletes those of `keys` that exist.
+    package mutating func delete(_ keys: DeletedKeys) throws(StoreError) {
         var tombstones = makeTombstones(expecting: keys.count)
-        for key in keys { key.withUnsafeBytes { addTombstone($0, &tombstones) } }
+        let (state, applier) = (store.state, store.applier)
+        applier.pointee.path.depth = 0
+        for index in keys.indices {
+            keys.prefetch(after: index)
+            keys.withKey(index) { key in
+                addTombstone(state.pointee.index.locateNearby(key, &applier.pointee.path), &tombstones)
+            }
+        }
         _ = try stage(tombstones)
     }
 
     private func makeTombstones(expecting count: Int) -> Tombstones {
-        let isLarge = count >= store.options.largeDeletionKeysMin
         var tombstones = Tombstones(
             first: Revision(main: revision, sub: UInt32(store.applier.pointee.staged.count)),
-            isLarge: isLarge, notesPrevious: !isLarge || store.keepPrevious)
-        if isLarge, tombstones.notesPrevious { tombstones.previousRecords.reserveCapacity(count) }
+            isLarge: count >= store.options.largeDeletionKeysMin)
         tombstones.keys.reserveCapacity(count)
         return tombstones
     }
 
-    private func addTombstone(_ key: UnsafeRawBufferPointer, _ tombstones: inout Tombstones) {
-        let applier = store.applier
-        guard store.state.pointee.index.locate(key, &applier.pointee.path)?.pointee.isDeleted == false else { return }
-        addTombstones(1, &tombstones)
+    /// Deletes the key that was just located, if it exists.
+    private func addTombstone(_ entry: UnsafeMutablePointer<KeyEntry>?, _ tombstones: inout Tombstones) {
+        if entry?.pointee.isDeleted == false { addTombstones(1, &tombstones) }
     }
 
     /// Deletes up to `count` keys of the leaf at the end of the applier's path.
     private func addTombstones(_ count: Int, _ tombstones: inout Tombstones) {
-        let (applier, revision) = (store.applier, revision)
-        store.withState { state in
-            state.index.addTombstones(count, along: applier.pointee.path, &tombstones)
-            guard tombstones.isLarge else { return }
-            // A compaction could remove these records before a watcher has looked them up.
-            for old in tombstones.previous {
-                tombstones.previousRecords.append(
-                    old.main == revision
-                        ? applier.pointee.staged.record(sub: old.sub) : state.tail.record(main: old.main, sub: old.sub))
-            }
-            tombstones.previous.removeAll(keepingCapacity: true)
-        }
+        let applier = store.applier
+        store.withState { $0.index.addTombstones(count, along: applier.pointee.path, &tombstones) }
     }
 
     /// Adds the events of tombstones to the transaction.
@@ -76,21 +70,20 @@ extension WriteTransaction {
         let keys = tombstones.keys
         if keys.isEmpty { return DeleteResult() }
         if tombstones.isLarge {
-            let deletion = LargeDeletion(
-                keys, previous: tombstones.previousRecords, firstSub: Int(tombstones.first.sub))
+            let deletion = LargeDeletion(tombstones)
             store.applier.pointee.stage(deletion, main: revision)
             return DeleteResult(
                 deleted: keys.count, leased: tombstones.hasLease ? DeletedKeys(deletion) : DeletedKeys())
         }
-        var leased: [Bytes] = []
+        var leased: [UnsafeRawBufferPointer] = []
         for start in stride(from: 0, to: keys.count, by: Event.groupMax) {
             let first = Revision(main: revision, sub: tombstones.first.sub + UInt32(start))
             for (index, var event) in zip(start..., Event.deletes(keys[start...].prefix(Event.groupMax), from: first)) {
                 event.previous = try previousForWatchers(tombstones.previous[index])
-                if tombstones.previous[index].hasLease { leased.append(Bytes(copying: keys[index].bytes)) }
+                if tombstones.previous[index].hasLease { leased.append(keys[index].bytes) }
                 store.applier.pointee.stage(event)
             }
         }
-        return DeleteResult(deleted: keys.count, leased: DeletedKeys(leased))
+        return DeleteResult(deleted: keys.count, leased: DeletedKeys(copying: leased))
     }
 }

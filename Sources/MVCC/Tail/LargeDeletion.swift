@@ -1,9 +1,9 @@
 import Primitives
 import Synchronization
-import Wire
 
 /// The keys of one operation that deleted many. All writes wait for such an operation, and making its events would take
-/// most of that time. So the threads that need events make them, a slice at a time.
+/// most of that time. So the threads that need events make them, a slice at a time. The events have no previous
+/// records: watchers look those up.
 ///
 /// At first the keys are those of the index. The backend thread calls `copyKeys` before it persists the revision, and no
 /// sweep frees a key before that.
@@ -13,24 +13,19 @@ final class LargeDeletion: @unchecked Sendable {
     let subs: Range<Int>
     /// The size of the stored records.
     let storedBytes: Int
-    /// `Event.previous` for each key; empty if no watcher wanted them.
-    private let previous: [Bytes?]
     private let keys: Mutex<[KeyReference]>
     private var copies: [UnsafeMutableRawPointer] = []
 
-    init(_ keys: [KeyReference], previous: [Bytes?], firstSub: Int) {
-        self.previous = previous
-        subs = firstSub..<firstSub + keys.count
-        storedBytes = keys.reduce(0) { $0 + ProtoSize.bytes(1, count: $1.count) }
-        self.keys = Mutex(keys)
+    init(_ tombstones: Tombstones) {
+        subs = Int(tombstones.first.sub)..<Int(tombstones.first.sub) + tombstones.keys.count
+        storedBytes = tombstones.storedBytes
+        keys = Mutex(tombstones.keys)
     }
 
     deinit { for copy in copies { copy.deallocate() } }
 
     /// The approximate memory use.
-    var footprintBytes: Int {
-        storedBytes + subs.count * MemoryLayout<KeyReference>.stride + previous.reduce(0) { $0 + 8 + ($1?.count ?? 0) }
-    }
+    var footprintBytes: Int { storedBytes + subs.count * MemoryLayout<KeyReference>.stride }
 
     /// Passes the keys to `body`. They are valid only during the call.
     func withKeys<R: Sendable>(_ body: ([KeyReference]) -> R) -> R { keys.withLock { body($0) } }
@@ -39,10 +34,7 @@ final class LargeDeletion: @unchecked Sendable {
     func events(_ range: Range<Int>, main: Int64) -> [Event] {
         withKeys { keys in
             let some = keys[range.lowerBound - subs.lowerBound..<range.upperBound - subs.lowerBound]
-            var events = Event.deletes(some, from: Revision(main: main, sub: UInt32(range.lowerBound)))
-            if previous.isEmpty { return events }
-            for index in events.indices { events[index].previous = previous[some.startIndex + index] }
-            return events
+            return Event.deletes(some, from: Revision(main: main, sub: UInt32(range.lowerBound)))
         }
     }
 

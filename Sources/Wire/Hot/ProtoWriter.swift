@@ -137,12 +137,15 @@ package struct ProtoWriter {
 }
 
 /// Computes the size of a field in bytes, including tag and length. Each method corresponds to one of `ProtoWriter`.
+@usableFromInline
 package enum ProtoSize {
     /// The size of a varint, 1 to 10 bytes.
     @inlinable @inline(__always)
     package static func varint(_ value: UInt64) -> Int {
+        // Most lengths have one byte, and counting bits is slow on some processors.
+        if value < 0x80 { return 1 }
         // Each byte has seven bits of the value. (bits * 9 + 64) / 64 equals ceil(bits / 7) for 1 to 64 bits.
-        ((64 - (value | 1).leadingZeroBitCount) &* 9 &+ 64) / 64
+        return ((64 - value.leadingZeroBitCount) &* 9 &+ 64) / 64
     }
 
     @inlinable @inline(__always)
@@ -220,7 +223,6 @@ extension ProtoWriter {
 
 extension ProtoSize {
     /// The size of an embedded message, even if it is empty.
-    @inlinable
     package static func message(_ number: UInt32, _ encodable: some WireEncodable) -> Int {
         message(number, count: encodable.encodedSize)
     }
