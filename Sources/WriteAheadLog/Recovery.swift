@@ -301,10 +301,22 @@ struct Recovery {
                 try last.file.writeZeros(1, at: offset + RecordHeader.bytes - 1)
             }
             try last.file.writeZeros(tornBytes, at: offset)
-            try last.file.syncData()
+            do throws(IOError) { try last.file.syncData() } catch {
+                markTorn(last, bytes: tornBytes)
+                throw error
+            }
             // An earlier process may have died before it synced the directory.
             try fileSystem.syncDirectory(directory)
         }
+    }
+
+    /// Writes a nonzero byte behind the torn tail, if the disk allows it. After a failed sync, only the page cache may
+    /// have the zeros. The byte makes the next recovery write them again.
+    private func markTorn(_ last: Segment, bytes: Int) {
+        // No header ends with a byte at a multiple of 8, so none looks whole because of this one.
+        let end = (offset + bytes + 7) & ~7
+        guard bytes > 0, end < last.size else { return }
+        Bytes([1]).withUnsafeBytes { try? last.file.write($0, at: end) }
     }
 
     // MARK: Helpers

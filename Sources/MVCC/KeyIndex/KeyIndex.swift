@@ -69,8 +69,8 @@ struct KeyIndex: ~Copyable {
         return isEqual ? node.entries + index : nil
     }
 
-    /// Like `locate`, but looks into the leaf at the end of `path` first. No key may have been inserted or removed since
-    /// that path was located.
+    /// Like `locate`, but looks into the leaf at the end of `path` first. No key may have been inserted or removed
+    /// since that path was located.
     func locateNearby(_ key: UnsafeRawBufferPointer, _ path: inout IndexPath) -> UnsafeMutablePointer<KeyEntry>? {
         guard path.depth > 0, case (let index, true) = path.leaf.lowerBound(key) else { return locate(key, &path) }
         path[path.depth - 1] = (path.leaf, index)
