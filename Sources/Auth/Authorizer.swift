@@ -31,7 +31,9 @@ package struct Authorizer {
     }
 
     package private(set) var table: AuthTable
-    private var accesses: [Bytes: Access] = [:]
+    private var accesses: [Bytes: Access] = [:] { didSet { last = nil } }
+    /// The newest answer of `accesses`. Comparing a name is cheaper than hashing it.
+    private var last: (name: Bytes, access: Access)?
 
     package init(_ table: AuthTable) { self.table = table }
 
@@ -80,7 +82,11 @@ package struct Authorizer {
     private mutating func access(of caller: Caller) throws(AuthError) -> Access {
         if caller.revision == 0 { throw .userEmpty }
         if caller.revision < table.revision { throw .oldRevision }
-        if let known = accesses[caller.name] { return known }
+        if let last, last.name == caller.name { return last.access }
+        if let known = accesses[caller.name] {
+            last = (caller.name, known)
+            return known
+        }
         guard let user = table.user(caller.name) else { throw .permissionDenied }
         let permissions = user.roles.compactMap(table.role).flatMap(\.permissions)
         let access = Access(

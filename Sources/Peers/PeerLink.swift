@@ -133,6 +133,9 @@ final class PeerLink: @unchecked Sendable {
         }
     }
 
+    /// Sends the next probe at once, unless one is on its way.
+    func probeNow() { eventLoop.execute { if self.probeTimer != nil { self.probe() } } }
+
     func change(urls: [ServerURL]) {
         eventLoop.execute { self.take(urls: urls) }
     }
@@ -337,6 +340,7 @@ final class PeerLink: @unchecked Sendable {
     // MARK: Probes
 
     private func probe() {
+        probeTimer.take()?.cancel()
         guard case .open(let open) = phase, let delegate = core.delegate else { return }
         let bytes = delegate.probeBytes(for: member)
         let (sentAt, attempt) = (NIODeadline.now(), attempt)
@@ -374,7 +378,8 @@ final class PeerLink: @unchecked Sendable {
         }
         loans.lend(for: self, reachedAt: open.connection.url)
         core.delegate?.probed(by: member, bytes: Bytes(copying: result.message))
-        probeTimer = eventLoop.scheduleTask(in: core.limits.probeInterval) { self.probe() }
+        let interval = core.dialer.quiescentInterval.withLockedValue { $0 } ?? core.limits.probeInterval
+        probeTimer = eventLoop.scheduleTask(in: interval) { self.probe() }
     }
 
     // MARK: Lent connections

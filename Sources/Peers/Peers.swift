@@ -61,6 +61,8 @@ package struct PeerLimits: Sendable {
     /// The time between two probes, and the time after which an unanswered probe ends the connection.
     package var probeInterval = TimeAmount.seconds(1)
     package var probeTimeout = TimeAmount.seconds(3)
+    /// The time between two probes while the cluster is quiescent. No pings are sent then.
+    package var quiescentProbeInterval = TimeAmount.seconds(30)
     /// The time for which a reachable member may fail to dial this one before connections are lent to it.
     package var lendDelay = TimeAmount.milliseconds(800)
     /// Bytes of a snapshot that are sent and not yet acknowledged; the sender keeps them to repeat them. A receiver

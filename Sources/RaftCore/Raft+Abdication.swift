@@ -4,28 +4,23 @@ package import Primitives
 extension Raft {
     /// The best successor of this leader: the other voter that answers and has most of the log. `.none` without another
     /// voter, and on a member that does not lead.
-    package var transferCandidate: MemberID {
+    package func transferCandidate(where isEligible: (MemberID, Progress) -> Bool = { _, _ in true }) -> MemberID {
         guard role == .leader else { return .none }
-        var best: (member: MemberID, progress: Progress)?
-        for (member, progress) in tracker.listing
-        where member != id && tracker.configuration.voters.incoming.contains(member) {
-            guard let known = best?.progress else {
-                best = (member, progress)
-                continue
-            }
-            let isBetter =
-                progress.recentlyActive == known.recentlyActive
-                ? progress.match > known.match : progress.recentlyActive
-            if isBetter { best = (member, progress) }
+        // A member that has just stopped still counts as active, but is no longer replicated to.
+        func rank(_ progress: Progress) -> (Int, Int, LogIndex) {
+            (progress.recentlyActive ? 1 : 0, progress.state == .replicate ? 1 : 0, progress.match)
         }
-        return best?.member ?? .none
+        let voters = progress.filter { member, progress in
+            member != id && tracker.configuration.voters.incoming.contains(member) && isEligible(member, progress)
+        }
+        return voters.max { rank($0.progress) < rank($1.progress) }?.member ?? .none
     }
 
     /// Gives up leadership, for example because the disk does not answer. Transfers it to the best successor. When no
     /// election follows within an election timeout, this leader steps down. No effect on a follower and on the only
     /// voter. May be repeated.
     package mutating func abdicate() {
-        let candidate = transferCandidate
+        let candidate = transferCandidate()
         guard candidate != .none, !isAbdicating else { return }
         if transferTarget == .none { transferLeadership(to: candidate) }
         isAbdicating = true

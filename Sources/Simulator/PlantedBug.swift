@@ -78,6 +78,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case serveEarly = "serve-early"
     /// A proposal that was refused for lack of a leader is still given to the next leader.
     case keepRefused = "keep-refused"
+    /// A client's call does not end the pause of a quiescent member.
+    case stayQuiescent = "stay-quiescent"
+    /// A leader stays in office when its disk stalls or its process stops.
+    case keepLeadership = "keep-leadership"
 
     /// A description in one line.
     package var summary: String {
@@ -117,6 +121,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .writeAsCluster: "proposes the writes of clients with the rights of the cluster"
         case .serveEarly: "serves clients after a start without catching up"
         case .keepRefused: "submits proposals that were refused for lack of a leader"
+        case .stayQuiescent: "does not resume the election timers when a client calls"
+        case .keepLeadership: "does not hand over when the disk stalls or the process stops"
         case .reuseTerms: "uses a term again that a restored disk has forgotten"
         case .forgetFailedCommits: "takes commits for done that found the disk full"
         }
@@ -146,6 +152,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .ignoreDifferences, .serveCorrupt: ["consistency"]
         case .keepNoSpace, .forgetHashes, .keepDiskFull: ["liveness"]
         case .lateChange: ["trap"]
+        case .stayQuiescent, .keepLeadership: ["failover"]
         case .reuseTerms: ["divergence"]
         case .stalePermissions, .writeAsCluster: ["authorization"]
         case .forgetFailedCommits: ["revisions", "state machine", "state hash", "contents", "start", "trap"]
@@ -163,6 +170,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .reuseTerms: 5
         case .stalePermissions, .writeAsCluster: 6
         case .serveEarly, .keepRefused: 7
+        case .stayQuiescent, .keepLeadership: 8
         default: 1
         }
     }

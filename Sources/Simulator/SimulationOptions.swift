@@ -18,9 +18,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// states that differ, quotas. 3: connections that take time to open, renewals of revoked leases, logs that lose
     /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
     /// 6: users and roles that change. 7: large stores and damaged catalogs; members publish themselves before they
-    /// serve, and compare compactions; idle owners rest.
+    /// serve, and compare compactions; idle owners rest. 8: idle clusters pause their heartbeats, and lose their leader.
     package let generation: Int
-    package static let newestGeneration = 7
+    package static let newestGeneration = 8
 
     var network = NetworkOptions()
     var preVote = true
@@ -117,6 +117,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         }
         if self.generation >= 5 { drawRestoration() }
         if self.generation >= 6 { drawUsers() }
+        if bug == .stayQuiescent || bug == .keepLeadership {
+            (flipsLogBits, flipsRecordBits, alters, cutsLogs, changesMembers) = (false, false, false, false, false)
+        }
     }
 
     private mutating func drawUsers() {
@@ -277,6 +280,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         var driver = MemberDriver.Options()
         if generation >= 2 { driver.quota = SpaceQuota(bytes: quotaBytes) }
         driver.rests = generation >= 7
+        if generation >= 8 { driver.quiescenceTicks = 3 }
         // The members have little data, so they reserve little room.
         driver.room.commitBytes = 64 << 10
         driver.room.fullCommitBytes = 300
@@ -293,6 +297,13 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// deletion of two keys is a large one.
     var actsLarge: Bool { generation >= 7 && seed % 2 == 0 }
     var damagesCatalogs: Bool { generation >= 7 && seed % 3 == 0 }
+    /// True if all clients pause in every other period of two seconds, so that faults meet a quiescent cluster.
+    var hasLulls: Bool { generation >= 8 && seed % 5 == 0 }
+    /// The failure in the phase `failover`; nil without that phase. Removed members would keep the others awake.
+    var leaderFailure: Simulation.LeaderFailure? {
+        guard generation >= 8, memberCount >= 3, !changesMembers, !hasDamage else { return nil }
+        return Simulation.LeaderFailure.allCases[Int(seed % 3)]
+    }
 
     package var machineCount: Int { memberCount + spareCount }
 
@@ -317,7 +328,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (cutsSnapshots, "cut snapshots"), (flipsSnapshotBits, "flipped snapshots"), (usesLeases, "leases"),
             (compacts, "compaction"), (flipsLogBits, "flipped log"), (flipsRecordBits, "flipped records"),
             (alters, "other states"), (restoresDisks, "restored disks"), (changesUsers, "users"),
-            (actsLarge, "large stores"), (damagesCatalogs, "damaged catalogs"),
+            (actsLarge, "large stores"), (damagesCatalogs, "damaged catalogs"), (hasLulls, "lulls"),
         ]
         words += switches.filter(\.0).map(\.1)
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }

@@ -62,6 +62,7 @@ package struct SimulationCounters: Sendable, Equatable {
     package var membersPromoted = 0
     package var membersRemoved = 0
     package var transfers = 0
+    package var failovers = 0
     package var compactions = 0
     package var leasesExpired = 0
     package var keepAlives = 0
@@ -118,6 +119,7 @@ package struct SimulationCounters: Sendable, Equatable {
         a.membersPromoted += b.membersPromoted
         a.membersRemoved += b.membersRemoved
         a.transfers += b.transfers
+        a.failovers += b.failovers
         a.compactions += b.compactions
         a.leasesExpired += b.leasesExpired
         a.keepAlives += b.keepAlives

@@ -67,11 +67,15 @@ final class ClusterWorld {
     /// True if members may have different states.
     private var isDivided = false
     private var nextID: UInt64 = 0
+    private var driverOptions = MemberDriver.Options()
     private let configure: (inout MemberOptions) -> Void
 
     /// Creates a new cluster of the members 1 to `count`, and opens them.
-    init(seed: UInt64, count: Int, configure: @escaping (inout MemberOptions) -> Void = { _ in }) throws {
+    init(
+        seed: UInt64, count: Int, quiesces: Bool = false, configure: @escaping (inout MemberOptions) -> Void = { _ in }
+    ) throws {
         random = PRNG(seed: seed)
+        if quiesces { (driverOptions.rests, driverOptions.quiescenceTicks) = (true, 5) }
         self.configure = configure
         let members = (1...count).map { Self.member(UInt64($0)) }
         for member in members { try add(member.id, .new(clusterID: Self.clusterID, members: members)) }
@@ -121,7 +125,7 @@ final class ClusterWorld {
         node.options.replica.nonce = node.hasNonce ? random.next() | 1 : 0
         let core = try MemberParts.open(
             node.options, fileSystem: node.fileSystem, backend: node.backend, random: &random)
-        let driver = MemberDriver(core: core, now: now, begins: true)
+        let driver = MemberDriver(core: core, now: now, begins: true, options: driverOptions)
         try driver.take(.replica, itemsMax: 0)
         node.driver = driver
     }

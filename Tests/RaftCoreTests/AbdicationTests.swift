@@ -10,7 +10,7 @@ import Testing
         cluster.partition([1, 3], [2])
         cluster.propose(1, "a")
         cluster.settle()
-        #expect(cluster[1].raft.transferCandidate == MemberID(3))
+        #expect(cluster[1].raft.transferCandidate() == MemberID(3))
         cluster.heal()
         cluster[1].raft.abdicate()
         cluster[1].raft.abdicate()
@@ -33,7 +33,7 @@ import Testing
         cluster[1].raft.abdicate()
         cluster.tick([1], times: 30)
         #expect(cluster.leaders == [1])
-        #expect(cluster[1].raft.transferCandidate == .none)
+        #expect(cluster[1].raft.transferCandidate() == .none)
     }
 
     @Test func aTransferThatFailsWithoutAbdicationServesOn() {

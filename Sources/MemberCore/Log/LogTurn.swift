@@ -50,7 +50,7 @@ package struct LogTurn {
     /// The time that a write that found the disk full waits until it is tried again.
     private static let fullPatienceNanoseconds: UInt64 = 200_000_000
     /// Room on the disk is looked at this often at least, because others use it too.
-    private static let lookNanoseconds: UInt64 = 2_000_000_000
+    private static let lookNanoseconds: UInt64 = 10_000_000_000
 
     private let writer: LogWriter
     private let fault: Fault?

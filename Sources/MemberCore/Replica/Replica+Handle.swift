@@ -13,7 +13,7 @@ extension Replica {
         submitProposals()
         switch event {
         case .tick: timePasses()
-        case .propose: break
+        case .propose, .wake: break
         case .proposeChange(let id, let change, let kind, let payload):
             propose(HeldProposals.Change(id: id, change: change, kind: kind, payload: payload, tick: tick))
         case .changeApplied(let index, let change): changeApplied(index, change)

@@ -100,8 +100,6 @@ package final class Replica {
     package var configuration: ConfigurationState { raft.configurationState }
     /// A leader's knowledge of every member, itself included, in order of identity; meaningful on a leader only.
     package var progress: [(member: MemberID, progress: Progress)] { raft.progress }
-    /// The best successor of this leader: the most up-to-date other voter; `.none` on a sole voter.
-    package var transferCandidate: MemberID { raft.transferCandidate }
 
     /// True when this member is the only voter and leads. Without learners (`hasPeers`), its published state is the
     /// newest, and linearizable reads need no read index. A learner could have applied more.

@@ -6,6 +6,7 @@ import Synchronization
 /// The reasons for which a leader gives up its leadership.
 extension ReplicaTurn {
     func leaveLeadership(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
+        if fault == .keepsLeadership { return }
         abdicateIfStalled(now: now, view, into: &actions)
         if view.isStopping { handOverToStop(into: &actions) }
         if view.isCorrupt { handOverCorrupt(into: &actions) }
@@ -22,11 +23,7 @@ extension ReplicaTurn {
     }
 
     private func handOverToStop(into actions: inout ReplicaActions) {
-        // A member that has just stopped still counts as active, but is no longer replicated to.
-        let reachable = replica.progress.filter { member, progress in
-            member != replica.id && !progress.isLearner && progress.recentlyActive && progress.state == .replicate
-        }
-        let successor = reachable.max { $0.progress.match < $1.progress.match }?.member ?? replica.transferCandidate
+        let successor = replica.raft.transferCandidate()
         guard replica.transferTarget == .none, successor != .none else { return }
         actions.notes.append(.handsOverToStop(to: successor))
         replica.handle(.transferLeadership(to: successor))
@@ -37,14 +34,12 @@ extension ReplicaTurn {
     private func handOverCorrupt(into actions: inout ReplicaActions) {
         guard replica.transferTarget == .none else { return }
         let state = stateMachine.published.withLock { $0 }
-        let successor = replica.progress
-            .filter { member, progress in
-                member != replica.id && !progress.isLearner && progress.recentlyActive && !state.isCorrupt(member)
-            }
-            .max { $0.progress.match < $1.progress.match }
-        guard let successor else { return }
-        actions.notes.append(.handsOverCorrupt(to: successor.member))
-        replica.handle(.transferLeadership(to: successor.member))
+        let successor = replica.raft.transferCandidate { member, progress in
+            progress.recentlyActive && !state.isCorrupt(member)
+        }
+        guard successor != .none else { return }
+        actions.notes.append(.handsOverCorrupt(to: successor))
+        replica.handle(.transferLeadership(to: successor))
         replica.handle(.abdicate)
     }
 }

@@ -29,12 +29,18 @@ package struct ReplicaTurn {
         case shortensLeases
         /// A proposal that was refused for lack of a leader is still given to the next leader.
         case keepsRefused
+        /// A quiescent member ignores the calls of clients.
+        case staysQuiescent
+        /// A leader stays in office when its disk stalls or its process stops.
+        case keepsLeadership
     }
 
     package struct Options: Sendable {
         /// The time between two heartbeats.
         package var tickNanoseconds: UInt64 = 100_000_000
         package var electionNanoseconds: UInt64 = 1_000_000_000
+        /// A cluster pauses its heartbeats after so many ticks without work (`Quiescence`); nil for never.
+        package var quiescenceTicks: UInt64? = 100
         package var quota = SpaceQuota(bytes: -1)
         package var autoCompaction = AutoCompactor.Policy.off
         /// Requests that the member makes itself get identities from this one up.
@@ -47,15 +53,18 @@ package struct ReplicaTurn {
     private static let partingNanoseconds: UInt64 = 300_000_000
     /// The longest time by which a resting member delays its tick.
     private static let restNanoseconds: UInt64 = 1_900_000_000
+    /// The ticks between two heartbeats of a quiescent cluster.
+    private static let pauseTicks: UInt64 = 100
 
     let replica: Replica
     let stateMachine: StateMachine
     let options: Options
-    private let fault: Fault?
+    let fault: Fault?
     /// When the next heartbeat interval ends.
     package private(set) var nextTick: UInt64
     var published = RaftView()
     var autoCompactor: AutoCompactor
+    private var quiescence: Quiescence
     /// The lessor counts down.
     private(set) var isLeasePrimary = false
     /// Set when this member must end: the reason, and the moment.
@@ -74,6 +83,9 @@ package struct ReplicaTurn {
         self.fault = fault
         replica.held.keepsRefused = fault == .keepsRefused
         autoCompactor = AutoCompactor(options.autoCompaction)
+        quiescence = Quiescence(
+            idleNanoseconds: options.quiescenceTicks.map { $0 * options.tickNanoseconds } ?? .max,
+            pauseNanoseconds: Self.pauseTicks * options.tickNanoseconds, now: now)
         nextRequestID = options.firstRequestID
         nextTick = now + options.tickNanoseconds
         published.leaderlessSince = now
@@ -85,6 +97,7 @@ package struct ReplicaTurn {
     /// The latest time for the next turn. A leader without peers sends no heartbeats, so it rests while no entry, lease
     /// or compaction needs a tick.
     package var wakeTime: UInt64 {
+        if let end = quiescence.pauseEnd { return max(nextTick, end) }
         guard published.servesReadsLocally, !hasPeers, replica.applied == replica.lastIndex, parting == nil else {
             return nextTick
         }
@@ -109,12 +122,30 @@ package struct ReplicaTurn {
             replica.handle(event)
         }
         if hasApplied, published.isRevokingLeases { revokeExpired(now: now, view, into: &actions) }
-        if now >= nextTick { tick(now: now, view, into: &actions) }
+        let isPaused = followQuiescence(events, now: now, view)
+        let ticks = !isPaused && now >= nextTick
+        if ticks { tick(now: now, view, into: &actions) }
         replica.collect(into: &actions)
+        quiescence.complete(&actions.messages, replica, now: now, hasTicked: ticks)
         if let fault { make(fault, in: &actions) }
         if let reason = replica.contradiction { part(reason, now: now, into: &actions) }
         followLeadership(now: now)
         publish(now: now, into: &actions)
+    }
+
+    /// Returns whether the ticks pause. Leases prevent a pause, because they would outlive a silent leader.
+    private mutating func followQuiescence(_ events: [ReplicaEvent], now: UInt64, _ view: ReplicaView) -> Bool {
+        if quiescence.pauseEnd != nil {
+            if fault == .staysQuiescent, case .wake = events.first { return true }
+            // The first tick after a pause is not late.
+            nextTick = max(nextTick, now)
+        }
+        let needsTicks = view.needsTicks(stalledBefore: now - min(now, options.tickNanoseconds))
+        let compaction = published.isLeader ? autoCompactor.idleUntil : .max
+        quiescence.observe(events, replica, now: now) { [lessor] in
+            needsTicks || lessor.idleUntil != .max ? 0 : compaction
+        }
+        return quiescence.pauseEnd != nil
     }
 
     private mutating func tick(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
@@ -147,6 +178,7 @@ package struct ReplicaTurn {
         published.term = replica.term
         (published.commitIndex, published.commitTerm) = (replica.committed.index, replica.committed.term)
         published.hasConfirmedLeader = replica.hasConfirmedLeader
+        published.isQuiescent = quiescence.isActive
         published.lastIndex = replica.lastIndex
         if replica.leader != .none {
             published.leaderlessSince = 0

@@ -35,6 +35,8 @@ package struct Proposal: Sendable {
 package enum ReplicaEvent: Sendable {
     /// One heartbeat interval has passed.
     case tick
+    /// Ends the pause of a quiescent cluster, so that a lost leader is noticed.
+    case wake
     /// A request for the log. The replica holds it until a leader is known, and submits it again if a leader change
     /// loses it. A refusal appears in `ReplicaActions.dropped`.
     case propose(Proposal)

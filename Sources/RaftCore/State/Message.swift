@@ -42,6 +42,7 @@ package struct Message: Sendable, Hashable {
     package var logTerm: Term
     /// `append`: the entry before the first of `entries`. `appendResponse`: the last entry known to match, or the
     /// rejected `index`. `vote`, `preVote`: the candidate's last entry. `readIndexResponse`: the read index.
+    /// `heartbeat`, `heartbeatResponse`: free for the caller.
     package var index: LogIndex
     /// The sender's commit index: in `append`, `heartbeat` (as far as the receiver is known to match) and, unlike
     /// etcd, in `voteResponse` and `preVoteResponse`.

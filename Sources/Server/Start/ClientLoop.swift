@@ -84,7 +84,7 @@ final class ClientLoop {
             pinned: pinned, work: work, ticker: ticker, activity: activity)
         watches = try Self.makeWatches(inbox, work, ticker, configuration, stateMachine, status, failStop, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
-        leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
+        leaderBound = LeaderBoundStreams(raft: raft, inboxes: inboxes, electionNanoseconds: electionNanoseconds)
         sweeps = SweepWaiters(store: store, inboxes: inboxes)
         let membership = MembershipChanges(
             requests: requests, settings: MembershipChanges.Settings(configuration), stateMachine: stateMachine,

@@ -246,6 +246,7 @@ package final class MartletServer: Sendable {
     package func stop(isRestart: Bool = false) async -> LogIndex {
         logger.info("stopping")
         inboxes.isStopping.store(true, ordering: .releasing)
+        inboxes.replica.wake()
         await handOver()
         backups?.stop()
         await front.server.shutdown(gracePeriod: isRestart ? Self.restartGracePeriod : Self.gracePeriod)

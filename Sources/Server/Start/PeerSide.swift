@@ -1,3 +1,4 @@
+import Auth
 import Console
 import Diagnosis
 import IOInterfaces
@@ -237,6 +238,16 @@ final class PeerSide: PeerDelegate {
 
     // MARK: Forwarded requests
 
+    /// False if clients must identify themselves, but callers of the peer port need not.
+    private var showsWriters: Bool {
+        let checksPeers =
+            configuration.peerTLS.clientCertificateAuth && !configuration.peerTLS.isAutomatic
+            && configuration.listenPeerURLs.allSatisfy(\.isSecure)
+        let checksClients =
+            !configuration.clientTLS.trustedCAFile.isEmpty || stateMachine.auth.isEnabled.load(ordering: .relaxed)
+        return checksPeers || !checksClients
+    }
+
     func answer(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
@@ -245,7 +256,11 @@ final class PeerSide: PeerDelegate {
             return reply(.success(StateHashMark.encode(CompactionComparison.marks(of: stateMachine.store))))
         }
         if method == ConsoleSource.method, let monitor = monitor.withLock({ $0 }) {
-            return monitor.member().whenSuccess { reply(.success(Bytes($0.json))) }
+            return monitor.member().whenSuccess { [showsWriters] report in
+                var report = report
+                if !showsWriters { report.writers = [] }
+                reply(.success(Bytes(report.json)))
+            }
         }
         guard let request = LeaderRequest(rawValue: method) else {
             return reply(.failure(RPCStatus(.unimplemented, "peer call \(method) is not known")))

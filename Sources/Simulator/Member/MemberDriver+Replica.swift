@@ -43,6 +43,7 @@ extension MemberDriver {
         view.isDiskFull = isDiskFull
         view.logBusySince = logBusySince ?? 0
         view.refusedGrowth = refusedGrowth
+        view.hasLeaderBoundStreams = hasLeaderBoundStreams
         return view
     }
 

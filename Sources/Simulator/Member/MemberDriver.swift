@@ -68,7 +68,9 @@ package final class MemberDriver {
         /// The time between two checks of all stored records, nanoseconds.
         var scrubPeriod = ScrubPacing.passPeriod
         /// True to leave out the turns that production leaves out while an owner rests.
-        var rests = false
+        package var rests = false
+        /// See `ReplicaTurn.Options`.
+        package var quiescenceTicks: UInt64?
 
         package init() {}
     }
@@ -107,6 +109,8 @@ package final class MemberDriver {
     package internal(set) var end: RaftError?
     /// True if the process stops as soon as this member does not lead.
     package var isStopping = false
+    /// See `ReplicaView`.
+    package var hasLeaderBoundStreams = false
     /// True while the log's disk hangs. The log then has no turns of its own.
     package var isLogStalled = false
 
@@ -153,6 +157,7 @@ package final class MemberDriver {
         var replicaOptions = ReplicaTurn.Options()
         replicaOptions.tickNanoseconds = Self.tickNanoseconds
         replicaOptions.electionNanoseconds = 10 * Self.tickNanoseconds
+        replicaOptions.quiescenceTicks = options.quiescenceTicks
         replicaOptions.firstRequestID = firstInternalID | 1 << 47
         coordinator = ReplicaTurn(
             replica: core.replica, stateMachine: core.stateMachine, options: replicaOptions, now: now,

@@ -10,6 +10,8 @@ extension PlantedBug {
         case .shortLease: .shortensLeases
         case .applyUncommitted: .appliesUncommitted
         case .keepRefused: .keepsRefused
+        case .stayQuiescent: .staysQuiescent
+        case .keepLeadership: .keepsLeadership
         default: nil
         }
     }

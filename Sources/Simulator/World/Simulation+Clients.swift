@@ -22,6 +22,8 @@ extension Simulation {
             return
         }
         guard phase == .safety || phase == .majority else { return }
+        let period = 2 * Duration.second
+        if options.hasLulls, phase == .safety, now / period % 2 == 1 { return goOn(index, after: period) }
         try ask(index)
     }
 

@@ -18,6 +18,7 @@ extension Simulation {
             return
         }
         driver.now = machine.clock.now(at: now)
+        if driver.raft.isQuiescent { hand(machine, .wake) }
         if let error = refusal(of: asked.kind, driver) { return try fail(id, error) }
         switch asked.kind {
         case .write(let request, _):

@@ -8,7 +8,7 @@ import WriteAheadLog
 
 /// One run. Simulator.swift describes how it works.
 package final class Simulation {
-    enum Phase: UInt64 { case safety = 1, majority, convergence, restoration, end }
+    enum Phase: UInt64 { case safety = 1, majority, convergence, failover, restoration, end }
 
     static let clusterID: UInt64 = 0xc1
 
@@ -143,6 +143,7 @@ package final class Simulation {
             try runSafety()
             try runMajority()
             try runConvergence()
+            if let failure = options.leaderFailure { try runFailover(failure) }
             if options.restoresDisks { try runRestoration() }
             trace.note(.phase, time: now, UInt64(step), 0, 0, "end")
         } catch {
@@ -232,6 +233,7 @@ extension Simulation.Phase {
         case .safety: "safety"
         case .majority: "majority"
         case .convergence: "convergence"
+        case .failover: "failover"
         case .restoration: "restoration"
         case .end: "end"
         }

@@ -82,6 +82,8 @@ package struct KeepaliveConfiguration: Sendable {
     package var interval: TimeAmount = .hours(2)
     /// The time to wait for an answer to a ping before the connection is closed.
     package var timeout: TimeAmount = .seconds(20)
+    /// Returns the time until the next check while silence is expected, and nil otherwise.
+    package var postponement: @Sendable () -> TimeAmount? = { nil }
 
     package init() {}
 }

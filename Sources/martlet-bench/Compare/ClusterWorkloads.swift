@@ -115,8 +115,9 @@ enum ClusterWorkloads {
     private static func idle(_ context: ClusterContext) async throws(CommandError) -> [(CompareMetric, Double)] {
         try await context.cluster.start()
         let follower = context.cluster.members[(try await context.cluster.leader() + 1) % 3]
-        try? await Task.sleep(for: .seconds(3))
-        return try await LightWorkloads.idle(follower, scale: context.scale)
+        // Martlet pauses its heartbeats after 10 s. A minute covers the periods of all its timers.
+        try? await Task.sleep(for: .seconds(max(1, 15 * context.scale)))
+        return try await LightWorkloads.idle(follower, scale: 3 * context.scale)
     }
 
     /// Member 2 follows behind a relay. The relay runs without a delay too, because it shares the machine's cores.

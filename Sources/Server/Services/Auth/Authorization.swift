@@ -48,7 +48,7 @@ final class Authorization {
     /// - Throws: `.auth(.invalidToken)`.
     func caller(of call: RPCCall) throws(RequestError) -> Caller {
         guard isEnabled else { return .anonymous }
-        if let token = Self.token(of: call) { return try caller(withToken: Bytes(copying: token)) }
+        if let token = Self.token(of: call) { return try caller(withToken: token) }
         // The gateway's own certificate must not count as its client's. Source: etcd.
         return call.metadata("grpcgateway-accept") == nil ? caller(certifiedBy: call.connection) : .anonymous
     }
@@ -56,14 +56,18 @@ final class Authorization {
     /// The user of a request to the console. Called while authentication is enabled.
     func caller(of request: HTTPRequest) throws(RequestError) -> Caller {
         guard let header = request.header("authorization") else { return caller(certifiedBy: request.connection) }
-        return try caller(withToken: Bytes(utf8: header).withUnsafeBytes { Bytes(copying: Self.withoutScheme($0)) })
+        return try Bytes(utf8: header).withUnsafeBytes { (text) throws(RequestError) in
+            try caller(withToken: Self.withoutScheme(text))
+        }
     }
 
-    private func caller(withToken token: Bytes) throws(RequestError) -> Caller {
+    private func caller(withToken token: UnsafeRawBufferPointer) throws(RequestError) -> Caller {
         let revision = auth.revision.load(ordering: .acquiring)
         switch tokens {
         case .simple:
-            guard let user = auth.tokens.user(of: token, now: clock.now()) else { throw .auth(.invalidToken) }
+            guard let user = auth.tokens.user(of: Bytes(copying: token), now: clock.now()) else {
+                throw .auth(.invalidToken)
+            }
             return Caller(name: user, revision: revision)
         case .jwt(let tokens):
             guard let caller = knownJWTs.caller(of: token, tokens) else { throw .auth(.invalidToken) }

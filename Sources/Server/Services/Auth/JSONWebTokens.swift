@@ -85,14 +85,35 @@ final class JSONWebTokens: Sendable {
 struct KnownJWTs {
     private static let countMax = 4096
 
-    private var callers: [Bytes: (caller: Caller, expiry: Int64)] = [:]
+    private typealias Claims = (caller: Caller, expiry: Int64)
 
-    mutating func caller(of token: Bytes, _ tokens: JSONWebTokens) -> Caller? {
+    private var callers: [Bytes: Claims] = [:]
+    /// Calls arrive in runs with one token, and comparing its hundreds of bytes is cheaper than hashing them.
+    private var last: (token: Bytes, claims: Claims)?
+
+    mutating func caller(of token: UnsafeRawBufferPointer, _ tokens: JSONWebTokens) -> Caller? {
         let now = Int64(WallClock.nanoseconds() / 1_000_000_000)
-        if let known = callers[token] { return now < known.expiry ? known.caller : nil }
+        if last?.token.withUnsafeBytes({ isSameSecret($0, token) }) != true {
+            let token = Bytes(copying: token)
+            last = claims(of: token, tokens, now: now).map { (token, $0) }
+        }
+        guard let claims = last?.claims, now < claims.expiry else { return nil }
+        return claims.caller
+    }
+
+    private mutating func claims(of token: Bytes, _ tokens: JSONWebTokens, now: Int64) -> Claims? {
+        if let known = callers[token] { return known }
         guard let read = tokens.read(token, now: now) else { return nil }
         if callers.count >= Self.countMax { callers = [:] }
         callers[token] = read
-        return read.caller
+        return read
+    }
+
+    /// Reads all bytes, so that the time does not tell where two tokens differ. `CRYPTO_memcmp` is not vectorised.
+    private func isSameSecret(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
+        guard a.count == b.count else { return false }
+        var difference: UInt8 = 0
+        for position in 0..<a.count { difference |= a[position] ^ b[position] }
+        return difference == 0
     }
 }

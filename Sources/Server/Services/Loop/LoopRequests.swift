@@ -150,6 +150,12 @@ final class LoopRequests {
         }
     }
 
+    /// Starts the timers that a client's call may need.
+    func noteCall() {
+        ticker.noteWork()
+        path.endQuiescence()
+    }
+
     /// Ends a rest of the replica, so that its next tick comes in time.
     func wakeReplica() { path.inboxes.replica.wake() }
 
