@@ -160,6 +160,8 @@ soak: reference build bench-program
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
 	$(TEST) soak --filter 'KillSoak|ClusterSoak|MigrationSoak'
+	@./scripts/dependencies $(CONSOLE_PACKAGES)
+	./scripts/test-console -k test_troubled_cluster
 	$(RELEASE)/martlet-simulate --seeds $$(date +%s)000.. --jobs 2
 
 # Coverage-guided fuzzing of the codecs and of a connection's framing. FUZZ_SECONDS=60 limits it; else until Ctrl-C.

@@ -75,7 +75,7 @@ struct History: Sendable {
                 latency: (reads.p50, reads.p99, writes.p50, writes.p99, syncs.p99 ?? .nan)))
     }
 
-    /// Adds the figures that cover a span of time, and those of the event loops.
+    /// Adds the figures computed from earlier samples, and each event loop's figures, to the report.
     func complete(_ report: inout MemberReport, _ counters: MemberCounters) {
         let old = sample(secondsAgo: Self.diskWindowSeconds).counters
         (report.disk.recentSyncs, report.disk.syncP99Seconds) =
@@ -83,7 +83,7 @@ struct History: Sendable {
         (report.disk.recentCommits, report.disk.commitP99Seconds) =
             Self.operations(counters.commitCounts, since: old.commitCounts)
         report.disk.syncCounts = counters.syncCounts
-        // The first leader that a process sees is no change.
+        // The counter includes the first election after a start, which is not a leader change.
         let changesBefore = max(1, sample(secondsAgo: Self.electionWindowSeconds).counters.leaderChanges)
         report.recentLeaderChanges = max(0, counters.leaderChanges - changesBefore)
         let recent = revision(secondsAgo: Double(Self.intervalSeconds))

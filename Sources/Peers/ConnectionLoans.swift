@@ -6,6 +6,8 @@ import Transport
 ///
 /// `@unchecked Sendable`: only the link's event loop uses the object.
 final class ConnectionLoans: @unchecked Sendable {
+    private static let redialInterval = TimeAmount.seconds(30)
+
     /// Unused connections that the member has lent.
     private var borrowed: [PeerConnection] = []
     /// The connections lent to the member, by number. The value is nil while a connection is being opened, and
@@ -14,6 +16,7 @@ final class ConnectionLoans: @unchecked Sendable {
     private var lendingsBegun = 0
     /// Since when the member can be reached but has not dialled this one; nil when it has.
     private var missedSince: NIODeadline?
+    private var nextRedial = NIODeadline.distantPast
 
     /// Keeps a connection of the member until it is taken or closed.
     func borrow(_ connection: PeerConnection, on eventLoop: any EventLoop) {
@@ -56,6 +59,21 @@ final class ConnectionLoans: @unchecked Sendable {
             }
         }
     }
+
+    /// Tries now and then to do without the borrowed connection. Passes each connection on which the member answers.
+    func redial(for link: PeerLink, use: @escaping @Sendable (PeerConnection) -> Void) {
+        guard .now() >= nextRedial else { return }
+        nextRedial = .now() + Self.redialInterval
+        for url in link.urls {
+            link.core.dialer.dial(url, on: link.eventLoop) { result in
+                guard case .success(let connection) = result else { return }
+                link.sendProbe(over: connection) { $0.status.isOK ? use(connection) : connection.close() }
+            }
+        }
+    }
+
+    /// Lets the next `redial` dial at once.
+    func hastenRedial() { nextRedial = .distantPast }
 
     func endAll() {
         for connection in borrowed { connection.close() }

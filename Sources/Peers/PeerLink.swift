@@ -275,6 +275,7 @@ final class PeerLink: @unchecked Sendable {
         guard urls != self.urls else { return }
         self.urls = urls
         urlIndex = 0
+        loans.hastenRedial()
         note { $0.urls = urls.map(\.description) }
         switch phase {
         case .open(let open) where open.connection.url.map { !urls.contains($0) } ?? false:
@@ -341,13 +342,16 @@ final class PeerLink: @unchecked Sendable {
 
     private func probe() {
         probeTimer.take()?.cancel()
-        guard case .open(let open) = phase, let delegate = core.delegate else { return }
-        let bytes = delegate.probeBytes(for: member)
+        guard case .open(let open) = phase else { return }
         let (sentAt, attempt) = (NIODeadline.now(), attempt)
-        open.connection.channel.connection.call(
-            PeerProtocol.probePath, size: bytes.count, metadata: metadata, deadline: sentAt + core.limits.probeTimeout,
-            fill: { target in bytes.withUnsafeBytes { target.copyMemory(from: $0) } },
-            completion: { self.probed($0, sentAt: sentAt, attempt: attempt) })
+        sendProbe(over: open.connection) { self.probed($0, sentAt: sentAt, attempt: attempt) }
+    }
+
+    func sendProbe(over connection: PeerConnection, completion: @escaping (RPCResult) -> Void) {
+        guard let bytes = core.delegate?.probeBytes(for: member) else { return connection.close() }
+        connection.channel.connection.call(
+            PeerProtocol.probePath, size: bytes.count, metadata: metadata, deadline: .now() + core.limits.probeTimeout,
+            fill: { target in bytes.withUnsafeBytes { target.copyMemory(from: $0) } }, completion: completion)
     }
 
     private func probed(_ result: RPCResult, sentAt: NIODeadline, attempt: Int) {
@@ -376,6 +380,7 @@ final class PeerLink: @unchecked Sendable {
             let url = open.connection.url?.description ?? "a connection that the peer has lent"
             core.logger.info("peer became active", metadata: ["peer-id": "\(name)", "url": "\(url)"])
         }
+        if open.connection.url == nil { loans.redial(for: self) { self.replaceBorrowed(by: $0) } }
         loans.lend(for: self, reachedAt: open.connection.url)
         core.delegate?.probed(by: member, bytes: Bytes(copying: result.message))
         let interval = core.dialer.quiescentInterval.withLockedValue { $0 } ?? core.limits.probeInterval
@@ -399,6 +404,15 @@ final class PeerLink: @unchecked Sendable {
             case .open, .stopped: break
             }
         }
+    }
+
+    private func replaceBorrowed(by connection: PeerConnection) {
+        guard case .open(let open) = phase, open.connection.url == nil else { return connection.close() }
+        attempt += 1
+        open.connection.close()
+        // Messages on the old connection may be lost.
+        core.delegate?.unreachable(member)
+        opened(connection)
     }
 
     // MARK: Snapshots

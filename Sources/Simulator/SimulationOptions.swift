@@ -18,7 +18,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// states that differ, quotas. 3: connections that take time to open, renewals of revoked leases, logs that lose
     /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
     /// 6: users and roles that change. 7: large stores and damaged catalogs; members publish themselves before they
-    /// serve, and compare compactions; idle owners rest. 8: idle clusters pause their heartbeats, and lose their leader.
+    /// serve, and compare compactions; idle owners rest. 8: quiescence and failover; auto-compaction; clients ask for
+    /// the remaining time of leases.
     package let generation: Int
     package static let newestGeneration = 8
 
@@ -281,6 +282,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         if generation >= 2 { driver.quota = SpaceQuota(bytes: quotaBytes) }
         driver.rests = generation >= 7
         if generation >= 8 { driver.quiescenceTicks = 3 }
+        if compactsItself { driver.autoCompaction = seed % 8 == 1 ? .periodic(seconds: 2) : .revisions(20) }
         // The members have little data, so they reserve little room.
         driver.room.commitBytes = 64 << 10
         driver.room.fullCommitBytes = 300
@@ -297,6 +299,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// deletion of two keys is a large one.
     var actsLarge: Bool { generation >= 7 && seed % 2 == 0 }
     var damagesCatalogs: Bool { generation >= 7 && seed % 3 == 0 }
+    var compactsItself: Bool { generation >= 8 && seed % 4 == 1 }
     /// True if all clients pause in every other period of two seconds, so that faults meet a quiescent cluster.
     var hasLulls: Bool { generation >= 8 && seed % 5 == 0 }
     /// The failure in the phase `failover`; nil without that phase. Removed members would keep the others awake.
@@ -329,6 +332,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (compacts, "compaction"), (flipsLogBits, "flipped log"), (flipsRecordBits, "flipped records"),
             (alters, "other states"), (restoresDisks, "restored disks"), (changesUsers, "users"),
             (actsLarge, "large stores"), (damagesCatalogs, "damaged catalogs"), (hasLulls, "lulls"),
+            (compactsItself, "auto-compaction"),
         ]
         words += switches.filter(\.0).map(\.1)
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }

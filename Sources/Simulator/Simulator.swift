@@ -66,6 +66,7 @@ package struct SimulationCounters: Sendable, Equatable {
     package var compactions = 0
     package var leasesExpired = 0
     package var keepAlives = 0
+    package var leaseQuestions = 0
     package var leaseCheckpoints = 0
     package var logFlips = 0
     package var recordFlips = 0
@@ -123,6 +124,7 @@ package struct SimulationCounters: Sendable, Equatable {
         a.compactions += b.compactions
         a.leasesExpired += b.leasesExpired
         a.keepAlives += b.keepAlives
+        a.leaseQuestions += b.leaseQuestions
         a.leaseCheckpoints += b.leaseCheckpoints
         a.logFlips += b.logFlips
         a.recordFlips += b.recordFlips

@@ -71,6 +71,15 @@ import Transport
         }
     }
 
+    @Test func aLoanEndsWhenDiallingWorks() async throws {
+        try await withPair { (a, b) async throws in
+            b.knows((a, a.url))
+            #expect(try await eventually { b.log.lines("peer became active").contains { $0.contains(a.url) } })
+            b.network.send([b.heartbeat(to: a, 1)])
+            #expect(try await eventually { a.received(from: b).count == 1 })
+        }
+    }
+
     @Test func nothingIsLentToAMemberThatDials() async throws {
         let (a, b) = (try await TestMember(1), try await TestMember(2))
         TestMember.introduce(a, b)

@@ -233,9 +233,9 @@ import Testing
         var checker = LeaseChecker(driftPermille: 0)
         checker.revocationAnswered(1, now: 10)
         // This renewal was requested before the revocation was acknowledged, so it may succeed.
-        try checker.checkRenewal(1, asked: 9)
-        try checker.checkRenewal(2, asked: 11)
-        #expect(throws: Violation.self) { try checker.checkRenewal(1, asked: 11) }
+        try checker.checkAlive(1, asked: 9)
+        try checker.checkAlive(2, asked: 11)
+        #expect(throws: Violation.self) { try checker.checkAlive(1, asked: 11) }
     }
 
     @Test func requestWithoutAnswer() throws {

@@ -1,23 +1,37 @@
 package import StateMachine
 
-/// The decision about a request that needs space: may the log take it? Requests that do not grow the store always may:
-/// they are the way out of a full store. Source: etcd-behaviour, section 3.
+/// Decides whether the log may take a request that needs space. Requests that do not grow the store always pass: they
+/// are the way out of a full store. Source: docs/etcd-behaviour.md, section 3.
 ///
-/// Caller: the event loop that received the request.
-package enum SpaceAdmission: Sendable {
-    case admitted
-    /// To be refused at once: an active alarm NOSPACE tells the client why.
-    case refused
-    /// The request does not fit into the quota. To be refused as soon as the alarm NOSPACE is active, which the caller
-    /// raises.
-    case exceedsQuota
+/// Owner: the event loop that receives the requests.
+package struct SpaceAdmission<Call> {
+    package enum Verdict: Equatable {
+        case admitted
+        /// To be refused at once: an active alarm NOSPACE tells the client why.
+        case refused
+        /// The request exceeds the quota, and its refusal waits for the alarm NOSPACE. The first such request proposes
+        /// the alarm for all.
+        case waits(proposesAlarm: Bool)
+    }
+
+    private var waiting: [Call] = []
+
+    package init() {}
 
     /// - Parameters:
     ///   - growth: bytes that the request adds, by `SpaceQuota.cost`.
     ///   - isFull: an alarm NOSPACE is active, or a disk of this member is full.
-    package static func judge(growth: Int, liveBytes: Int, quota: SpaceQuota, isFull: Bool) -> SpaceAdmission {
+    package mutating func judge(_ call: Call, growth: Int, liveBytes: Int, quota: SpaceQuota, isFull: Bool) -> Verdict {
         guard growth > 0 else { return .admitted }
         if isFull { return .refused }
-        return quota.isExceeded(liveBytes: liveBytes, growth: growth) ? .exceedsQuota : .admitted
+        guard quota.isExceeded(liveBytes: liveBytes, growth: growth) else { return .admitted }
+        waiting.append(call)
+        return .waits(proposesAlarm: waiting.count == 1)
+    }
+
+    /// Returns the calls to refuse. Called when the proposal of the alarm has ended, with any result.
+    package mutating func takeWaiting() -> [Call] {
+        defer { waiting = [] }
+        return waiting
     }
 }

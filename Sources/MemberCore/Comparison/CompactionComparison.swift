@@ -2,18 +2,18 @@ package import MVCC
 package import Primitives
 package import StateMachine
 
-/// Compares the hashes that members have taken of their compactions. Such a hash covers the records as they were read
-/// from the store, while `StateComparison` covers them as they were applied.
+/// Compares the hashes that members have taken at compactions or on request. Such a hash covers the records as they
+/// were read from the store, while `StateComparison` covers them as they were applied.
 package struct CompactionComparison: Sendable {
-    /// The newest compaction for which each member was accused. An alarm that an operator has cleared comes back only
+    /// The newest revision for which each member was accused. An alarm that an operator has cleared comes back only
     /// for a newer one.
     private var accused: [MemberID: LogIndex] = [:]
 
     package init() {}
 
-    /// The hashes of a store's last compactions. The index of each mark is the compacted revision.
+    /// The hashes of a store's last compactions.
     package static func marks(of store: Store) -> [StateHashMark] {
-        store.compactionHashes.map { StateHashMark(index: LogIndex(UInt64($0.hashRevision)), hash: $0.hash) }
+        store.compactionHashes.map { StateHashMark($0) }
     }
 
     /// Like `suspects(among:voters:corrupt:)`, with the voters and alarms of the leader's state.
@@ -33,4 +33,9 @@ package struct CompactionComparison: Sendable {
         for suspect in suspects where corrupt.contains(suspect.member) { accused[suspect.member] = suspect.newest }
         return suspects.filter { $0.newest > accused[$0.member] ?? .zero }
     }
+}
+
+extension StateHashMark {
+    /// A mark whose index is the revision of the hash.
+    package init(_ hash: KeyValueHash) { self.init(index: LogIndex(UInt64(hash.hashRevision)), hash: hash.hash) }
 }

@@ -20,9 +20,10 @@ enum FeatureGate: String, CaseIterable, Sendable {
     /// The reason why the gate changes nothing in Martlet; nil if it has an effect.
     var reasonForNoEffect: String? {
         switch self {
-        case .allAlpha, .allBeta, .compactHashCheck, .setMemberLocalAddress, .stopServiceOnDefragment: nil
+        case .allAlpha, .allBeta, .compactHashCheck, .initialCorruptCheck, .setMemberLocalAddress,
+            .stopServiceOnDefragment:
+            nil
         case .fastLeaseKeepAlive: "there is only one way to renew a lease"
-        case .initialCorruptCheck: "members always check their records at start, and compare their states"
         case .leaseCheckpoint, .leaseCheckpointPersist: "remaining times of leases are always kept"
         case .priorityRequest: "expired leases are revoked without the limits for clients"
         case .sharedTransactionBuffer: "reads never wait for writes"

@@ -14,6 +14,7 @@ extension FlagTable {
         ("ca-file", "trusted-ca-file"), ("peer-ca-file", "peer-trusted-ca-file"), ("log-output", "log-outputs"),
         ("experimental-max-learners", "max-learners"),
         ("experimental-compact-hash-check-time", "compact-hash-check-time"),
+        ("experimental-corrupt-check-time", "corrupt-check-time"),
         ("experimental-compaction-batch-limit", "compaction-batch-limit"),
         ("experimental-compaction-sleep-interval", "compaction-sleep-interval"),
         ("experimental-warning-apply-duration", "warning-apply-duration"),
@@ -50,9 +51,7 @@ extension FlagTable {
             "there is no v2 store", ["experimental-enable-v2v3"], switches: ["enable-v2"])
 
     private static let checks =
-        Flag.ignored("members always compare their states", ["corrupt-check-time", "experimental-corrupt-check-time"])
-        + Flag.ignored("every record is checked before use", switches: ["experimental-initial-corrupt-check"])
-        + Flag.ignored(
+        Flag.ignored(
             "remaining times of leases are always kept",
             switches: ["experimental-enable-lease-checkpoint", "experimental-enable-lease-checkpoint-persist"])
         + Flag.ignored(

@@ -233,7 +233,7 @@ enum FlagTable {
     private static let gates: [Flag] = [
         .custom(
             "feature-gates", "GATE=BOOL,...",
-            "etcd's gates; CompactHashCheck, SetMemberLocalAddr and StopGRPCServiceOnDefrag have an effect"
+            "etcd's gates; CompactHashCheck, InitialCorruptCheck, SetMemberLocalAddr and StopGRPCServiceOnDefrag act"
         ) { (configuration, text) throws(ConfigurationError) in
             for gate in try configuration.featureGates.set(text) {
                 guard let reason = gate.reasonForNoEffect else { continue }
@@ -243,6 +243,10 @@ enum FlagTable {
         .positiveDuration(
             "compact-hash-check-time", "time between the checks of CompactHashCheck", default: "1m",
             \.compactHashCheckSeconds),
+        .duration(
+            "corrupt-check-time", "time between comparisons of all members' stored records; 0 for none", default: "0s",
+            \.corruptCheckSeconds),
+        .gate("experimental-initial-corrupt-check", .initialCorruptCheck),
         .gate("experimental-compact-hash-check-enabled", .compactHashCheck),
         .gate("experimental-set-member-localaddr", .setMemberLocalAddress),
         .gate("experimental-stop-grpc-service-on-defrag", .stopServiceOnDefragment),

@@ -67,6 +67,8 @@ package struct ServerConfiguration: Sendable {
     package var compactionPauseSeconds = 0.0
     /// The interval of the feature gate CompactHashCheck.
     package var compactHashCheckSeconds = 60.0
+    /// The time between two comparisons of all stored records; 0 for none.
+    package var corruptCheckSeconds = 0.0
 
     // Clients over plain HTTP. `*` stands for all; so does an empty list.
     package var allowedOrigins: Set<String> = ["*"]

@@ -89,7 +89,7 @@ package struct MetricsPage {
         for (labels, value) in values { value.write(name: name, labels: labels, to: &text) }
     }
 
-    /// One line of a family whose header stands above it.
+    /// Writes one sample. The caller has already written the HELP and TYPE lines.
     package mutating func plain(_ name: String, _ value: Double) { text += "\(name) \(Self.number(value))\n" }
 
     /// Begins a family whose lines follow by `plain`.

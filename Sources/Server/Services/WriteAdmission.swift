@@ -14,8 +14,7 @@ final class WriteAdmission {
     private let status: MemberStatus
     private let refusals: Counter
     private let logger: Logger
-    /// Calls whose writes exceeded the quota. They are refused when the alarm NOSPACE is active.
-    private var callsWithoutSpace: [RPCCall] = []
+    private var admission = SpaceAdmission<RPCCall>()
 
     /// - Parameter refusals: counts refused writes.
     init(
@@ -35,14 +34,12 @@ final class WriteAdmission {
     func admits(_ call: RPCCall, growth: Int) -> Bool {
         let liveBytes = status.applied.liveBytes.load(ordering: .relaxed)
         let isFull = status.applied.noSpaceAlarm.load(ordering: .relaxed) || status.disks.isFull
-        switch SpaceAdmission.judge(growth: growth, liveBytes: liveBytes, quota: quota, isFull: isFull) {
+        switch admission.judge(call, growth: growth, liveBytes: liveBytes, quota: quota, isFull: isFull) {
         case .admitted: return true
         case .refused: refuse(call)
-        case .exceedsQuota:
+        case .waits(let proposesAlarm):
             status.writes.refusedGrowth.store(growth, ordering: .relaxed)
-            callsWithoutSpace.append(call)
-            // All calls that arrive until the alarm is active share one proposal.
-            if callsWithoutSpace.count == 1 { raiseNoSpace(liveBytes: liveBytes, growth: growth) }
+            if proposesAlarm { raiseNoSpace(liveBytes: liveBytes, growth: growth) }
         }
         return false
     }
@@ -53,9 +50,7 @@ final class WriteAdmission {
             metadata: ["live-bytes": "\(liveBytes)", "write-bytes": "\(growth)", "quota-bytes": "\(quota.bytes)"])
         let alarm = AlarmProposal(.raise, Alarm(member: member, kind: .noSpace))
         requests.propose(fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: alarm.body) { [self] _ in
-            let calls = callsWithoutSpace
-            callsWithoutSpace = []
-            for call in calls { refuse(call) }
+            for call in admission.takeWaiting() { refuse(call) }
         }
     }
 

@@ -154,8 +154,17 @@ package final class MartletServer: Sendable {
             core: core, configuration: configuration, autoCompaction: autoCompaction, inboxes: inboxes, peers: peers,
             status: status, alarms: alarms, metrics: metrics, logger: logger, failStop: failStop,
             onMembershipChange: { side.publishMembers(to: peers) })
+        func hashCheck(of subject: StoredHashCheck.Subject) -> StoredHashCheck {
+            StoredHashCheck(
+                of: subject, stateMachine: stateMachine, inboxes: inboxes, peers: peers, loop: group.next(),
+                logger: logger)
+        }
         do {
             let peerAddresses = try await PeerSide.start(peers)
+            if configuration.featureGates[.initialCorruptCheck], !status.applied.isJoining, !core.recovery.isFirstStart
+            {
+                try await hashCheck(of: .records).checkStart()
+            }
             let front = try await Front.open(
                 configuration: configuration, group: group, security: clientSecurity, tokens: tokens,
                 stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status, metrics: metrics,
@@ -170,10 +179,8 @@ package final class MartletServer: Sendable {
                     onServing()
                 }
             }
-            if configuration.featureGates[.compactHashCheck] {
-                CompactionHashCheck(
-                    stateMachine: stateMachine, raft: status.raft, peers: peers, alarms: alarms, logger: logger
-                ).start(intervalSeconds: configuration.compactHashCheckSeconds, on: group.next(), inboxes: inboxes)
+            for (subject, seconds) in configuration.hashChecks {
+                hashCheck(of: subject).start(intervalSeconds: seconds, raft: status.raft, alarms: alarms)
             }
             return MartletServer(
                 configuration: configuration, stateMachine: stateMachine, inboxes: inboxes, raft: status.raft,

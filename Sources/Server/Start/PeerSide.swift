@@ -244,7 +244,7 @@ final class PeerSide: PeerDelegate {
             configuration.peerTLS.clientCertificateAuth && !configuration.peerTLS.isAutomatic
             && configuration.listenPeerURLs.allSatisfy(\.isSecure)
         let checksClients =
-            !configuration.clientTLS.trustedCAFile.isEmpty || stateMachine.auth.isEnabled.load(ordering: .relaxed)
+            !configuration.trustedCAFile.isEmpty || stateMachine.auth.isEnabled.load(ordering: .relaxed)
         return checksPeers || !checksClients
     }
 
@@ -252,8 +252,8 @@ final class PeerSide: PeerDelegate {
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) {
-        if method == CompactionHashCheck.method {
-            return reply(.success(StateHashMark.encode(CompactionComparison.marks(of: stateMachine.store))))
+        if let subject = StoredHashCheck.Subject(rawValue: method) {
+            return StoredHashCheck.answer(subject, body, stateMachine.store, inboxes) { reply(.success($0)) }
         }
         if method == ConsoleSource.method, let monitor = monitor.withLock({ $0 }) {
             return monitor.member().whenSuccess { [showsWriters] report in

@@ -35,10 +35,10 @@ package struct LeaseChecker {
     /// Called when a revocation is acknowledged.
     package mutating func revocationAnswered(_ id: Int64, now: UInt64) { revocations[id] = now }
 
-    /// Checks a successful renewal that a client requested at `asked`.
-    package func checkRenewal(_ id: Int64, asked: UInt64) throws(Violation) {
+    /// Checks an answer that shows the lease alive. The client sent its request at `asked`.
+    package func checkAlive(_ id: Int64, asked: UInt64) throws(Violation) {
         guard let revoked = revocations[id], revoked <= asked else { return }
-        throw Violation("leases", "lease \(id) is renewed after its revocation was acknowledged")
+        throw Violation("leases", "lease \(id) is alive after its revocation was acknowledged")
     }
 
     /// Called when a leader's revocation of an expired lease is applied.

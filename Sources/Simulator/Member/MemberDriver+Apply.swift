@@ -6,7 +6,7 @@ import StateMachine
 import Synchronization
 import Wire
 
-/// Runs `ApplyTurn`, as `ApplyThread` does in production, and decides whether requests are admitted.
+/// Runs `ApplyTurn`, as `ApplyThread` does in production.
 extension MemberDriver {
     /// Applies up to `itemsMax` items of the inbox.
     func applyTurn(_ itemsMax: Int) throws(StoreError) {
@@ -91,21 +91,8 @@ extension MemberDriver {
         options.quota.hasRoom(liveBytes: core.store.numbers().liveBytes, refusedGrowth: refusedGrowth)
     }
 
-    /// True if there is enough space to log a request.
-    func admits(_ payload: Bytes) -> Bool {
-        let growth = Self.growth(payload)
-        let isFull = published.hasNoSpaceAlarm || isDiskFull
-        switch SpaceAdmission.judge(growth: growth, liveBytes: liveBytes, quota: options.quota, isFull: isFull) {
-        case .admitted: return true
-        case .refused: return false
-        case .exceedsQuota:
-            refusedGrowth = growth
-            propose(AlarmProposal(.raise, Alarm(member: core.identity.memberID, kind: .noSpace)))
-            return false
-        }
-    }
-
-    private static func growth(_ payload: Bytes) -> Int {
+    /// The bytes that a request adds to the store.
+    static func growth(_ payload: Bytes) -> Int {
         payload.withUnsafeBytes { bytes in
             guard let request = try? InternalRaftRequestView(decoding: bytes) else { return 0 }
             switch request.body {
@@ -127,7 +114,7 @@ extension MemberDriver {
         for alarm in findings.alarms { propose(alarm) }
     }
 
-    /// Compares the hashes of compactions, as `CompactionHashCheck` does on a leader.
+    /// Compares the hashes of compactions, as `StoredHashCheck` does on a leader.
     ///
     /// - Parameter store: returns the store of a member; nil if the member is unreachable.
     func compareCompactions(store: (MemberID) -> Store?) {

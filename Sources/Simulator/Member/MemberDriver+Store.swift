@@ -28,7 +28,10 @@ extension MemberDriver {
             persister.startReturningSpace(now: now)
         }
         if var pass = persister.nextSlice(view, now: now) {
-            try core.backendWriter.releaseSpace(&pass)
+            do throws(StoreError) { try core.backendWriter.releaseSpace(&pass) } catch {
+                guard error == .noSpace else { throw error }
+                return persister.sliceFoundNoRoom()
+            }
             if persister.finishedSlice(pass, view, from: now, to: now) != nil, isReturningSpace {
                 (wantsSpace, isReturningSpace) = (false, false)
             }

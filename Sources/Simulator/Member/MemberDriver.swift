@@ -60,6 +60,7 @@ package final class MemberDriver {
     /// The settings of the process, and the durations of disk operations.
     package struct Options {
         var quota = SpaceQuota(bytes: -1)
+        var autoCompaction = AutoCompactor.Policy.off
         var room = StoreRoom()
         /// The longest time that a small amount of data waits for a commit, nanoseconds.
         var commitDelay: UInt64 = 0
@@ -157,6 +158,8 @@ package final class MemberDriver {
         var replicaOptions = ReplicaTurn.Options()
         replicaOptions.tickNanoseconds = Self.tickNanoseconds
         replicaOptions.electionNanoseconds = 10 * Self.tickNanoseconds
+        replicaOptions.quota = options.quota
+        replicaOptions.autoCompaction = options.autoCompaction
         replicaOptions.quiescenceTicks = options.quiescenceTicks
         replicaOptions.firstRequestID = firstInternalID | 1 << 47
         coordinator = ReplicaTurn(

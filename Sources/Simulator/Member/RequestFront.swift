@@ -20,9 +20,12 @@ struct RequestFront {
         case leader(UInt64, attempt: Int)
         /// A step of the `Publication`, by its number.
         case publication(step: Int)
+        /// The writes that wait for the alarm NOSPACE.
+        case admission
     }
 
     var pending: PendingRequests<Waiter>
+    var admission = SpaceAdmission<UInt64>()
     /// Nil once the process serves clients.
     var startup: Startup?
     /// Requests that arrived while the process was suspended.

@@ -284,6 +284,7 @@ package enum Operation {
             guard let request = try? InternalRaftRequestView(decoding: bytes) else { return nil }
             switch request.body {
             case .leaseRevoke(let bytes): return (try? LeaseRevokeRequest(decoding: bytes)).map { .revoke($0.id) }
+            case .compaction(let bytes): return (try? CompactionRequest(decoding: bytes)).map { .compact($0.revision) }
             case .leaseCheckpoint(let bytes):
                 return (try? LeaseCheckpointRequest(decoding: bytes)).map { request in
                     .checkpoint(request.checkpoints.map { ($0.id, $0.remainingSeconds) })

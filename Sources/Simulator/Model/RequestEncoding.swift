@@ -55,6 +55,7 @@ extension Request {
     init(internal payload: Bytes) {
         self =
             switch Operation(internal: payload) {
+            case .compact(let revision): .compact(revision)
             case .revoke(let id): .revoke(id)
             case .checkpoint(let checkpoints):
                 .checkpoint(checkpoints.map { Checkpoint(id: $0.id, remainingSeconds: $0.remainingSeconds) })

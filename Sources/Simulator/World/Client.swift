@@ -30,6 +30,7 @@ struct Waiting {
         case write(Request, key: Int?)
         case read(KeyRange, at: Int64, key: Int?)
         case keepAlive(Int64)
+        case timeToLive(Int64)
     }
 
     var client: Int

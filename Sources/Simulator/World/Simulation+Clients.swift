@@ -57,7 +57,8 @@ extension Simulation {
         case .serializable(let range, let at): return try readLocally(index, machine, range, at)
         case .write(let request, let key): kind = .write(request, key: key)
         case .read(let range, let at, let key): kind = .read(range, at: at, key: key)
-        case .keepAlive(let lease): kind = .keepAlive(lease)
+        case .keepAlive(let lease):
+            kind = options.generation >= 8 && id % 3 == 0 ? .timeToLive(lease) : .keepAlive(lease)
         }
         nextRequestID = id
         clients[index].pending = id
@@ -159,7 +160,7 @@ extension Simulation {
         }
         counters.reads += 1
         switch asked.kind {
-        case .write, .keepAlive: throw Violation("answers", "request \(context) is answered as a read")
+        case .write, .keepAlive, .timeToLive: throw Violation("answers", "request \(context) is answered as a read")
         case .read(let range, let at, let key):
             guard try permitsRead(range, by: clients[asked.client].user, floor: asked.floor, driver) else {
                 linearizability.abandon(context)
@@ -196,10 +197,28 @@ extension Simulation {
         if ttl > 0 {
             counters.keepAlives += 1
             trace.note(.keepAlive, time: now, member: asked.member, UInt64(lease), UInt64(ttl))
-            try leases.checkRenewal(lease, asked: asked.askedAt)
+            try leases.checkAlive(lease, asked: asked.askedAt)
             leases.renewed(lease, asked: asked.askedAt, jumped: asked.jumped, ttlSeconds: ttl)
         } else if ttl == 0 {
             clients[asked.client].leases.removeAll { $0 == lease }
+        }
+        goOn(asked.client)
+    }
+
+    /// Gives a client the remaining time of a lease whose grant it has seen.
+    func answerTimeToLive(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
+        guard let asked = waiting[id], case .timeToLive(let lease) = asked.kind else { return }
+        let answer: Bytes
+        do { answer = try result.get() } catch { return try fail(id, error) }
+        waiting[id] = nil
+        linearizability.abandon(id)
+        counters.leaseQuestions += 1
+        let unknown = LeaseTimeToLiveResponse(
+            header: Self.leaseHeader, id: lease, timeToLiveSeconds: -1, grantedSeconds: 0, keys: [])
+        if answer != unknown.encoded() {
+            try leases.checkAlive(lease, asked: asked.askedAt)
+        } else if history.model.leases[lease] != nil {
+            throw Violation("leases", "lease \(lease) is unknown after its grant was acknowledged")
         }
         goOn(asked.client)
     }

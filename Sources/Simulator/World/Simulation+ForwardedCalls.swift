@@ -9,7 +9,7 @@ import Wire
 /// A request that only the leader can answer, on its way to the leader and back. See `LeaderCall`.
 struct ForwardedCall {
     enum Body {
-        /// The IDs of leases, packed.
+        /// See `LeaderRequest`.
         case leases(Bytes)
         case change(MemberRequest)
     }
@@ -54,6 +54,8 @@ enum ForwardedCallStep {
 
 /// Sends requests that only the leader can answer from one member's event loop to another's.
 extension Simulation {
+    static let leaseHeader = ResponseHeader(clusterID: clusterID, memberID: 0, revision: 0, raftTerm: 0)
+
     func begin(_ call: ForwardedCall) throws(Violation) {
         forwardedCalls[call.id] = call
         try take(.attempt, of: call.id, attempt: 0)
@@ -153,6 +155,7 @@ extension Simulation {
     private func finish(_ call: ForwardedCall, _ result: Result<Bytes, RequestError>) throws(Violation) {
         forwardedCalls[call.id] = nil
         switch call.body {
+        case .leases where call.call.request == .leaseTimeToLive: try answerTimeToLive(call.id, result)
         case .leases: try answerKeepAlive(call.id, result)
         case .change: try answerChange(call.id, result)
         }
@@ -200,12 +203,10 @@ extension Simulation {
             respond(to: call, .failure(error), from: machine)
         case (.applied, _): respond(to: call, .success(Bytes()), from: machine)
         case (.readable, .leases(let ids)):
-            let header = ResponseHeader(
-                clusterID: Self.clusterID, memberID: machine.id.rawValue, revision: 0, raftTerm: 0)
             let result: Result<Bytes, RequestError>
             do throws(RequestError) {
                 result = .success(
-                    try leaseAnswers(driver).finish(call.call.request, ids, header: header, now: driver.now))
+                    try leaseAnswers(driver).finish(call.call.request, ids, header: Self.leaseHeader, now: driver.now))
             } catch { result = .failure(error) }
             respond(to: call, result, from: machine)
         case (.readable, .change(let message)):

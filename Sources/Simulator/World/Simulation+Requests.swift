@@ -24,7 +24,7 @@ extension Simulation {
         case .write(let request, _):
             let caller = driver.permissions.caller(named: clients[asked.client].user)
             let payload = request.payload(id: id, by: options.bug == .writeAsCluster ? .cluster : caller)
-            guard options.generation < 2 || admits(payload, machine, driver) else { return try fail(id, .noSpace) }
+            if options.generation >= 2, try !admits(id, payload, machine, driver) { break }
             history.propose(id, request, payload: payload, by: caller)
             let error = machine.front?.pending.propose(
                 Proposal(id: id, payload: payload), for: .client(id), through: OwnerPath(driver: driver),
@@ -37,18 +37,26 @@ extension Simulation {
             case .refused(let error): try fail(id, error)
             case .waits, nil: break
             }
-        case .keepAlive(let lease):
-            let call = LeaderCall(
-                .leaseRenew, deadline: driver.now + RequestFront.timeoutNanoseconds, fault: options.bug?.requestFault)
-            try begin(ForwardedCall(id, call, .leases(LeaderRequest.pack([lease])), from: machine))
+        case .keepAlive(let lease): try forward(id, .leaseRenew, LeaderRequest.pack([lease]), from: machine, driver)
+        case .timeToLive(let lease):
+            try forward(id, .leaseTimeToLive, LeaseTimeToLiveRequest(id: lease).encoded(), from: machine, driver)
         }
         schedule(machine)
+    }
+
+    private func forward(
+        _ id: UInt64, _ request: LeaderRequest, _ body: Bytes, from machine: Machine, _ driver: MemberDriver
+    ) throws(Violation) {
+        let deadline = driver.now + RequestFront.timeoutNanoseconds
+        let call = LeaderCall(request, deadline: deadline, fault: options.bug?.requestFault)
+        try begin(ForwardedCall(id, call, .leases(body), from: machine))
     }
 
     private func refusal(of kind: Waiting.Kind, _ driver: MemberDriver) -> RequestError? {
         switch kind {
         case .write(let request, _): refusal(of: request.method, driver)
         case .read: refusal(of: .range, driver)
+        case .timeToLive: refusal(of: .leaseTimeToLive, driver)
         case .keepAlive: condition(of: driver).refusal(ofStream: .leaseKeepAlive, requiresLeader: false)
         }
     }
@@ -69,15 +77,35 @@ extension Simulation {
             hasLeader: driver.core.replica.leader != .none)
     }
 
-    /// True if a write may grow the store. If not, the member may propose the alarm NOSPACE.
-    private func admits(_ payload: Bytes, _ machine: Machine, _ driver: MemberDriver) -> Bool {
-        let admits = driver.admits(payload)
-        if !admits { counters.noSpaceRefusals += 1 }
-        for proposal in driver.output.internalProposals {
-            history.propose(proposal.id, Request(internal: proposal.payload), payload: proposal.payload)
+    /// Carries out `SpaceAdmission`, as `WriteAdmission` does in production.
+    private func admits(_ id: UInt64, _ payload: Bytes, _ machine: Machine, _ driver: MemberDriver) throws(Violation)
+        -> Bool
+    {
+        let growth = MemberDriver.growth(payload)
+        let verdict = machine.front?.admission.judge(
+            id, growth: growth, liveBytes: driver.liveBytes, quota: driver.options.quota,
+            isFull: driver.published.hasNoSpaceAlarm || driver.isDiskFull)
+        switch verdict {
+        case .admitted, nil: return true
+        case .refused: try fail(id, .noSpace)
+        case .waits(let proposesAlarm):
+            driver.refusedGrowth = growth
+            if proposesAlarm { try raiseNoSpace(machine, driver) }
         }
-        driver.output.internalProposals = []
-        return admits
+        counters.noSpaceRefusals += 1
+        return false
+    }
+
+    private func raiseNoSpace(_ machine: Machine, _ driver: MemberDriver) throws(Violation) {
+        nextRequestID += 1
+        let alarm = AlarmProposal(.raise, Alarm(member: machine.id, kind: .noSpace))
+        let proposal = Proposal.request(
+            id: nextRequestID, fieldNumber: InternalRaftRequest.FieldNumber.alarm, body: alarm.body)
+        history.propose(proposal.id, Request(internal: proposal.payload), payload: proposal.payload)
+        let error = machine.front?.pending.propose(
+            proposal, for: .admission, through: OwnerPath(driver: driver), now: driver.now)
+        if let error { try end(.admission, .failed(error), at: machine) }
+        watchBacklog(machine)
     }
 
     // MARK: Time
@@ -131,6 +159,7 @@ extension Simulation {
         case (.client(let id), .failed(let error)): try fail(id, error)
         case (.client(let id), .readable): try answerRead(id, at: machine, driver)
         case (.client(let id), .applied(let outcome)): try answer(id, outcome, at: machine)
+        case (.admission, _): for id in machine.front?.admission.takeWaiting() ?? [] { try fail(id, .noSpace) }
         case (.publication(let step), let end): try continuePublication(machine, step: step, end)
         case (.leader(let id, let attempt), let end): try goOn(id, attempt, end, at: machine, driver)
         }

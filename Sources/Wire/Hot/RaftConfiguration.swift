@@ -206,8 +206,7 @@ package struct RaftSnapshotMetadataRecord: WireEncodable, Equatable, Sendable {
     }
 }
 
-/// `raftpb.Snapshot` that owns its data. The store itself is sent separately; `data` is what the state machine needs to
-/// find it.
+/// A `raftpb.Snapshot` with its own copy of the bytes. `data` identifies the store's image, which is sent separately.
 package struct RaftSnapshotRecord: WireEncodable, Equatable, Sendable {
     package var data = Bytes()
     package var metadata = RaftSnapshotMetadataRecord()

@@ -15,7 +15,6 @@ extension ClusterTests {
                 grant.ttl = 4
                 let asked = ContinuousClock.now
                 let lease = try await surely { try await client.leaseGrant(grant).id }
-                let granted = ContinuousClock.now
                 try await surely { try await client.put("leased", Data("v".utf8), lease: lease) }
                 let watch = try await client.watch(EtcdClient.watchRequest("leased", from: 1))
                 try await Task.sleep(for: .seconds(2))
@@ -34,7 +33,7 @@ extension ClusterTests {
                 while deletions.isEmpty, let response = try await iterator.nextMessage() {
                     deletions += response.events.filter { $0.type == .delete }.map(\.kv.modRevision)
                 }
-                let lived = ContinuousClock.now - granted
+                let lived = ContinuousClock.now - asked
                 #expect(lived >= .seconds(4), "a lease of 4 seconds lived for \(lived)")
                 #expect(lived < .seconds(60), "a lease of 4 seconds lived for \(lived)")
                 #expect(deletions.count == 1)

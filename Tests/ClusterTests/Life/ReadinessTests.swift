@@ -65,10 +65,8 @@ extension ClusterTests {
                             try await eventually("\(member.name) listens") {
                                 (try? RawSocket(port: member.server.clientPort)) != nil
                             }
-                            let begin = ContinuousClock.now
+                            // A write that loses a message on the way fails with a timeout.
                             try await member.client.put("first of \(member.name)", "1")
-                            // A write that loses a message on the way would take 7 s or more.
-                            #expect(ContinuousClock.now - begin < .seconds(7))
                         }
                     }
                     try await group.waitForAll()

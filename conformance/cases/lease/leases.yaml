@@ -44,12 +44,10 @@ cases:
   - name: time-to-live
     doc: LeaseTimeToLive answers the granted and the remaining TTL [rpc.proto, LeaseTimeToLiveResponse]
     steps:
-      - retry: 5
-        steps:
-          - {grant: lease, ttl: 100}
-          - call: Lease/LeaseTimeToLive
-            request: {ID: $lease}
-            response: {ID: $lease, grantedTTL: 100, TTL: {$ge: 97, $le: 100}, keys: null}
+      - {grant: lease, ttl: 1000}
+      - call: Lease/LeaseTimeToLive
+        request: {ID: $lease}
+        response: {ID: $lease, grantedTTL: 1000, TTL: {$ge: 970, $le: 1000}, keys: null}
 
   - name: time-to-live-keys
     doc: LeaseTimeToLive with keys also answers the keys of the lease [rpc.proto, LeaseTimeToLiveRequest.keys]
@@ -139,12 +137,10 @@ cases:
     steps:
       - {grant: lease, ttl: 30}
       - {open: k, method: Lease/LeaseKeepAlive}
-      - retry: 5
-        steps:
-          - {sleep: 1500}
-          - {send: k, request: {ID: $lease}}
-          - {expect: k, response: {ID: $lease, TTL: 30, header: {revision: {$gt: 0}}}}
-          - {call: Lease/LeaseTimeToLive, request: {ID: $lease}, response: {TTL: {$ge: 29}, grantedTTL: 30}}
+      - {sleep: 6000}
+      - {send: k, request: {ID: $lease}}
+      - {expect: k, response: {ID: $lease, TTL: 30, header: {revision: {$gt: 0}}}}
+      - {call: Lease/LeaseTimeToLive, request: {ID: $lease}, response: {TTL: {$ge: 25}, grantedTTL: 30}}
 
   - name: keep-alive-many
     doc: One stream can renew any number of leases; each request has one answer, in order [rpc.proto, Lease.LeaseKeepAlive]

@@ -12,7 +12,7 @@ final class SlowCallLog: Sendable {
     init(logger: Logger) { self.logger = logger }
 
     func note(_ call: SlowCall) {
-        // A contender waits for the holder by design.
+        // Lock and Campaign block until the holder releases, so they are never logged as slow.
         guard let method = Wire.RPCMethod(rawValue: call.methodIndex), method != .lock, method != .electionCampaign,
             let omitted = throttle.withLock({ $0.admit("\(call.client?.ipAddress ?? "") \(call.methodIndex)") })
         else { return }

@@ -14,8 +14,9 @@ package final class AppliedStatus: Sendable {
     package let noSpaceAlarm = Atomic<Bool>(false)
     package let isCorrupt = Atomic<Bool>(false)
     package let isLearner = Atomic<Bool>(false)
-    /// Set when the process is about to end because its data contradicts the leader's. Any thread may set it.
-    private let isEnding = Atomic<Bool>(false)
+    /// Set when the process is about to end because its data contradicts the leader's. Its lock also orders the
+    /// writes to `isCorrupt`.
+    private let isEnding = Mutex(false)
 
     package init(_ view: AppliedView) {
         appliedIndex = Atomic(view.appliedIndex.rawValue)
@@ -31,13 +32,17 @@ package final class AppliedStatus: Sendable {
         appliedIndex.store(view.appliedIndex.rawValue, ordering: .releasing)
         noSpaceAlarm.store(view.hasNoSpaceAlarm, ordering: .releasing)
         isLearner.store(view.isLearner, ordering: .releasing)
-        let refuses = view.isCorrupt || isEnding.load(ordering: .relaxed)
-        return isCorrupt.exchange(refuses, ordering: .acquiringAndReleasing) != refuses
+        return isEnding.withLock { isEnding in
+            let refuses = view.isCorrupt || isEnding
+            return isCorrupt.exchange(refuses, ordering: .acquiringAndReleasing) != refuses
+        }
     }
 
     /// Refuses clients until the process ends, as if an alarm CORRUPT named this member. Any thread.
     package func refuseClients() {
-        isEnding.store(true, ordering: .relaxed)
-        isCorrupt.store(true, ordering: .releasing)
+        isEnding.withLock { isEnding in
+            isEnding = true
+            isCorrupt.store(true, ordering: .releasing)
+        }
     }
 }
