@@ -228,7 +228,7 @@ let package = Package(
             "SimulatorTests",
             [
                 "Simulator", "Primitives", "IOInterfaces", "RaftCore", "MemberCore", "StateMachine", "MVCC",
-                "Wire",
+                "Wire", "ServerProcesses",
             ]),
         tests(
             "ConformanceTests",

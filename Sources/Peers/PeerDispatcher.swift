@@ -227,6 +227,7 @@ private final class ProbeAnswer: RPCStreamHandler {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
         let answer = delegate.probeBytes(for: member)
         call.reply(size: answer.count) { target in answer.withUnsafeBytes { target.copyMemory(from: $0) } }
+        core.link(member)?.note { $0.probedAt = .now() }
         delegate.probed(by: member, bytes: Bytes(copying: message))
     }
 

@@ -408,6 +408,10 @@ final class PeerLink: @unchecked Sendable {
 
     private func replaceBorrowed(by connection: PeerConnection) {
         guard case .open(let open) = phase, open.connection.url == nil else { return connection.close() }
+        guard open.callsPending == 0 else {
+            loans.hastenRedial()
+            return connection.close()
+        }
         attempt += 1
         open.connection.close()
         // Messages on the old connection may be lost.

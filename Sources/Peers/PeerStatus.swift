@@ -22,11 +22,15 @@ package struct PeerStatus: Sendable {
     package var failures: UInt64 = 0
     /// Since when the member has had a message stream open to this one; nil when it has none.
     package var heardSince: NIODeadline?
+    /// When the member's last probe arrived.
+    var probedAt = NIODeadline.distantPast
+    /// A silent member's stream counts for this long. In a quiescent cluster, pings end such a stream much later.
+    private static let silenceMax = TimeAmount.seconds(10)
 
     /// Since when the member has been connected in at least one direction; nil when it is not. Same as etcd's
     /// `ActiveSince`.
     package var activeSince: NIODeadline? {
-        guard isConnected else { return heardSince }
+        guard isConnected else { return heardSince.flatMap { .now() < max($0, probedAt) + Self.silenceMax ? $0 : nil } }
         return heardSince.map { min($0, changedAt) } ?? changedAt
     }
 

@@ -60,14 +60,27 @@ package final class ServerProcess: Sendable {
         package var clusterEntry: String { "\(name)=\(peerURL)" }
 
         var arguments: [String] {
-            command + [
-                "--name", name, "--data-dir", dataDirectory, "--listen-client-urls", clientURL,
-                "--advertise-client-urls", clientURL, "--listen-peer-urls", "http://127.0.0.1:\(peerPort)",
-                "--initial-advertise-peer-urls", peerURL,
-                "--initial-cluster", initialCluster.isEmpty ? clusterEntry : initialCluster,
-                "--initial-cluster-state", isJoining ? "existing" : "new",
-            ] + flags
+            let member = ServerProcess.flags(
+                name: name, client: clientURL, peer: peerURL, listensAt: "http://127.0.0.1:\(peerPort)",
+                cluster: initialCluster.isEmpty ? nil : initialCluster)
+            let state = isJoining ? "existing" : "new"
+            return command + member + ["--data-dir", dataDirectory, "--initial-cluster-state", state] + flags
         }
+    }
+
+    /// The flags for a member's name and URLs.
+    ///
+    /// - Parameters:
+    ///   - listensAt: the URL behind a relay at `peer`; nil without a relay.
+    ///   - cluster: `--initial-cluster`; nil for this member alone.
+    package static func flags(
+        name: String, client: String, peer: String, listensAt: String? = nil, cluster: String? = nil
+    ) -> [String] {
+        [
+            "--name", name, "--listen-client-urls", client, "--advertise-client-urls", client,
+            "--listen-peer-urls", listensAt ?? peer, "--initial-advertise-peer-urls", peer,
+            "--initial-cluster", cluster ?? "\(name)=\(peer)",
+        ]
     }
 
     private let box: Mutex<Settings>

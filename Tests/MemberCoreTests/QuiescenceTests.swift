@@ -65,6 +65,14 @@ import Testing
         #expect(try !messages(inTicks: 300).contains(.preVote))
     }
 
+    @Test func aLeasePreventsPausesUntilItIsRevoked() throws {
+        world.propose(leader, .grant(id: 1, ttlSeconds: 86_400))
+        try world.tick(30)
+        #expect(quiescent == 0)
+        world.propose(leader, .revoke(1))
+        try world.wait("quiescence") { quiescent == 3 }
+    }
+
     @Test func aMissingMemberPreventsPauses() throws {
         world.crash(followers[0])
         try world.tick(110)

@@ -1,5 +1,6 @@
 import Foundation
 import Primitives
+import ServerProcesses
 import Simulator
 import Testing
 
@@ -23,12 +24,12 @@ import Testing
     }
 
     /// No event depends on the order of a set or a dictionary, which is different in every process.
-    @Test func sameSeedSameTraceInOtherProcesses() throws {
+    @Test func sameSeedSameTraceInOtherProcesses() async throws {
         let tool = try #require(Self.tool, "martlet-simulate is not built")
-        let outputs = try (0..<2).map { _ in try Self.run(tool, ["--seed", "11", "--steps", "5000", "--trace"]) }
-        #expect(outputs[0].status == 0)
-        #expect(outputs[0].text == outputs[1].text)
-        #expect(outputs[0].text.contains("passed"))
+        let command = [tool.path, "--seed", "11", "--steps", "5000", "--trace"]
+        let first = try await Shell.run(command, atMost: .seconds(1200))
+        #expect(first.exitStatus == 0 && first.output.contains("passed"))
+        #expect(try await Shell.run(command, atMost: .seconds(1200)).output == first.output)
     }
 
     @Test(arguments: fixedSeeds) func fixedSeed(_ seed: UInt64) {
@@ -97,16 +98,4 @@ import Testing
         }
         return nil
     }()
-
-    private static func run(_ tool: URL, _ arguments: [String]) throws -> (status: Int32, text: String) {
-        let process = Process()
-        let pipe = Pipe()
-        process.executableURL = tool
-        process.arguments = arguments
-        process.standardOutput = pipe
-        try process.run()
-        let data = pipe.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        return (process.terminationStatus, String(decoding: data, as: UTF8.self))
-    }
 }

@@ -33,10 +33,8 @@ package final class TestServer: Sendable {
         let client = "\(scheme)://127.0.0.1:\(clientPort)"
         try self.init(
             kind, folder: folder, clientPort: clientPort, peerPort: peerPort, scheme: scheme,
-            arguments: [
-                "--name", "default", "--data-dir", (dataFolder ?? folder.root) + "/data",
-                "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
-                "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=\(peer)",
+            arguments: ServerProcess.flags(name: "default", client: client, peer: peer) + [
+                "--data-dir", (dataFolder ?? folder.root) + "/data",
             ] + extra, environment: environment, wrapper: wrapper)
     }
 

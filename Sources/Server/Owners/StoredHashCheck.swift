@@ -21,9 +21,13 @@ final class StoredHashCheck: Sendable {
 
     private typealias Marks = [MemberID: [StateHashMark]]
 
-    private static let timeout = TimeAmount.seconds(30)
+    /// Other members get this time for an answer, and twice the time that this member's hash took.
+    private static let timeout = TimeAmount.seconds(5)
+    /// Limits the reads of the whole store that wait in this process, whatever the peers ask for.
+    private static let scansMax = 3
+    private static let scans = Atomic<Int>(0)
     /// The time for which a starting member waits for its connections to the others.
-    private static let connectTime = TimeAmount.seconds(1)
+    private static let connectTime = TimeAmount.seconds(2)
 
     private let subject: Subject
     private let stateMachine: StateMachine
@@ -46,32 +50,37 @@ final class StoredHashCheck: Sendable {
     }
 
     private var own: MemberID { stateMachine.identity.memberID }
+    private var isStopping: Bool { inboxes.isStopping.load(ordering: .relaxed) }
 
     /// Repeats the check while this member leads, and raises the alarm CORRUPT for members that differ.
     func start(intervalSeconds: Double, raft: RaftStatus, alarms: AlarmProposals) {
         let interval = TimeAmount.milliseconds(max(1, Int64(intervalSeconds * 1000)))
         loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { [self] _ in
             let isLeader = raft.leader.load(ordering: .relaxed) == own.rawValue
-            guard isLeader, !inboxes.isStopping.load(ordering: .relaxed) else { return loop.makeSucceededVoidFuture() }
+            guard isLeader, !isStopping else { return loop.makeSucceededVoidFuture() }
             return gather().map { self.report($0, to: alarms) }
         }
     }
 
-    /// Checks a starting member. Members that cannot be reached, or lack its revision, do not count.
-    func checkStart() async throws(StartError) {
-        let deadline = NIODeadline.now() + Self.connectTime
-        while peers.statuses().contains(where: { !$0.isConnected && $0.failures == 0 }), .now() < deadline {
-            try? await Task.pause(for: .milliseconds(5))
+    /// Checks a starting member. Ends the process if the member differs from a majority, and else calls `then`. Members
+    /// that cannot be reached, or lack the revision, do not count.
+    func checkStart(_ failStop: FailStop, since start: NIODeadline = .now(), then: @escaping @Sendable () -> Void) {
+        let isConnecting = peers.statuses().contains { !$0.isConnected && $0.failures == 0 }
+        if isConnecting, .now() < start + Self.connectTime, !isStopping {
+            loop.scheduleTask(in: .milliseconds(5)) { self.checkStart(failStop, since: start, then: then) }
+            return
         }
-        let marks = (try? await gather().get()) ?? [:]
-        let voters = stateMachine.published.withLock { $0.members.filter { !$0.isLearner }.map(\.id) }
-        let suspects = StateSuspect.among(marks, voters: voters, waitsForAll: true).suspects
-        if let suspect = suspects.first(where: { $0.member == own }) {
-            throw StartError(
-                "\(own) found data inconsistency with peers at revision \(suspect.first.rawValue): remove this "
-                    + "member, delete its data directory, and add it again")
+        gather().whenSuccess { [self] marks in
+            let voters = stateMachine.published.withLock { $0.members.filter { !$0.isLearner }.map(\.id) }
+            let suspects = StateSuspect.among(marks, voters: voters, waitsForAll: false).suspects
+            if let suspect = suspects.first(where: { $0.member == own }) {
+                let finding = "\(own) found data inconsistency with peers at revision \(suspect.first.rawValue)"
+                if suspect.isProven { failStop("\(finding): remove this member, and add it again without its data") }
+                logger.error("\(finding): no majority tells which member is right")
+            }
+            logger.info("finished initial corruption check", metadata: Self.count(marks))
+            if !isStopping { then() }
         }
-        logger.info("finished initial corruption check", metadata: Self.count(marks))
     }
 
     /// Answers another member's call with encoded marks. The answer is empty if this member has no comparable hash.
@@ -94,17 +103,20 @@ final class StoredHashCheck: Sendable {
         guard peers.statuses().contains(where: \.isConnected) else { return loop.makeSucceededFuture([:]) }
         // The others are asked afterwards, which gives them time to apply the revision.
         let promise = loop.makePromise(of: KeyValueHash?.self)
+        let start = NIODeadline.now()
         Self.hashRecords(revision: stateMachine.store.currentRevision, inboxes) { promise.succeed($0) }
         return promise.futureResult.flatMap { [self] hash in
             guard let hash else { return loop.makeSucceededFuture([:]) }
-            return ask(LeaderRequest.pack([hash.hashRevision, hash.compactRevision]), [StateHashMark(hash)])
+            return ask(
+                LeaderRequest.pack([hash.hashRevision, hash.compactRevision]), [StateHashMark(hash)],
+                took: .now() - start)
         }
     }
 
-    private func ask(_ body: Bytes, _ ownMarks: [StateHashMark]) -> EventLoopFuture<Marks> {
+    private func ask(_ body: Bytes, _ ownMarks: [StateHashMark], took: TimeAmount = .zero) -> EventLoopFuture<Marks> {
         let answers = peers.statuses().filter(\.isConnected).map(\.member).map { member in
             let promise = loop.makePromise(of: (MemberID, [StateHashMark]).self)
-            peers.call(to: member, method: subject.rawValue, body: body, timeout: Self.timeout) { result in
+            peers.call(to: member, method: subject.rawValue, body: body, timeout: Self.timeout + took * 2) { result in
                 promise.succeed((member, (try? result.get()).flatMap(StateHashMark.decode) ?? []))
             }
             return promise.futureResult
@@ -119,6 +131,8 @@ final class StoredHashCheck: Sendable {
         revision: Int64, _ inboxes: Inboxes, then: @escaping @Sendable (KeyValueHash?) -> Void
     ) {
         let job = MaintenanceJob { reader throws(StoreError) in
+            defer { scans.subtract(1, ordering: .relaxed) }
+            if inboxes.isStopping.load(ordering: .relaxed) { return then(nil) }
             do throws(StoreError) { then(try reader.hashKV(revision: revision)) } catch {
                 switch error {
                 case .compacted, .futureRevision: then(nil)
@@ -126,7 +140,9 @@ final class StoredHashCheck: Sendable {
                 }
             }
         }
-        if !inboxes.maintenance.push(job) { then(nil) }
+        if scans.add(1, ordering: .relaxed).newValue <= scansMax, inboxes.maintenance.push(job) { return }
+        scans.subtract(1, ordering: .relaxed)
+        then(nil)
     }
 
     // MARK: Results

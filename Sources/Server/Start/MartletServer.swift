@@ -161,10 +161,6 @@ package final class MartletServer: Sendable {
         }
         do {
             let peerAddresses = try await PeerSide.start(peers)
-            if configuration.featureGates[.initialCorruptCheck], !status.applied.isJoining, !core.recovery.isFirstStart
-            {
-                try await hashCheck(of: .records).checkStart()
-            }
             let front = try await Front.open(
                 configuration: configuration, group: group, security: clientSecurity, tokens: tokens,
                 stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status, metrics: metrics,
@@ -174,10 +170,15 @@ package final class MartletServer: Sendable {
                 logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
             } else {
                 side.adopt(loop: front.loops[0])
-                front.join(configuration, stateMachine, logger) {
-                    backups?.start(stateMachine, inboxes, metrics.backups)
-                    onServing()
+                let join: @Sendable () -> Void = {
+                    front.join(configuration, stateMachine, logger) {
+                        backups?.start(stateMachine, inboxes, metrics.backups)
+                        onServing()
+                    }
                 }
+                let isNew = core.recovery.isFirstStart || core.recovery.hasInstalledImage
+                let isChecked = configuration.featureGates[.initialCorruptCheck] && !isNew
+                if isChecked { hashCheck(of: .records).checkStart(failStop, then: join) } else { join() }
             }
             for (subject, seconds) in configuration.hashChecks {
                 hashCheck(of: subject).start(intervalSeconds: seconds, raft: status.raft, alarms: alarms)

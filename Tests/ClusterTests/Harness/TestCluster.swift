@@ -4,6 +4,7 @@ import Foundation
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import ServerProcesses
 import TestSupport
 
 /// A cluster of processes on loopback. Members can be added and removed while it runs. Each member's folder and log are
@@ -111,10 +112,9 @@ final class TestCluster: Sendable {
         let clientPort = try Ports.free()
         let client = "http://127.0.0.1:\(clientPort)"
         let arguments =
-            [
-                "--name", place.name, "--listen-client-urls", client, "--advertise-client-urls", client,
-                "--listen-peer-urls", "\(scheme)://127.0.0.1:\(place.listenPort)",
-                "--initial-advertise-peer-urls", place.peerURL, "--initial-cluster", cluster,
+            ServerProcess.flags(
+                name: place.name, client: client, peer: place.peerURL,
+                listensAt: "\(scheme)://127.0.0.1:\(place.listenPort)", cluster: cluster) + [
                 "--initial-cluster-state", clusterState, "--initial-cluster-token", token,
                 "--heartbeat-interval", "\(Self.heartbeatMilliseconds)",
                 "--election-timeout", "\(Self.electionMilliseconds)",

@@ -20,7 +20,7 @@ extension ClusterTests {
                 await server.terminate()
                 #expect(!cluster.members.contains { $0.server.logText.contains("hash mismatch") })
 
-                try changeValue(in: URL(filePath: server.dataDirectory + "/store/data.mdb"))
+                try changeValue(in: URL(filePath: server.folder.path("data/store/data.mdb")))
                 try server.launch()
                 try await eventually("the alarm names only that member") {
                     try await cluster[0].client.alarm(.init()).alarms.map { String($0.memberID, radix: 16) } == [id]

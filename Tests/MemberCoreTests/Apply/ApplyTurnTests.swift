@@ -133,10 +133,13 @@ import Testing
 
     @Test("Admission checks alarms first and then the quota, and always accepts requests that free space")
     func admission() {
-        func judge(_ growth: Int, isFull: Bool = false) -> SpaceAdmission {
-            SpaceAdmission.judge(growth: growth, liveBytes: 900, quota: SpaceQuota(bytes: 1000), isFull: isFull)
+        var admission = SpaceAdmission<Int>()
+        func judge(_ growth: Int, isFull: Bool = false) -> SpaceAdmission<Int>.Verdict {
+            admission.judge(growth, growth: growth, liveBytes: 900, quota: SpaceQuota(bytes: 1000), isFull: isFull)
         }
-        #expect(judge(100) == .admitted && judge(101) == .exceedsQuota && judge(1, isFull: true) == .refused)
-        #expect(judge(0, isFull: true) == .admitted)
+        #expect(judge(100) == .admitted && judge(1, isFull: true) == .refused && judge(0, isFull: true) == .admitted)
+        #expect(judge(101) == .waits(proposesAlarm: true) && judge(102) == .waits(proposesAlarm: false))
+        let refused = admission.takeWaiting()
+        #expect(refused == [101, 102] && judge(103) == .waits(proposesAlarm: true))
     }
 }

@@ -160,8 +160,9 @@ import Testing
         #expect(configuration.watchProgressNotifySeconds == 5)
         #expect(configuration.peerTLS.certificateFile == "/etc/kubernetes/pki/etcd/peer.crt")
         #expect(configuration.peerTLS.clientCertificateAuth)
-        // The notes are about the feature gate and the snapshot count.
-        #expect(configuration.notes.count == 2)
+        #expect(configuration.featureGates[.initialCorruptCheck])
+        // The note is about the snapshot count.
+        #expect(configuration.notes.count == 1)
     }
 
     @Test("A flag overrides its variable, and a variable overrides the default")

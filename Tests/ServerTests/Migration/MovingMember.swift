@@ -30,8 +30,9 @@ final class MovingMember {
         directoryFlags =
             ["--data-dir", folder.path("data")] + (hasSeparateLog ? ["--wal-dir", folder.path("wal")] : [])
         identityFlags = ["--name", "m\(place)", "--initial-cluster", cluster, "--initial-advertise-peer-urls", peer]
-        var arguments = ["--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer]
-        arguments += directoryFlags + identityFlags + Self.flags
+        let arguments =
+            ServerProcess.flags(name: "m\(place)", client: client, peer: peer, cluster: cluster) + directoryFlags
+            + Self.flags
         // A single etcd waits for an election timeout at each start.
         let timing = ports.count == 1 ? Self.quickElection : []
         etcd = try TestServer(

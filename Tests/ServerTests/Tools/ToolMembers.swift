@@ -53,10 +53,8 @@ final class PlannedMembers: Sendable {
             let peer = "http://127.0.0.1:\(ports.peer)"
             return try TestServer(
                 kind, folder: try TemporaryFolder("planned-member"), clientPort: ports.client, peerPort: ports.peer,
-                arguments: [
-                    "--name", "m\(number + 1)", "--data-dir", folder.path("m\(number + 1)"),
-                    "--listen-client-urls", client, "--advertise-client-urls", client,
-                    "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", cluster,
+                arguments: ServerProcess.flags(name: "m\(number + 1)", client: client, peer: peer, cluster: cluster) + [
+                    "--data-dir", folder.path("m\(number + 1)"),
                 ])
         }
     }
