@@ -26,6 +26,9 @@ extension Simulation {
         for machine in members { try bringBack(machine) }
         let lostTerm = try write(count: restorationRandom.next(in: 1..<40))
         stopAll()
+        // Messages that are still on their way would bring the lost entries to the restored disks.
+        let arrival = options.generation >= 8 ? now + 5 * Duration.second : now
+        while now < arrival, try advance() {}
         for (machine, (fileSystem, backend)) in zip(restored, copies) {
             (machine.fileSystem, machine.backend) = (fileSystem, backend)
             counters.disksRestored += 1
