@@ -6,6 +6,8 @@ import Transport
 ///
 /// `@unchecked Sendable`: only the link's event loop uses the object.
 final class ConnectionLoans: @unchecked Sendable {
+    /// A link dials once more before it uses a lent connection, and waits this long for the result.
+    static let lastDialTime = TimeAmount.milliseconds(300)
     private static let redialInterval = TimeAmount.seconds(30)
 
     /// Unused connections that the member has lent.

@@ -392,17 +392,22 @@ final class PeerLink: @unchecked Sendable {
     /// Takes a connection that the member has lent because this one seems unable to dial it. May be called on any
     /// thread.
     func borrow(_ connection: PeerConnection) {
-        eventLoop.execute {
-            if case .stopped = self.phase { return connection.close() }
+        eventLoop.execute { self.restartConnecting() }
+        eventLoop.scheduleTask(in: ConnectionLoans.lastDialTime) {
+            if self.isStopped { return connection.close() }
             self.loans.borrow(connection, on: self.eventLoop)
-            switch self.phase {
-            case .waiting(let timer):
-                timer.cancel()
-                self.connect()
-            // The pending attempt is abandoned, because it may hang behind a firewall.
-            case .connecting: self.connect()
-            case .open, .stopped: break
-            }
+            self.restartConnecting()
+        }
+    }
+
+    private func restartConnecting() {
+        switch phase {
+        case .waiting(let timer):
+            timer.cancel()
+            connect()
+        // The pending attempt is abandoned, because it may hang behind a firewall.
+        case .connecting: connect()
+        case .open, .stopped: break
         }
     }
 
