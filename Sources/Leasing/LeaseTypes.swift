@@ -10,7 +10,7 @@ package struct LessorConfiguration: Sendable {
     package var revokesPerSecondMax = 1000
     /// The maximum number of leases that are offered for revocation and not yet revoked. Others wait.
     package var revokesPendingMax = 16
-    /// The number of deleted keys that one call removes from the tables; about 4 ms of work.
+    /// The number of deleted keys that one call removes from the tables; about 2 ms of work.
     package var detachedKeysMax = 2048
     /// The time after which a lease that was offered for revocation, but was not revoked, is offered again.
     package var revokeRetryNanoseconds: UInt64 = 3_000_000_000

@@ -249,7 +249,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
             let key = String(decoding: event.kv.key, as: UTF8.self)
             if event.type == .delete {
                 guard event.hasPrevKv else {
-                    throw ObjectStoreError(.other, "a deletion came without the object's last state", key: key)
+                    throw ObjectStoreError(.expired, "the deleted object's last state has been compacted", key: key)
                 }
                 return .deleted(try objects.decode(key, Array(event.prevKv.value), event.kv.modRevision))
             }

@@ -211,11 +211,11 @@ extension WriteAheadLog {
 
     /// Removes the oldest segments whose entries are all at or before `index`. The caller has these entries in a
     /// durable store. Keeps up to `retainedBytes` of them for lagging followers, but at most half of the free space.
-    /// Keeps none without `hasPeers`, because each start reads them. The newest hard state is kept always.
+    /// The newest hard state is kept always.
     ///
     /// Errors: `.failed`, `.closed`.
-    package func truncatePrefix(through index: LogIndex, hasPeers: Bool = true) throws(WALError) {
-        try truncatePrefix(through: index) { hasPeers ? sizing.retained(free: freeBytes) : 0 }
+    package func truncatePrefix(through index: LogIndex) throws(WALError) {
+        try truncatePrefix(through: index) { sizing.retained(free: freeBytes) }
     }
 
     /// Releases disk space when it runs out. Removes all segments whose entries are at or before `index`, without

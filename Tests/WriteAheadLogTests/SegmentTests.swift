@@ -52,14 +52,6 @@ import WriteAheadLog
         #expect(try openLog(fileSystem, after: 1).recovered.entries == [large(2), large(3)])
     }
 
-    @Test("A member without peers retains nothing")
-    func noRetentionWithoutPeers() throws {
-        let log = try makeLog(fileSystem, WALOptions(segmentBytes: 4096, retainedBytes: 20000))
-        for index in 1...10 as ClosedRange<UInt64> { try log.append([large(index)]) }
-        try log.truncatePrefix(through: LogIndex(6), hasPeers: false)
-        #expect(log.firstIndex == LogIndex(7))
-    }
-
     @Test("Retention keeps the given number of removable bytes", arguments: [0, 4096, 8191, 8192, 20000])
     func retention(retainedBytes: Int) throws {
         let options = WALOptions(segmentBytes: 4096, retainedBytes: retainedBytes)

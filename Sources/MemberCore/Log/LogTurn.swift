@@ -133,15 +133,11 @@ package struct LogTurn {
     /// Cuts the log when asked to, looks after the next segment, and reads entries back. Called after the results of `write`
     /// are handed on, because no client waits for them.
     ///
-    /// - Parameters:
-    ///   - now: monotonic nanoseconds.
-    ///   - hasPeers: false if no other member can need old entries.
+    /// - Parameter now: monotonic nanoseconds.
     /// - Throws: when the log can no longer be trusted; the process must stop.
-    package mutating func lookAfterSegments(
-        now: UInt64, hasPeers: Bool, into actions: inout LogActions
-    ) throws(WALError) {
+    package mutating func lookAfterSegments(now: UInt64, into actions: inout LogActions) throws(WALError) {
         actions.removeAll()
-        if let cut { try writer.cut(through: cut, hasPeers: hasPeers) }
+        if let cut { try writer.cut(through: cut) }
         cut = nil
         let hasRoom = try writer.reserve(now: now)
         // Batches that wait for room keep the disk full, whatever is reserved for later ones.

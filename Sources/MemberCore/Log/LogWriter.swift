@@ -79,9 +79,9 @@ package final class LogWriter {
 
     /// Drops whole segments that hold nothing after `index`, which the store has persisted, as far as the log's
     /// retention lets them go. `takeNewFirstIndex` tells the first entry that is left.
-    package func cut(through index: LogIndex, hasPeers: Bool = true) throws(WALError) {
+    package func cut(through index: LogIndex) throws(WALError) {
         unneeded = max(unneeded, index)
-        try log.truncatePrefix(through: unneeded, hasPeers: hasPeers)
+        try log.truncatePrefix(through: unneeded)
     }
 
     /// The log's first entry, when it is another one than at the last call: the log was cut, or a full disk made it

@@ -44,7 +44,7 @@ final class LogAccess {
         own.write(items)
         // While a member joins it has no configuration, and members that are not its peers yet write to it.
         if !own.actions.messages.isEmpty { peers.send(own.actions.messages) }
-        if own.actions.events.isEmpty { own.lookAfterSegments(hasPeers: false) }
+        if own.actions.events.isEmpty { own.lookAfterSegments() }
         return !own.actions.events.isEmpty
     }
 

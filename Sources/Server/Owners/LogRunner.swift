@@ -52,9 +52,9 @@ final class LogRunner {
     }
 
     /// Reserves and removes segments. Called after the results of `write` were handed on.
-    func lookAfterSegments(hasPeers: Bool) {
+    func lookAfterSegments() {
         useDisk { () throws(WALError) in
-            try turn.lookAfterSegments(now: clock.now(), hasPeers: hasPeers, into: &actions)
+            try turn.lookAfterSegments(now: clock.now(), into: &actions)
         }
         publish()
     }

@@ -20,7 +20,7 @@ final class LogThread {
         while inboxes.log.takeAll(into: &items, waiting: log.patienceNanoseconds) {
             log.write(items)
             handOn()
-            log.lookAfterSegments(hasPeers: true)
+            log.lookAfterSegments()
             handOn()
         }
         log.close()
