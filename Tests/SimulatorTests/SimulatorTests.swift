@@ -55,7 +55,7 @@ import Testing
     /// Some seeds together must cause all intended events.
     @Test func exercisesWhatItIsFor() {
         var counters = SimulationCounters()
-        for seed in [11] + Array(100..<130) as [UInt64] {
+        for seed in [11, 15] + Array(100..<130) as [UInt64] {
             counters += SimulationThread.run(SimulationOptions(seed: seed, steps: 7000)).counters
         }
         for (name, value) in counters.listing { #expect(value > 0, "\(name) never happened") }
