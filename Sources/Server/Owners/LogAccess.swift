@@ -4,8 +4,8 @@ import Peers
 /// The log as the replica thread reaches it: through the log thread's inbox, or directly.
 ///
 /// A member without peers has no log thread. Its replica thread writes the log itself, because no other member waits
-/// for heartbeats during a sync. That saves two wake-ups per write: 13 % more puts per second with 10 connections of
-/// 100 calls. With its first peer the member gets a log thread, and keeps it.
+/// for heartbeats during a sync. That saves two wake-ups per write: 11 % more puts per second with one writer, and
+/// 13 % with 10 connections of 100 calls. With its first peer the member gets a log thread, and keeps it.
 ///
 /// Owner: the replica thread.
 final class LogAccess {
