@@ -44,4 +44,7 @@ package let knownSeeds: [KnownSeed] = [
     KnownSeed(
         seed: 673, steps: 12_000, members: nil, generation: 7,
         what: "the simulator expected a torn sync mark to prove that a log was cut"),
+    KnownSeed(
+        seed: 3165, steps: 12_000, members: nil, generation: 8,
+        what: "a large history kept an idle cluster from pausing, although the retention allowed no compaction"),
 ]

@@ -139,6 +139,23 @@ import Testing
         #expect(live.kept.isEmpty)
     }
 
+    @Test("A large history needs ticks only while an early compaction can become due")
+    func rests() {
+        var compactor = AutoCompactor(.revisions(100))
+        var space = Self.roomy(200)
+        space.freeBytes = 100_000
+        func idleUntil(at time: UInt64, compacts revision: Int64? = nil) -> UInt64 {
+            #expect(compactor.due(now: time * Self.second, space)?.revision == revision)
+            return compactor.idleUntil / Self.second
+        }
+        #expect(idleUntil(at: 1, compacts: 100) == 2)
+        (space.compactRevision, space.isSwept) = (100, false)
+        #expect(idleUntil(at: 2) == 0)
+        space.isSwept = true
+        #expect(idleUntil(at: 3) == 11)
+        #expect(idleUntil(at: 11) == 301)
+    }
+
     @Test("Compaction can be switched off, and the longest valid period works")
     func off() {
         #expect(Self.run(.off, hours: 3, seed: 1).compactions.isEmpty)

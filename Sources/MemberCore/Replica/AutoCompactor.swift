@@ -68,19 +68,19 @@ package struct AutoCompactor {
     private var lastCompaction: UInt64?
     private var compacted: Int64 = 0
     private var lastEarly: UInt64?
-    private var isHistoryLarge = false
+    private var nextEarly = UInt64.max
 
     init(_ policy: Policy) { self.policy = policy }
 
     var isOff: Bool { policy == .off }
 
-    /// A time before which no compaction is due, unless the store changes.
-    var idleUntil: UInt64 { isOff ? .max : isHistoryLarge ? 0 : nextSample }
+    /// The next time to call `due`, unless the store changes before.
+    var idleUntil: UInt64 { isOff ? .max : min(nextSample, nextEarly) }
 
     /// The compaction to propose now, if any.
     mutating func due(now: UInt64, _ space: HistorySpace) -> Compaction? {
         compacted = max(compacted, space.compactRevision)
-        isHistoryLarge = space.isLarge
+        defer { nextEarly = nextEarlyChance(now: now, space) }
         let current = space.currentRevision
         let isScheduled =
             switch policy {
@@ -138,6 +138,14 @@ package struct AutoCompactor {
         guard space.isLastResort, sinceLast >= Self.lastResortInterval else { return nil }
         lastEarly = now
         return compact(to: max(expendable, compacted + (kept + 1) / 2), .lastResort)
+    }
+
+    /// An early compaction waits for the end of a sweep or of an interval. The replica hears of neither.
+    private func nextEarlyChance(now: UInt64, _ space: HistorySpace) -> UInt64 {
+        guard space.isLarge else { return .max }
+        guard space.isSwept else { return 0 }
+        guard let lastEarly else { return .max }
+        return [lastEarly + Self.lastResortInterval, lastEarly + Self.earlyInterval].first { $0 > now } ?? .max
     }
 
     private mutating func compact(to revision: Int64, _ reason: Compaction.Reason) -> Compaction? {
