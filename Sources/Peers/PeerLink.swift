@@ -125,13 +125,7 @@ final class PeerLink: @unchecked Sendable {
     }
 
     /// Connects at once instead of waiting for the next attempt, because the member has just been heard from.
-    func connectNow() {
-        eventLoop.execute {
-            guard case .waiting(let timer) = self.phase else { return }
-            timer.cancel()
-            self.connect()
-        }
-    }
+    func connectNow() { eventLoop.execute { if case .waiting = self.phase { self.connect() } } }
 
     /// Sends the next probe at once, unless one is on its way.
     func probeNow() { eventLoop.execute { if self.probeTimer != nil { self.probe() } } }
@@ -163,9 +157,14 @@ final class PeerLink: @unchecked Sendable {
 
     // MARK: Connecting
 
+    /// Begins an attempt unless the link is open. A pending attempt is abandoned: it may hang behind a firewall.
     private func connect() {
         eventLoop.preconditionInEventLoop()
-        if case .stopped = phase { return }
+        switch phase {
+        case .open, .stopped: return
+        case .waiting(let timer): timer.cancel()
+        case .connecting: break
+        }
         phase = .connecting
         attempt += 1
         let attempt = attempt
@@ -282,9 +281,7 @@ final class PeerLink: @unchecked Sendable {
             phase = .connecting
             open.connection.close()
             failed("the peer's URLs have changed")
-        case .waiting(let timer):
-            timer.cancel()
-            connect()
+        case .waiting: connect()
         case .open, .connecting, .stopped: break
         }
     }
@@ -392,22 +389,11 @@ final class PeerLink: @unchecked Sendable {
     /// Takes a connection that the member has lent because this one seems unable to dial it. May be called on any
     /// thread.
     func borrow(_ connection: PeerConnection) {
-        eventLoop.execute { self.restartConnecting() }
+        eventLoop.execute { self.connect() }
         eventLoop.scheduleTask(in: ConnectionLoans.lastDialTime) {
             if self.isStopped { return connection.close() }
             self.loans.borrow(connection, on: self.eventLoop)
-            self.restartConnecting()
-        }
-    }
-
-    private func restartConnecting() {
-        switch phase {
-        case .waiting(let timer):
-            timer.cancel()
-            connect()
-        // The pending attempt is abandoned, because it may hang behind a firewall.
-        case .connecting: connect()
-        case .open, .stopped: break
+            self.connect()
         }
     }
 
@@ -418,6 +404,7 @@ final class PeerLink: @unchecked Sendable {
             return connection.close()
         }
         attempt += 1
+        phase = .connecting
         open.connection.close()
         // Messages on the old connection may be lost.
         core.delegate?.unreachable(member)
