@@ -19,9 +19,10 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
     /// 6: users and roles that change. 7: large stores and damaged catalogs; members publish themselves before they
     /// serve, and compare compactions; idle owners rest. 8: quiescence and failover; auto-compaction; clients ask for
-    /// the remaining time of leases.
+    /// the remaining time of leases. 9: lists of leases, updates of members, strict membership checks, the
+    /// comparison at a start, declined snapshots, full inboxes, events that wake nobody.
     package let generation: Int
-    package static let newestGeneration = 8
+    package static let newestGeneration = 9
 
     var network = NetworkOptions()
     var preVote = true
@@ -282,6 +283,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         if generation >= 2 { driver.quota = SpaceQuota(bytes: quotaBytes) }
         driver.rests = generation >= 7
         if generation >= 8 { driver.quiescenceTicks = 3 }
+        driver.honoursWakeUps = generation >= 9
+        if hasSmallInbox { driver.replicaEventsMax = 1 }
         if compactsItself { driver.autoCompaction = seed % 8 == 1 ? .periodic(seconds: 2) : .revisions(20) }
         // The members have little data, so they reserve little room.
         driver.room.commitBytes = 64 << 10
@@ -300,6 +303,10 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var actsLarge: Bool { generation >= 7 && seed % 2 == 0 }
     var damagesCatalogs: Bool { generation >= 7 && seed % 3 == 0 }
     var compactsItself: Bool { generation >= 8 && seed % 4 == 1 }
+    /// `--strict-reconfig-check`. It is off in most runs, because more can go wrong without it.
+    var checksChangesStrictly: Bool { generation >= 9 && seed % 7 < 2 }
+    var hasSmallInbox: Bool { generation >= 9 && seed % 13 < 2 }
+    var comparesAtStart: Bool { generation >= 9 && seed % 11 < 5 }
     /// True if all clients pause in every other period of two seconds, so that faults meet a quiescent cluster.
     var hasLulls: Bool { generation >= 8 && seed % 5 == 0 }
     /// The failure in the phase `failover`; nil without that phase. Removed members would keep the others awake.
@@ -332,7 +339,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (compacts, "compaction"), (flipsLogBits, "flipped log"), (flipsRecordBits, "flipped records"),
             (alters, "other states"), (restoresDisks, "restored disks"), (changesUsers, "users"),
             (actsLarge, "large stores"), (damagesCatalogs, "damaged catalogs"), (hasLulls, "lulls"),
-            (compactsItself, "auto-compaction"),
+            (compactsItself, "auto-compaction"), (checksChangesStrictly, "strict changes"),
+            (comparesAtStart, "initial check"), (hasSmallInbox, "small inbox"),
         ]
         words += switches.filter(\.0).map(\.1)
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }

@@ -54,6 +54,8 @@ package struct PublishedState: Sendable {
     /// See `MetaKeys.downgrade`.
     package var downgradeTarget: String?
 
+    package var table: MemberTable { MemberTable(members: members, removed: removed) }
+
     /// Returns whether a CORRUPT alarm applies to `member`. That member then refuses its clients, and the others
     /// continue. An alarm for an unknown member, such as 0, applies to all members.
     package func isCorrupt(_ member: MemberID) -> Bool {

@@ -317,7 +317,6 @@ final class ClusterWorld {
         guard let sender = nodes.first(where: { $0.id == message.from }), let core = sender.core else { return }
         var succeeded = false
         if !isLost, let receiver = nodes.first(where: { $0.id == message.to }), receiver.driver != nil {
-            receiver.driver?.deliver(message)
             try receiver.driver?.drain()
             succeeded = try install(from: core, at: receiver, offered: message)
         }
@@ -331,23 +330,20 @@ final class ClusterWorld {
         let header = writer.header
         try demand(header.appliedIndex >= offered.snapshot!.index, "an image older than its message")
         guard let core = node.core else { return false }
-        let verdict = SnapshotInstall.judge(
-            clusterID: header.clusterID, index: header.appliedIndex, ownClusterID: core.identity.clusterID,
-            commit: core.replica.commit)
-        guard verdict == .install else { return verdict == .notNews }
+        let offer = offered.offering(index: header.appliedIndex, term: header.appliedTerm)
+        let receiver = SnapshotReceiver(of: offer, at: core)
+        guard receiver.needsImage else {
+            node.driver?.deliver(offer)
+            return true
+        }
+        var refusal = receiver.refusal(clusterID: header.clusterID, appliedIndex: header.appliedIndex)
+        guard refusal == nil else { return false }
         let incoming = MemoryBackend()
         let restore = try SnapshotRestore(into: incoming)
         while let chunk = try writer.nextChunk() { try chunk.withUnsafeBytes { try restore.append($0) } }
-        var contradiction: Message?
-        _ = try restore.finish { meta in
-            contradiction = SnapshotInstall.contradiction(
-                in: meta, through: header.appliedIndex, offer: offered, committed: core.replica.committed)
-            SnapshotInstall.mark(&meta, index: header.appliedIndex)
-        }
-        if let contradiction {
-            node.driver?.deliver(contradiction)
-            return false
-        }
+        _ = try restore.finish { refusal = receiver.accept(&$0) }
+        if case .otherHistory(_, let proof) = refusal { node.driver?.deliver(proof) }
+        guard refusal == nil else { return false }
         node.incoming = incoming
         _ = try take(from: node)
         crash(node, losesPower: installCrash != .none)
@@ -374,8 +370,7 @@ final class ClusterWorld {
             try demand(known == core.store.stateHash, "member \(node.id.rawValue): the state at entry \(index)")
         }
         hashes[index] = core.store.stateHash
-        let published = core.stateMachine.published.withLock { $0 }
-        let table = MemberTable(members: published.members, removed: published.removed)
+        let table = core.stateMachine.published.withLock { $0.table }
         let configuration = core.replica.configuration
         try demand(
             configuration.voters == table.voters && configuration.learners == table.learners

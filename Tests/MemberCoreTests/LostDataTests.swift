@@ -84,6 +84,7 @@ import Testing
         try world.elect()
         try world.open(leader)
         try world.wait("the member that holds all finds out") { leader.driver?.contradiction != nil }
+        #expect(world.nodes.filter { $0.driver?.raft.refusesClients == true }.map(\.id) == [leader.id])
         guard case .contradictsCommitted? = leader.driver?.contradiction else {
             Issue.record("\(String(describing: leader.driver?.contradiction))")
             return

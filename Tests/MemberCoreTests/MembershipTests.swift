@@ -88,8 +88,10 @@ import WriteAheadLog
             try world.persist(sole)
             let other = try world.add(member.id, .joining(clusterID: ClusterWorld.clusterID, members: []))
             try world.settle()
-            ids.append(world.put(other))
-            try world.settle()
+            // The new member has restarted with its snapshot, and holds the write until it hears the leader.
+            let forwarded = world.put(other)
+            ids.append(forwarded)
+            try world.wait("the new member's write") { world.outcome(forwarded, at: other) != nil }
             #expect(sole.core?.replica.isLeader == true)
             let removed = world.change(sole, .remove(member.id))
             for _ in 0..<5 { ids.append(world.put(sole)) }

@@ -45,13 +45,24 @@ import WriteAheadLog
 
     @Test("A member needs a snapshot of its own cluster that is ahead of its state")
     func judge() {
-        func judge(_ cluster: UInt64, _ index: UInt64) -> SnapshotInstall.Verdict {
-            SnapshotInstall.judge(
-                clusterID: cluster, index: LogIndex(index), ownClusterID: 7, commit: LogIndex(10))
+        var offer = Message(type: .snapshot, to: MemberID(1), from: MemberID(2), term: Term(3), founding: 5)
+        offer.snapshot = SnapshotMetadata(
+            configurationState: ConfigurationState(voters: []), index: LogIndex(258), term: Term(3))
+        func receiver(founding: UInt64 = 5, commit: UInt64 = 257, mayBeForged: Bool = false) -> SnapshotReceiver {
+            SnapshotReceiver(
+                offer: offer, clusterID: 7, founding: founding,
+                committed: EntryID(term: Term(3), index: LogIndex(commit)), mayBeForged: mayBeForged)
         }
-        #expect(judge(7, 11) == .install && judge(7, 10) == .notNews && judge(8, 11) == .otherCluster)
+        #expect(receiver().needsImage && receiver(founding: 0).needsImage)
+        for other in [receiver(founding: 6), receiver(commit: 258), receiver(mayBeForged: true)] {
+            #expect(!other.needsImage)
+        }
+        #expect(receiver().refusal(clusterID: 7, appliedIndex: LogIndex(258)) == nil)
+        #expect(receiver().refusal(clusterID: 8, appliedIndex: LogIndex(258)) == .otherCluster)
+        #expect(receiver().refusal(clusterID: 7, appliedIndex: LogIndex(259)) == .notAsOffered)
         var meta = [MetaChange(key: "a", value: "b"), MetaChange(key: MetaKeys.installed, value: "old")]
-        SnapshotInstall.mark(&meta, index: LogIndex(258))
+        #expect(receiver(commit: 258).accept(&meta) == .notNews)
+        #expect(receiver().accept(&meta) == nil)
         let mark = MetaChange(key: MetaKeys.installed, value: Bytes([0, 0, 0, 0, 0, 0, 1, 2]))
         #expect(meta == [MetaChange(key: "a", value: "b"), mark])
     }

@@ -18,9 +18,7 @@ package struct CompactionComparison: Sendable {
 
     /// Like `suspects(among:voters:corrupt:)`, with the voters and alarms of the leader's state.
     package mutating func suspects(among marks: [MemberID: [StateHashMark]], state: PublishedState) -> [StateSuspect] {
-        suspects(
-            among: marks, voters: state.members.filter { !$0.isLearner }.map(\.id),
-            corrupt: state.members.map(\.id).filter(state.isCorrupt))
+        suspects(among: marks, voters: state.table.voters, corrupt: state.members.map(\.id).filter(state.isCorrupt))
     }
 
     /// Returns the members that differ from the majority and have not had the alarm for that difference.

@@ -51,7 +51,7 @@ package struct StateComparison {
         marks[member] = theirs
         marks[id] = own.hashes.marks
         marks = marks.filter { id, _ in state.members.contains { $0.id == id } }
-        let suspects = judge(voters: state.members.filter { !$0.isLearner }.map(\.id), now: now)
+        let suspects = judge(voters: state.table.voters, now: now)
         return findings(suspects, state, own: id, isLeader: isLeader)
     }
 

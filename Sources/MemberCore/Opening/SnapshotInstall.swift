@@ -1,16 +1,12 @@
 package import IOInterfaces
-package import MVCC
-package import Primitives
-package import RaftCore
-import StateMachine
 
 /// Replaces this member's store by another member's image, during a restart.
 ///
 /// Steps, each durable before the next:
 ///
 /// 1. The stream goes into `store/incoming.mdb` by `SnapshotRestore`, whose `finish(adjusting:)` marks it
-///    (`mark(_:index:)`) after everything was verified. What is left of an interrupted attempt is removed first, here and
-///    at every start (`removeLeftover`).
+///    (`SnapshotReceiver.accept`) after everything was verified. An interrupted attempt's file is removed first, here
+///    and at every start (`removeLeftover`).
 /// 2. The member's owners stop, and its log and backend are closed. Nothing is lost by that: entries that the store has
 ///    not persisted are in the log.
 /// 3. `publish` renames the file over `store/data.mdb`.
@@ -26,54 +22,6 @@ import StateMachine
 package enum SnapshotInstall {
     package static let incomingFileName = "incoming.mdb"
     package static let storeFileName = "data.mdb"
-
-    /// The decision about an image that a leader offers.
-    package enum Verdict: Sendable, Equatable {
-        case install
-        /// This member has as much: answer success without reading on.
-        case notNews
-        /// Refuse, and say so loudly.
-        case otherCluster
-    }
-
-    /// Judges an image by its header.
-    ///
-    /// - Parameter commit: the last entry that this member knows to be committed. It has all entries through there.
-    package static func judge(
-        clusterID: UInt64, index: LogIndex, ownClusterID: UInt64, commit: LogIndex
-    ) -> Verdict {
-        if clusterID != ownClusterID { return .otherCluster }
-        return index > commit ? .install : .notNews
-    }
-
-    /// Compares the log that led to an image with this member's, before the image takes the store's place.
-    ///
-    /// - Parameters:
-    ///   - meta: the image's meta entries.
-    ///   - index: the last entry in the image.
-    ///   - offer: the message that announced the image.
-    ///   - committed: the last entry that this member knows to be committed.
-    /// - Returns: nil when the image may be installed. Otherwise the image has another entry there, and the member must
-    ///   keep its store. The message says so in the leader's name: give it to the replica, which ends the member. An image
-    ///   of an earlier version has no history and is installed.
-    package static func contradiction(
-        in meta: [MetaChange], through index: LogIndex, offer: Message, committed: EntryID
-    ) -> Message? {
-        guard committed.index <= index,
-            let history = meta.first(where: { $0.key == MetaKeys.terms })?.value.flatMap(TermHistory.init),
-            let term = history.term(at: committed.index), term != committed.term
-        else { return nil }
-        var message = offer
-        message.snapshot?.index = committed.index
-        message.snapshot?.term = term
-        return message
-    }
-
-    /// For `SnapshotRestore.finish(adjusting:)`: marks the image as installed; `index` is its applied index.
-    package static func mark(_ meta: inout [MetaChange], index: LogIndex) {
-        meta.removeAll { $0.key == MetaKeys.installed }
-        meta.append(MetaChange(key: MetaKeys.installed, value: Bytes(MetaKeys.bigEndian(index.rawValue))))
-    }
 
     /// Puts the received file in place of the store's, durably. Both are closed.
     package static func publish(

@@ -7,7 +7,7 @@
 // Invariants: actions of one `collect` are carried out in the order of the calls; entries reach `committed` once each,
 // in log order, and only when they are durable here; proposals and reads wait, bounded, while there is no leader,
 // instead of being refused; a proposal that a leader or the network has lost is submitted again, and none is applied
-// twice; there is at most one `logRead` without its answer.
+// twice; there is at most one `LogRead` without its answer.
 
 package import Primitives
 package import RaftCore

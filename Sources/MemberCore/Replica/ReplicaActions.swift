@@ -45,6 +45,8 @@ package struct RaftView: Equatable, Sendable {
     package var isRevokingLeases = false
     /// The heartbeats pause. A client's call must send `ReplicaEvent.wake`.
     package var isQuiescent = false
+    /// The member's data contradicts the leader's. Clients are refused as under an alarm CORRUPT.
+    package var refusesClients = false
 
     package init() {}
 }
@@ -63,8 +65,7 @@ package enum ReplicaNote: Sendable {
     case abdicatesStalled(nanoseconds: UInt64)
     /// Another member sent a message that cannot be true.
     case refusedMessage(RaftError)
-    /// The leader's log and this member's cannot both be right. From now on clients are refused, and soon the process
-    /// ends with `ReplicaActions.end`.
+    /// The leader's log and this member's cannot both be right. The process soon ends with `ReplicaActions.end`.
     case contradicted(RaftError)
     /// History is compacted before its time, for space.
     case compactsEarly(AutoCompactor.Compaction, HistorySpace)

@@ -207,6 +207,7 @@ package struct ReplicaTurn {
             return
         }
         parting = (reason, now + Self.partingNanoseconds)
+        published.refusesClients = true
         actions.notes.append(.contradicted(reason))
         if case .contradictsCommitted = reason { proposeCorruptAlarm(into: &actions) }
     }

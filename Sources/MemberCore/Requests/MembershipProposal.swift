@@ -108,6 +108,24 @@ package struct MembershipProposal {
     }
 }
 
+extension MembershipChecks.Situation {
+    /// The time that a member has to have been connected to count as healthy. Source: etcd's health interval.
+    private static let healthyNanoseconds: UInt64 = 5_000_000_000
+
+    /// The situation at the member `own`, whose log ends at `lastIndex`, before its connections are noted.
+    package init(_ table: MemberTable, own: MemberID, lastIndex: LogIndex, match: [MemberID: LogIndex]) {
+        self.init(table: table, leader: own)
+        self.match = match
+        self.match[own] = lastIndex
+        noteConnection(with: own, ageNanoseconds: .max)
+    }
+
+    package mutating func noteConnection(with member: MemberID, ageNanoseconds: UInt64) {
+        active.insert(member)
+        if ageNanoseconds >= Self.healthyNanoseconds { connected.insert(member) }
+    }
+}
+
 extension ReplicaEvent {
     /// The proposal of a membership change. Its answer is found by `change.requestID`.
     package static func change(_ change: MemberChange) -> ReplicaEvent {

@@ -25,8 +25,9 @@ final class LogAccess {
     /// Makes the calling thread the owner.
     func adopt() { own?.adopt() }
 
-    /// True while the replica thread writes the log.
-    var isDirect: Bool { own != nil }
+    /// The number of entries that the replica thread applies itself, as a guest. More are left to the apply thread,
+    /// which then works during the next sync. Guests and rests together saved 15 % under a real API server.
+    var guestEntriesMax: Int { own == nil ? 0 : 8 }
 
     /// The time that the replica thread may sleep without an event; nil if the log has its own thread.
     var patienceNanoseconds: UInt64? { own?.patienceNanoseconds }

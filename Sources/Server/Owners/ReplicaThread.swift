@@ -11,9 +11,6 @@ import Synchronization
 /// for a client; waits for the log's disk only while there are no peers (see `LogAccess`). With peers a turn does no
 /// I/O, so the senders of events may run it as guests (`Mailbox`).
 final class ReplicaThread {
-    /// More entries are left to the apply thread, which then works during the next sync.
-    private static let guestEntriesMax = 8
-
     private let member: MemberID
     private let log: LogAccess
     private let inboxes: Inboxes
@@ -76,6 +73,7 @@ final class ReplicaThread {
         turn.step(events, now: clock.now(), view: view, into: &actions)
         if actions.published.isQuiescent != wasQuiescent { peers.setQuiescent(!wasQuiescent) }
         if status.raft.publish(actions.published) { metrics.leaderChanges.add() }
+        if actions.published.refusesClients, status.applied.refuseClients() { inboxes.tellLoopsOfMember() }
         if let indexes = actions.matchIndexes { status.raft.matchIndexes.withLock { $0 = indexes } }
         if !actions.messages.isEmpty { peers.send(actions.messages) }
         if !actions.committed.isEmpty || !actions.reads.isEmpty { handToStateMachine() }
@@ -88,7 +86,7 @@ final class ReplicaThread {
     /// while there are no peers. Releasing a read never takes long.
     private func handToStateMachine() {
         let apply = inboxes.apply
-        let isGuest = actions.committed.count <= (log.isDirect ? Self.guestEntriesMax : 0)
+        let isGuest = actions.committed.count <= log.guestEntriesMax
         if !actions.committed.isEmpty { inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !isGuest) }
         for read in actions.reads {
             inboxes.hand(.read(context: read.context, index: read.index), to: apply, wakesOwner: !isGuest)
@@ -130,10 +128,7 @@ final class ReplicaThread {
             leadership.note(state, term: term, to: logger)
             inboxes.tellLoopsOfMember()
         case .lateHeartbeats(let members, _): metrics.heartbeatSendFailures.add(members)
-        case .contradicted(let reason):
-            logger.critical("\(text(reason))")
-            status.applied.refuseClients()
-            inboxes.tellLoopsOfMember()
+        case .contradicted(let reason): logger.critical("\(text(reason))")
         default: break
         }
     }

@@ -62,8 +62,7 @@ final class StoredHashCheck: Sendable {
         }
     }
 
-    /// Checks a starting member. Ends the process if the member differs from a majority, and else calls `then`. Members
-    /// that cannot be reached, or lack the revision, do not count.
+    /// Carries out `StartComparison`: ends the process, or calls `then`.
     func checkStart(_ failStop: FailStop, since start: NIODeadline = .now(), then: @escaping @Sendable () -> Void) {
         let isConnecting = peers.statuses().contains { !$0.isConnected && $0.failures == 0 }
         if isConnecting, .now() < start + Self.connectTime, !isStopping {
@@ -71,12 +70,13 @@ final class StoredHashCheck: Sendable {
             return
         }
         gather().whenSuccess { [self] marks in
-            let voters = stateMachine.published.withLock { $0.members.filter { !$0.isLearner }.map(\.id) }
-            let suspects = StateSuspect.among(marks, voters: voters, waitsForAll: false).suspects
-            if let suspect = suspects.first(where: { $0.member == own }) {
-                let finding = "\(own) found data inconsistency with peers at revision \(suspect.first.rawValue)"
-                if suspect.isProven { failStop("\(finding): remove this member, and add it again without its data") }
-                logger.error("\(finding): no majority tells which member is right")
+            let finding = "\(own) found data inconsistency with peers at revision"
+            switch StartComparison(of: own, among: marks, voters: stateMachine.published.withLock { $0.table.voters }) {
+            case .agrees: break
+            case .undecided(let suspect):
+                logger.error("\(finding) \(suspect.first.rawValue): no majority tells which member is right")
+            case .differs(let suspect):
+                failStop("\(finding) \(suspect.first.rawValue): remove this member, and add it again without its data")
             }
             logger.info("finished initial corruption check", metadata: Self.count(marks))
             if !isStopping { then() }
@@ -91,8 +91,7 @@ final class StoredHashCheck: Sendable {
         guard subject == .records else { return reply(StateHashMark.encode(CompactionComparison.marks(of: store))) }
         guard let revisions = LeaderRequest.unpack(body), revisions.count == 2 else { return reply(Bytes()) }
         hashRecords(revision: revisions[0], inboxes) { hash in
-            guard let hash, hash.compactRevision == revisions[1] else { return reply(Bytes()) }
-            reply(StateHashMark.encode([StateHashMark(hash)]))
+            reply(StateHashMark.encode(hash?.marks(ifCompactedAt: revisions[1]) ?? []))
         }
     }
 

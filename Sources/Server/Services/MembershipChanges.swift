@@ -28,9 +28,6 @@ final class MembershipChanges {
         }
     }
 
-    /// The time that a member has to have been connected to count as healthy. Source: etcd's health interval.
-    private static let healthyTime = TimeAmount.seconds(5)
-
     private let requests: LoopRequests
     private let settings: Settings
     private let stateMachine: StateMachine
@@ -110,20 +107,15 @@ final class MembershipChanges {
     }
 
     private func situation() -> MembershipChecks.Situation {
-        let published = stateMachine.published.withLock { $0 }
         var situation = MembershipChecks.Situation(
-            table: MemberTable(members: published.members, removed: published.removed), leader: own)
+            stateMachine.published.withLock { $0.table }, own: own,
+            lastIndex: LogIndex(raft.lastIndex.load(ordering: .relaxed)), match: raft.matchIndexes.withLock { $0 })
         situation.isStrict = settings.isStrict
         situation.learnersMax = settings.learnersMax
-        situation.match = raft.matchIndexes.withLock { $0 }
-        situation.match[own] = LogIndex(raft.lastIndex.load(ordering: .relaxed))
-        situation.active = [own]
-        situation.connected = [own]
         let now = NIODeadline.now()
         for peer in peers.statuses() {
             guard let since = peer.activeSince else { continue }
-            situation.active.insert(peer.member)
-            if now - since >= Self.healthyTime { situation.connected.insert(peer.member) }
+            situation.noteConnection(with: peer.member, ageNanoseconds: UInt64(clamping: (now - since).nanoseconds))
         }
         return situation
     }

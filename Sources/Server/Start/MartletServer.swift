@@ -111,15 +111,71 @@ package final class MartletServer: Sendable {
         _ onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
     ) async throws -> MartletServer {
         var random = PRNG(seed: WallClock.nanoseconds() ^ UInt64(getpid()) << 32)
-        // Wrong flags are found here, before the data directory is converted or gets an identity.
-        try AddressCheck.run(configuration)
-        let autoCompaction = try AutoCompaction(
-            mode: configuration.autoCompactionMode, retention: configuration.autoCompactionRetention)
-        let tokens = try TokenKind(configuration.authToken)
-        let rejections = RejectionLog(logger: logger)
-        let clientSecurity = try Front.security(configuration, logger: logger, rejections: rejections)
-        let peerTLS = try PeerSide.security(configuration, logger: logger)
-        let backups = try BackupThread(configuration.backup, logger: logger)
+        let flags = try CheckedFlags(configuration, logger: logger)
+        let (core, backend, options) = try await openParts(configuration, flags.peerTLS, group, logger, &random)
+        let stateMachine = core.stateMachine
+        stateMachine.auth.tokens.timeToLive.store(
+            UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
+        let status = MemberStatus(applied: AppliedStatus(AppliedView(stateMachine)))
+        let inboxes = Inboxes(loops: group.makeIterator().map { LoopInbox(eventLoop: $0) })
+        let metrics = ServerMetrics()
+        let failStop = FailStop(configuration, log: logQueue)
+        let alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
+        let consistency = ConsistencyCheck(
+            stateMachine: stateMachine, raft: status.raft, alarms: alarms, logger: logger)
+        let side = PeerSide(
+            configuration: configuration, stateMachine: stateMachine, backend: backend,
+            raft: status.raft, inboxes: inboxes, consistency: consistency, options: options,
+            committed: core.replica.committed, timers: group.next(), logger: logger, endLife: onLifeEnd)
+        let peers = try side.makeNetwork(tls: flags.peerTLS, group: group, seed: random.next())
+        let threads = OwnerThreads(
+            core: core, configuration: configuration, autoCompaction: flags.autoCompaction, inboxes: inboxes,
+            peers: peers, status: status, alarms: alarms, metrics: metrics, logger: logger, failStop: failStop,
+            onMembershipChange: { side.publishMembers(to: peers) })
+        func hashCheck(of subject: StoredHashCheck.Subject) -> StoredHashCheck {
+            StoredHashCheck(
+                of: subject, stateMachine: stateMachine, inboxes: inboxes, peers: peers, loop: group.next(),
+                logger: logger)
+        }
+        do {
+            let peerAddresses = try await PeerSide.start(peers)
+            let front = try await Front.open(
+                configuration: configuration, group: group, security: flags.clientSecurity, tokens: flags.tokens,
+                stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status, metrics: metrics,
+                rejections: flags.rejections, logger: logger, logQueue: logQueue, failStop: failStop, random: &random)
+            side.adopt(monitor: front.monitor)
+            if status.applied.isJoining {
+                logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
+            } else {
+                side.adopt(loop: front.loops[0])
+                let join: @Sendable () -> Void = { [backups = flags.backups] in
+                    front.join(configuration, stateMachine, logger) {
+                        backups?.start(stateMachine, inboxes, metrics.backups)
+                        onServing()
+                    }
+                }
+                let isChecked =
+                    configuration.featureGates[.initialCorruptCheck] && StartComparison.isDue(after: core.recovery)
+                if isChecked { hashCheck(of: .records).checkStart(failStop, then: join) } else { join() }
+            }
+            for (subject, seconds) in configuration.hashChecks {
+                hashCheck(of: subject).start(intervalSeconds: seconds, raft: status.raft, alarms: alarms)
+            }
+            return MartletServer(
+                configuration: configuration, stateMachine: stateMachine, inboxes: inboxes, raft: status.raft,
+                peers: peers, front: front, peerAddresses: peerAddresses, group: group, threads: threads,
+                backups: flags.backups, lock: lock, logger: logger)
+        } catch {
+            await end(inboxes, peers, threads)
+            throw error
+        }
+    }
+
+    /// Opens the data directory, after converting it if it is etcd's.
+    private static func openParts(
+        _ configuration: ServerConfiguration, _ peerTLS: PeerTLS, _ group: MultiThreadedEventLoopGroup,
+        _ logger: Logger, _ random: inout PRNG
+    ) async throws -> (MemberParts, any Backend, MemberOptions) {
         try await EtcdTakeover.run(configuration, logger: logger)
         let marker = DamageMarker(configuration)
         let wasDamaged = marker.isSet
@@ -134,63 +190,7 @@ package final class MartletServer: Sendable {
         if wasDamaged { marker.clear() }
         DirectorySwitch.keepEtcdOut(of: configuration.effectiveDataDirectory)
         report(core, configuration, logger)
-
-        let stateMachine = core.stateMachine
-        stateMachine.auth.tokens.timeToLive.store(
-            UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
-        let status = MemberStatus(applied: AppliedStatus(AppliedView(stateMachine)))
-        let inboxes = Inboxes(loops: group.makeIterator().map { LoopInbox(eventLoop: $0) })
-        let metrics = ServerMetrics()
-        let failStop = FailStop(configuration, log: logQueue)
-        let alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
-        let consistency = ConsistencyCheck(
-            stateMachine: stateMachine, raft: status.raft, alarms: alarms, logger: logger)
-        let side = PeerSide(
-            configuration: configuration, stateMachine: stateMachine, backend: directory.backend,
-            raft: status.raft, inboxes: inboxes, consistency: consistency, options: options,
-            committed: core.replica.committed, timers: group.next(), logger: logger, endLife: onLifeEnd)
-        let peers = try side.makeNetwork(tls: peerTLS, group: group, seed: random.next())
-        let threads = OwnerThreads(
-            core: core, configuration: configuration, autoCompaction: autoCompaction, inboxes: inboxes, peers: peers,
-            status: status, alarms: alarms, metrics: metrics, logger: logger, failStop: failStop,
-            onMembershipChange: { side.publishMembers(to: peers) })
-        func hashCheck(of subject: StoredHashCheck.Subject) -> StoredHashCheck {
-            StoredHashCheck(
-                of: subject, stateMachine: stateMachine, inboxes: inboxes, peers: peers, loop: group.next(),
-                logger: logger)
-        }
-        do {
-            let peerAddresses = try await PeerSide.start(peers)
-            let front = try await Front.open(
-                configuration: configuration, group: group, security: clientSecurity, tokens: tokens,
-                stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status, metrics: metrics,
-                rejections: rejections, logger: logger, logQueue: logQueue, failStop: failStop, random: &random)
-            side.adopt(monitor: front.monitor)
-            if status.applied.isJoining {
-                logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
-            } else {
-                side.adopt(loop: front.loops[0])
-                let join: @Sendable () -> Void = {
-                    front.join(configuration, stateMachine, logger) {
-                        backups?.start(stateMachine, inboxes, metrics.backups)
-                        onServing()
-                    }
-                }
-                let isNew = core.recovery.isFirstStart || core.recovery.hasInstalledImage
-                let isChecked = configuration.featureGates[.initialCorruptCheck] && !isNew
-                if isChecked { hashCheck(of: .records).checkStart(failStop, then: join) } else { join() }
-            }
-            for (subject, seconds) in configuration.hashChecks {
-                hashCheck(of: subject).start(intervalSeconds: seconds, raft: status.raft, alarms: alarms)
-            }
-            return MartletServer(
-                configuration: configuration, stateMachine: stateMachine, inboxes: inboxes, raft: status.raft,
-                peers: peers, front: front, peerAddresses: peerAddresses, group: group, threads: threads,
-                backups: backups, lock: lock, logger: logger)
-        } catch {
-            await end(inboxes, peers, threads)
-            throw error
-        }
+        return (core, directory.backend, options)
     }
 
     /// Ends the users of the event loops, which end next.
@@ -270,7 +270,7 @@ package final class MartletServer: Sendable {
     /// leadership.
     private func handOver() async {
         let own = stateMachine.identity.memberID.rawValue
-        let hasOthers = stateMachine.published.withLock { $0.members.count { !$0.isLearner } } > 1
+        let hasOthers = stateMachine.published.withLock { $0.table.voters.count } > 1
         guard hasOthers, raft.leader.load(ordering: .relaxed) == own else { return }
         let deadline = NIODeadline.now() + .milliseconds(Int64(configuration.electionMilliseconds))
         while raft.leader.load(ordering: .relaxed) == own, NIODeadline.now() < deadline {

@@ -187,47 +187,27 @@ final class PeerSide: PeerDelegate {
     func openSnapshot(for request: Message) throws -> OutgoingSnapshot {
         let source = try ImageSnapshotSource(
             reader: try backend.makeReader(), clusterID: identity.clusterID, memberID: identity.memberID)
-        var message = request
-        message.snapshot?.index = source.header.appliedIndex
-        message.snapshot?.term = source.header.appliedTerm
+        let message = request.offering(index: source.header.appliedIndex, term: source.header.appliedTerm)
         return OutgoingSnapshot(message: message, source: source)
     }
 
     func needsSnapshot(_ message: Message, from member: MemberID) -> Bool {
         // The member restarts with a snapshot, and then answers the leader itself.
         if hasSnapshot.load(ordering: .acquiring) { return false }
-        // The sender's cluster was founded again. Its snapshot must not replace this store, and the replica reports the
-        // contradiction.
-        let founding = stateMachine.founding.load(ordering: .acquiring)
-        if founding != 0, message.founding != 0, founding != message.founding {
-            inboxes.replica.push(.message(message))
-            return false
-        }
-        // The replica asks the leader that the message names for a proof.
-        if message.echo != nonce, raft.hasConfirmedLeader.load(ordering: .relaxed) {
-            inboxes.replica.push(.message(message))
-            return false
-        }
-        let commit = raft.committed.withLock { $0.index }
-        guard let index = message.snapshot?.index, index <= commit else { return true }
-        // The replica's answer tells the leader up to which entry the logs match.
+        if receiver(of: message).needsImage { return true }
         inboxes.replica.push(.message(message))
         return false
     }
 
     func beginSnapshot(_ message: Message, from member: MemberID) throws -> any SnapshotSink {
-        guard let index = message.snapshot?.index else { throw SnapshotRefusal.notNews }
-        return try ReceivedImage(
-            offer: message, index: index, clusterID: identity.clusterID,
-            storePath: StoreDirectory.storePath(configuration), raft: raft, logger: logger
-        ) { [self] contradiction in
-            if let contradiction {
-                inboxes.replica.push(.message(contradiction))
-                return
-            }
-            hasSnapshot.store(true, ordering: .releasing)
-            endLife(.snapshotReceived(index: index))
-        }
+        let path = StoreDirectory.storePath(configuration) + "/" + SnapshotInstall.incomingFileName
+        return ReceivedImage(offer: message, into: try IncomingSnapshot(path: path), side: self)
+    }
+
+    private func receiver(of offer: Message) -> SnapshotReceiver {
+        SnapshotReceiver(
+            of: offer, at: stateMachine, nonce: nonce, committed: raft.committed.withLock { $0 },
+            hasConfirmedLeader: raft.hasConfirmedLeader.load(ordering: .relaxed))
     }
 
     // MARK: Probes
@@ -238,16 +218,6 @@ final class PeerSide: PeerDelegate {
 
     // MARK: Forwarded requests
 
-    /// False if clients must identify themselves, but callers of the peer port need not.
-    private var showsWriters: Bool {
-        let checksPeers =
-            configuration.peerTLS.clientCertificateAuth && !configuration.peerTLS.isAutomatic
-            && configuration.listenPeerURLs.allSatisfy(\.isSecure)
-        let checksClients =
-            !configuration.trustedCAFile.isEmpty || stateMachine.auth.isEnabled.load(ordering: .relaxed)
-        return checksPeers || !checksClients
-    }
-
     func answer(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
@@ -256,7 +226,9 @@ final class PeerSide: PeerDelegate {
             return StoredHashCheck.answer(subject, body, stateMachine.store, inboxes) { reply(.success($0)) }
         }
         if method == ConsoleSource.method, let monitor = monitor.withLock({ $0 }) {
-            return monitor.member().whenSuccess { [showsWriters] report in
+            let showsWriters = configuration.showsWritersToPeers(
+                isAuthEnabled: stateMachine.auth.isEnabled.load(ordering: .relaxed))
+            return monitor.member().whenSuccess { report in
                 var report = report
                 if !showsWriters { report.writers = [] }
                 reply(.success(Bytes(report.json)))
@@ -276,91 +248,53 @@ extension String {
     var nonEmpty: String? { isEmpty ? nil : self }
 }
 
-/// The reason for refusing a snapshot.
-enum SnapshotRefusal: Error, CustomStringConvertible {
-    case notNews
-    case otherCluster
-    case otherHistory(LogIndex)
-
-    var description: String {
-        switch self {
-        case .notNews: "this member has as much"
-        case .otherHistory(let index):
-            "the snapshot comes from another entry \(index.rawValue) than the one committed here"
-        case .otherCluster: "the snapshot is of another cluster"
-        }
+extension ServerConfiguration {
+    /// False if clients must identify themselves, but callers of the peer port need not.
+    func showsWritersToPeers(isAuthEnabled: Bool) -> Bool {
+        let checksPeers = peerTLS.clientCertificateAuth && !peerTLS.isAutomatic && listenPeerURLs.allSatisfy(\.isSecure)
+        return checksPeers || trustedCAFile.isEmpty && !isAuthEnabled
     }
 }
 
-/// Writes a snapshot from another member into a file beside the store. Used by the thread that receives snapshots.
-private final class ReceivedImage: SnapshotSink {
-    private let incoming: IncomingSnapshot
-    private let offer: Message
-    private let index: LogIndex
-    private let clusterID: UInt64
-    private let raft: RaftStatus
-    private let logger: Logger
-    private let onReceived: (Message?) -> Void
-    private var isJudged = false
+extension PeerSide {
+    /// Writes a snapshot from another member into a file beside the store. Used by the thread that receives snapshots.
+    private final class ReceivedImage: SnapshotSink {
+        private let offer: Message
+        private let incoming: IncomingSnapshot
+        private let side: PeerSide
 
-    /// - Parameter onReceived: called when the image is complete and durable, with the proof that it must not be installed,
-    ///   if there is one (`SnapshotInstall.contradiction`).
-    init(
-        offer: Message, index: LogIndex, clusterID: UInt64, storePath: String, raft: RaftStatus, logger: Logger,
-        onReceived: @escaping (Message?) -> Void
-    ) throws {
-        self.offer = offer
-        self.index = index
-        self.clusterID = clusterID
-        self.raft = raft
-        self.logger = logger
-        self.onReceived = onReceived
-        try Self.judge(clusterID: clusterID, index, ownClusterID: clusterID, raft)
-        incoming = try IncomingSnapshot(path: storePath + "/" + SnapshotInstall.incomingFileName)
-    }
-
-    private static func judge(
-        clusterID: UInt64, _ index: LogIndex, ownClusterID: UInt64, _ raft: RaftStatus
-    ) throws(SnapshotRefusal) {
-        switch SnapshotInstall.judge(
-            clusterID: clusterID, index: index, ownClusterID: ownClusterID,
-            commit: raft.committed.withLock { $0.index })
-        {
-        case .install: break
-        case .notNews: throw .notNews
-        case .otherCluster: throw .otherCluster
+        init(offer: Message, into incoming: IncomingSnapshot, side: PeerSide) {
+            self.offer = offer
+            self.incoming = incoming
+            self.side = side
         }
-    }
 
-    func append(_ bytes: Bytes) throws {
-        try incoming.append(bytes)
-        if !isJudged, let header = incoming.header {
-            isJudged = true
-            try Self.judge(clusterID: header.clusterID, header.appliedIndex, ownClusterID: clusterID, raft)
+        func append(_ bytes: Bytes) throws {
+            try incoming.append(bytes)
+            guard let header = incoming.header else { return }
+            let refusal = side.receiver(of: offer).refusal(
+                clusterID: header.clusterID, appliedIndex: header.appliedIndex)
+            if let refusal { throw refusal }
         }
-    }
 
-    func finish() throws {
-        let committed = raft.committed.withLock { $0 }
-        var contradiction: Message?
-        let status = try incoming.finish { meta in
-            contradiction = SnapshotInstall.contradiction(
-                in: meta, through: index, offer: offer, committed: committed)
-            SnapshotInstall.mark(&meta, index: index)
+        func finish() throws {
+            var refusal: SnapshotReceiver.Refusal?
+            let status = try incoming.finish { refusal = side.receiver(of: offer).accept(&$0) }
+            if let refusal {
+                incoming.discard()
+                if case .otherHistory(_, let proof) = refusal { side.inboxes.replica.push(.message(proof)) }
+                throw refusal
+            }
+            let index = status.header.appliedIndex
+            side.logger.info(
+                "verified database snapshot",
+                metadata: [
+                    "index": "\(index.rawValue)", "bytes": "\(status.streamBytes)", "revision": "\(status.revision)",
+                ])
+            side.hasSnapshot.store(true, ordering: .releasing)
+            side.endLife(.snapshotReceived(index: index))
         }
-        guard status.header.appliedIndex == index else { throw SnapshotRefusal.notNews }
-        if let contradiction {
-            incoming.discard()
-            onReceived(contradiction)
-            throw SnapshotRefusal.otherHistory(committed.index)
-        }
-        logger.info(
-            "verified database snapshot",
-            metadata: [
-                "index": "\(index.rawValue)", "bytes": "\(status.streamBytes)", "revision": "\(status.revision)",
-            ])
-        onReceived(nil)
-    }
 
-    func abort() { incoming.abort() }
+        func abort() { incoming.abort() }
+    }
 }

@@ -25,6 +25,8 @@ final class Machine {
 
     let index: Int
     let id: MemberID
+    /// The URLs according to the newest committed entry.
+    var peerURLs: [String]
     var fileSystem: MemoryFileSystem
     var backend = MemoryBackend()
     var options: MemberOptions
@@ -71,6 +73,7 @@ final class Machine {
     init(index: Int, options: MemberOptions, clock: MachineClock, random: PRNG) {
         self.index = index
         id = options.memberID
+        peerURLs = Simulation.member(index).peerURLs
         self.options = options
         self.clock = clock
         self.random = random

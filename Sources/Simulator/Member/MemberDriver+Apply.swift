@@ -15,6 +15,7 @@ extension MemberDriver {
         try applier.step(items.map { altered($0) }, now: now, view: applyView, into: &applyActions)
         published = applyActions.published ?? published
         replicaInbox += applyActions.replicaEvents
+        if options.honoursWakeUps, !applyActions.wakesReplica { silentEvents += applyActions.replicaEvents.count }
         try passOn(items)
         output.readable += applyActions.readable
         lookAfterStore()
@@ -81,8 +82,8 @@ extension MemberDriver {
 
 /// State that the event loops need.
 extension MemberDriver {
-    /// True if an alarm CORRUPT names this member, which then refuses its clients.
-    var isCorrupt: Bool { published.isCorrupt && bug != .serveCorrupt }
+    /// True if this member refuses its clients, because of an alarm CORRUPT or a contradiction.
+    var isCorrupt: Bool { published.isCorrupt && bug != .serveCorrupt || raft.refusesClients }
 
     var isDiskFull: Bool { isLogFull || persister.isFull }
 

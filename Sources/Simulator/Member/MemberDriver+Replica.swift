@@ -14,6 +14,7 @@ extension MemberDriver {
         }
         let events = replicaInbox.prefix(itemsMax).map { withheld($0) }
         replicaInbox.removeFirst(events.count)
+        silentEvents = 0
         step(events)
         while writesLogItself, try answersItself() { step(logActions.events) }
         if bug == .commitByCount { try applyWhatQuorumHas() }

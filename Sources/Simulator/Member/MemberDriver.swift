@@ -70,6 +70,10 @@ package final class MemberDriver {
         var scrubPeriod = ScrubPacing.passPeriod
         /// True to leave out the turns that production leaves out while an owner rests.
         package var rests = false
+        /// True if the replica sleeps on unless `ApplyActions` or `LeaseAnswers` ask to wake it.
+        var honoursWakeUps = false
+        /// The replica's inbox refuses requests from this number of events on.
+        var replicaEventsMax = Int.max
         /// See `ReplicaTurn.Options`.
         package var quiescenceTicks: UInt64?
 
@@ -89,6 +93,8 @@ package final class MemberDriver {
     package var output = Output()
 
     var replicaInbox: [ReplicaEvent] = []
+    /// The number of events in `replicaInbox` that did not wake the replica.
+    var silentEvents = 0
     var logInbox: [LogItem] = []
     var applyInbox: [ApplyItem] = []
     /// Batches that the log has not yet reported as durable.
@@ -217,7 +223,7 @@ package final class MemberDriver {
     /// True if an owner has something to do.
     package func hasWork(_ turn: MemberTurn) -> Bool {
         switch turn {
-        case .replica: !replicaInbox.isEmpty || !hasBegun
+        case .replica: replicaInbox.count > silentEvents || !hasBegun
         case .tick: now >= nextTick
         case .log:
             !writesLogItself && !isLogStalled && (!logInbox.isEmpty || isLogWaiting)

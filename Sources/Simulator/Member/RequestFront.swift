@@ -52,6 +52,7 @@ struct OwnerPath: RequestPath {
     var servesReadsLocally: Bool { driver.answersReadsAlone }
 
     func send(_ event: ReplicaEvent) -> Bool {
+        guard driver.replicaInbox.count - driver.silentEvents < driver.options.replicaEventsMax else { return false }
         driver.deliver(event)
         return true
     }

@@ -31,6 +31,8 @@ struct Waiting {
         case read(KeyRange, at: Int64, key: Int?)
         case keepAlive(Int64)
         case timeToLive(Int64)
+        /// The client looks for this lease in the list of all leases.
+        case leaseList(Int64)
     }
 
     var client: Int

@@ -54,6 +54,11 @@ struct Network {
 
     func isCut(from: Int, to: Int) -> Bool { cuts[from][to] > 0 }
 
+    /// The time since a link's connection was opened; nil while it is closed.
+    func connectionAge(from: Int, to: Int, now: UInt64) -> UInt64? {
+        isCut(from: from, to: to) || now < closedUntil[from][to] ? nil : now - closedUntil[from][to]
+    }
+
     /// True if no message can reach `member`.
     func isDeaf(_ member: Int) -> Bool { cuts.indices.allSatisfy { $0 == member || cuts[$0][member] > 0 } }
 

@@ -57,6 +57,7 @@ extension Simulation {
         case .serializable(let range, let at): return try readLocally(index, machine, range, at)
         case .write(let request, let key): kind = .write(request, key: key)
         case .read(let range, let at, let key): kind = .read(range, at: at, key: key)
+        case .keepAlive(let lease) where options.generation >= 9 && id % 6 == 0: kind = .leaseList(lease)
         case .keepAlive(let lease):
             kind = options.generation >= 8 && id % 3 == 0 ? .timeToLive(lease) : .keepAlive(lease)
         }
@@ -160,7 +161,8 @@ extension Simulation {
         }
         counters.reads += 1
         switch asked.kind {
-        case .write, .keepAlive, .timeToLive: throw Violation("answers", "request \(context) is answered as a read")
+        case .write, .keepAlive, .timeToLive, .leaseList:
+            throw Violation("answers", "request \(context) is answered as a read")
         case .read(let range, let at, let key):
             guard try permitsRead(range, by: clients[asked.client].user, floor: asked.floor, driver) else {
                 linearizability.abandon(context)
@@ -205,22 +207,36 @@ extension Simulation {
         goOn(asked.client)
     }
 
-    /// Gives a client the remaining time of a lease whose grant it has seen.
-    func answerTimeToLive(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
-        guard let asked = waiting[id], case .timeToLive(let lease) = asked.kind else { return }
+    /// Gives a client the remaining time of a lease whose grant it has seen, or the list of all leases.
+    func answerLeaseQuestion(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
+        guard let asked = waiting[id] else { return }
         let answer: Bytes
         do { answer = try result.get() } catch { return try fail(id, error) }
         waiting[id] = nil
         linearizability.abandon(id)
-        counters.leaseQuestions += 1
-        let unknown = LeaseTimeToLiveResponse(
-            header: Self.leaseHeader, id: lease, timeToLiveSeconds: -1, grantedSeconds: 0, keys: [])
-        if answer != unknown.encoded() {
+        switch asked.kind {
+        case .timeToLive(let lease):
+            counters.leaseQuestions += 1
+            let unknown = LeaseTimeToLiveResponse(
+                header: Self.leaseHeader, id: lease, timeToLiveSeconds: -1, grantedSeconds: 0, keys: [])
+            try check(lease, isAlive: answer != unknown.encoded(), asked)
+        case .leaseList(let lease):
+            counters.leaseLists += 1
+            // The rows follow the header.
+            let start = LeaseLeasesResponse(header: Self.leaseHeader).encodedSize
+            let row = LeaseLeasesResponse(header: Self.leaseHeader, leases: [lease]).encoded().array[start...]
+            try check(lease, isAlive: answer.array[start...].firstRange(of: row) != nil, asked)
+        default: throw Violation("answers", "request \(id) is answered as a question about a lease")
+        }
+        goOn(asked.client)
+    }
+
+    private func check(_ lease: Int64, isAlive: Bool, _ asked: Waiting) throws(Violation) {
+        if isAlive {
             try leases.checkAlive(lease, asked: asked.askedAt)
         } else if history.model.leases[lease] != nil {
             throw Violation("leases", "lease \(lease) is unknown after its grant was acknowledged")
         }
-        goOn(asked.client)
     }
 
     private func readLocally(_ index: Int, _ machine: Machine, _ range: KeyRange, _ at: Int64) throws(Violation) {
@@ -281,7 +297,7 @@ extension Simulation {
 }
 
 extension Simulation {
-    /// Checks that a member has the same keys and leases as the model.
+    /// Checks that a member has the same keys, peer URLs and leases as the model.
     func checkContents(_ machine: Machine) throws(Violation) {
         guard let driver = machine.driver else { return }
         let all = KeyRange(key: "/", end: "0")
@@ -295,6 +311,10 @@ extension Simulation {
             guard rows == history.model.records(all, at: at > 0 ? at : revision) else {
                 throw Violation("contents", "member \(machine.id.rawValue) has wrong keys at revision \(at)")
             }
+        }
+        let members = driver.core.stateMachine.published.withLock { $0.members }
+        guard members.map(\.peerURLs) == finalMembers.map(\.peerURLs) else {
+            throw Violation("contents", "member \(machine.id.rawValue) has the wrong members \(members)")
         }
         driver.core.lessor.checkInvariants()
         let leases = driver.core.lessor.records().map(\.id.rawValue)

@@ -180,6 +180,24 @@ extension Simulation {
         if opening.isVerified, options.bug != .trustRecords { machine.isRecordFlipped = false }
     }
 
+    /// Runs `StartComparison` with the reachable members. Returns true if the process must end.
+    func differsAtStart(_ machine: Machine, _ core: MemberParts) throws(Violation) -> Bool {
+        func hash(_ machine: Machine) -> KeyValueHash? {
+            try? machine.driver?.core.store.makeReader().hashKV(revision: core.store.currentRevision)
+        }
+        guard StartComparison.isDue(after: core.recovery), let own = hash(machine) else { return false }
+        let table = core.stateMachine.published.withLock { $0.table }
+        var marks: [MemberID: [StateHashMark]] = [:]
+        for other in machines where table[other.id] != nil && !network.isCut(from: other.index, to: machine.index) {
+            marks[other.id] = hash(other)?.marks(ifCompactedAt: own.compactRevision)
+        }
+        let result = StartComparison(of: machine.id, among: marks, voters: table.voters)
+        if case .undecided(let suspect) = result { try consistency.accused(suspect) }
+        guard case .differs(let suspect) = result else { return false }
+        try consistency.accused(suspect)
+        return true
+    }
+
     // MARK: Probes
 
     /// Sends the hashes of the member's state to the others, once a second. A leader also compares compactions.

@@ -155,8 +155,8 @@ extension Simulation {
     private func finish(_ call: ForwardedCall, _ result: Result<Bytes, RequestError>) throws(Violation) {
         forwardedCalls[call.id] = nil
         switch call.body {
-        case .leases where call.call.request == .leaseTimeToLive: try answerTimeToLive(call.id, result)
-        case .leases: try answerKeepAlive(call.id, result)
+        case .leases where call.call.request == .leaseRenew: try answerKeepAlive(call.id, result)
+        case .leases: try answerLeaseQuestion(call.id, result)
         case .change: try answerChange(call.id, result)
         }
     }
@@ -209,6 +209,9 @@ extension Simulation {
                     try leaseAnswers(driver).finish(call.call.request, ids, header: Self.leaseHeader, now: driver.now))
             } catch { result = .failure(error) }
             respond(to: call, result, from: machine)
+            if driver.options.honoursWakeUps, driver.answersReadsAlone, leaseAnswers(driver).needsReplica {
+                hand(machine, .wake)
+            }
         case (.readable, .change(let message)):
             forwardedCalls[id]?.proposal = MembershipProposal(call.call.request, message, addresses: Self.addresses)
             try propose(forwardedCalls[id] ?? call, at: machine, driver)

@@ -33,6 +33,9 @@ extension Simulation {
             .start, time: now, member: machine.index, UInt64(machine.life), core.store.appliedIndex.rawValue,
             core.replica.lastIndex.rawValue)
         if phase != .restoration { try checkRestart(machine, core) }
+        if options.comparesAtStart, phase != .restoration, try differsAtStart(machine, core) {
+            return breakDown(machine)
+        }
         machine.watchFront.map { _ in scheduleTick(machine) }
         openLinks(of: machine)
         if options.generation >= 7, phase != .restoration { try beginPublication(machine, core) }

@@ -15,7 +15,7 @@ struct PendingChange {
     var askedAt: UInt64
 }
 
-/// Adds, promotes and removes members. The operator asks any member, and the leader decides (`MembershipProposal`).
+/// Changes the membership. The operator asks any member, and the leader decides (`MembershipProposal`).
 extension Simulation {
     /// A member's URL contains its number.
     static let addresses = MembershipProposal.Addresses(
@@ -46,6 +46,11 @@ extension Simulation {
         nextRequestID += 1
         pendingChange = PendingChange(id: nextRequestID, member: machine.index, askedAt: now)
         trace.note(.change, time: now, member: machine.index, message.id, 0, 0, Self.word(request))
+        let proposal = MembershipProposal(request, message, addresses: Self.addresses)
+        if driver.raft.leader == .none, let error = proposal.refusalWithoutLeader(membershipSituation(machine, driver))
+        {
+            return try answerChange(nextRequestID, .failure(error))
+        }
         let call = LeaderCall(
             request, deadline: driver.now + RequestFront.timeoutNanoseconds, fault: options.bug?.requestFault)
         try begin(ForwardedCall(nextRequestID, call, .change(message), from: machine))
@@ -60,24 +65,33 @@ extension Simulation {
         }
     }
 
-    /// The leader's knowledge of the members. `--strict-reconfig-check` is off, because more can go wrong without it.
+    /// A member's knowledge of the others.
     func membershipSituation(_ machine: Machine, _ driver: MemberDriver) -> MembershipChecks.Situation {
-        let state = driver.core.stateMachine.published.withLock { $0 }
+        let replica = driver.core.replica
         var situation = MembershipChecks.Situation(
-            table: MemberTable(members: state.members, removed: state.removed), leader: machine.id)
-        situation.isStrict = false
-        for (member, progress) in driver.core.replica.progress { situation.match[member] = progress.match }
-        situation.match[machine.id] = driver.core.replica.lastIndex
+            driver.core.stateMachine.published.withLock { $0.table }, own: machine.id, lastIndex: replica.lastIndex,
+            match: Dictionary(uniqueKeysWithValues: replica.progress.map { ($0.member, $0.progress.match) }))
+        situation.isStrict = options.checksChangesStrictly
+        for other in machines where other.isUp {
+            guard let age = network.connectionAge(from: other.index, to: machine.index, now: now) else { continue }
+            situation.noteConnection(with: other.id, ageNanoseconds: age)
+        }
         return situation
     }
 
     /// Gives the operator the answer to a membership change.
     func answerChange(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
         if case .failure(let error) = result { try answers.changeFailed(id, error) }
+        if case .failure(.membership(.unhealthy)) = result { counters.strictRefusals += 1 }
         if pendingChange?.id == id { pendingChange = nil }
     }
 
     private func drawChange(_ members: [ClusterMember]) -> (LeaderRequest, MemberRequest)? {
+        if options.generation >= 9, random.chance(oneIn: 5) {
+            // Two members can draw the same URL. The second one is refused.
+            let (id, host) = (members[random.next(in: 0..<members.count)].id, random.next(in: 0..<4))
+            return (.memberUpdate, MemberRequest(id: id.rawValue, peerURLs: ["http://moved\(host):2380"]))
+        }
         if let learner = members.first(where: \.isLearner), let machine = machine(learner.id) {
             let request = MemberRequest(id: learner.id.rawValue)
             if random.chance(oneIn: 6) { return (.memberRemove, request) }
@@ -111,7 +125,10 @@ extension Simulation {
             history.removed(id)
             learners.removeAll { $0 == id }
             voters.removeAll { $0 == id }
-        case .update: return
+        case .update(let id, let urls):
+            counters.membersUpdated += 1
+            machine(id)?.peerURLs = urls
+            return
         }
         configurations.append(ConfigurationState(voters: voters, learners: learners))
         configurationIndex = applied.entry.index

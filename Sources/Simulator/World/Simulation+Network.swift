@@ -111,6 +111,12 @@ extension Simulation {
             hand(sender, .snapshotSent(to: receiver.id, succeeded: false))
             return
         }
+        if options.generation >= 9, let core = receiver.driver?.core,
+            !SnapshotReceiver(of: transfer.message, at: core).needsImage
+        {
+            hand(receiver, .message(transfer.message))
+            return hand(sender, .snapshotSent(to: receiver.id, succeeded: true))
+        }
         receiver.incomingTransfer = transfers.count
         trace.note(
             .snapshot, time: now, member: sender.index, UInt64(receiver.index),
@@ -136,7 +142,8 @@ extension Simulation {
         let cuts = mayFail && self.options.cutsSnapshots && random.chance(oneIn: 2)
         let flips = mayFail && self.options.flipsSnapshotBits && random.chance(oneIn: 3)
         return SnapshotTransfer(
-            from: sender.index, to: receiver.index, fromLife: sender.life, toLife: receiver.life, message: message,
+            from: sender.index, to: receiver.index, fromLife: sender.life, toLife: receiver.life,
+            message: message.offering(index: writer.header.appliedIndex, term: writer.header.appliedTerm),
             writer: writer, backend: incoming, restore: restore, cutAfter: cuts ? random.next(in: 1..<6) : 0,
             flipIn: flips ? random.next(in: 1..<6) : 0)
     }
@@ -187,37 +194,26 @@ extension Simulation {
     private func finish(_ transfer: SnapshotTransfer, _ number: Int) throws(Violation) {
         let receiver = machines[transfer.to]
         guard let header = transfer.restore.header, let driver = receiver.driver else { return fail(number) }
-        let verdict = SnapshotInstall.judge(
-            clusterID: header.clusterID, index: header.appliedIndex, ownClusterID: Self.clusterID,
-            commit: driver.core.replica.commit)
-        guard verdict == .install else {
-            transfers[number] = nil
-            receiver.incomingTransfer = nil
-            if verdict == .otherCluster {
-                throw Violation("snapshot", "a snapshot of this cluster is refused as another cluster's")
-            }
-            hand(machines[transfer.from], .snapshotSent(to: receiver.id, succeeded: true))
-            return
-        }
-        var contradiction: Message?
+        let judge = SnapshotReceiver(of: transfer.message, at: driver.core)
+        var refusal = judge.refusal(clusterID: header.clusterID, appliedIndex: header.appliedIndex)
         do throws(SnapshotError) {
-            _ = try transfer.restore.finish { meta in
-                contradiction = SnapshotInstall.contradiction(
-                    in: meta, through: header.appliedIndex, offer: transfer.message,
-                    committed: driver.core.replica.committed)
-                SnapshotInstall.mark(&meta, index: header.appliedIndex)
-            }
+            if refusal == nil { _ = try transfer.restore.finish { refusal = judge.accept(&$0) } }
         } catch {
             guard transfer.wasFlipped else { throw Violation("snapshot", "a complete stream is refused: \(error)") }
             return fail(number)
         }
-        if let contradiction {
-            guard phase == .restoration else { throw Violation("snapshot", "an image of this history is refused") }
-            hand(receiver, .message(contradiction))
-            return fail(number)
+        switch refusal {
+        case nil:
+            if transfer.wasFlipped { throw Violation("snapshot", "a stream with a flipped bit is taken for whole") }
+            try install(transfer, number)
+        case .notNews:
+            (transfers[number], receiver.incomingTransfer) = (nil, nil)
+            hand(machines[transfer.from], .snapshotSent(to: receiver.id, succeeded: options.generation < 9))
+        case .otherHistory(_, let proof) where phase == .restoration:
+            hand(receiver, .message(proof))
+            fail(number)
+        case let refusal?: throw Violation("snapshot", "a sound image is refused: \(refusal)")
         }
-        if transfer.wasFlipped { throw Violation("snapshot", "a stream with a flipped bit is taken for whole") }
-        try install(transfer, number)
     }
 
     /// Replaces the store by the received snapshot and restarts the process.

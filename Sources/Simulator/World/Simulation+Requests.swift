@@ -40,6 +40,7 @@ extension Simulation {
         case .keepAlive(let lease): try forward(id, .leaseRenew, LeaderRequest.pack([lease]), from: machine, driver)
         case .timeToLive(let lease):
             try forward(id, .leaseTimeToLive, LeaseTimeToLiveRequest(id: lease).encoded(), from: machine, driver)
+        case .leaseList: try forward(id, .leaseLeases, Bytes(), from: machine, driver)
         }
         schedule(machine)
     }
@@ -57,6 +58,7 @@ extension Simulation {
         case .write(let request, _): refusal(of: request.method, driver)
         case .read: refusal(of: .range, driver)
         case .timeToLive: refusal(of: .leaseTimeToLive, driver)
+        case .leaseList: refusal(of: .leaseLeases, driver)
         case .keepAlive: condition(of: driver).refusal(ofStream: .leaseKeepAlive, requiresLeader: false)
         }
     }
@@ -70,10 +72,8 @@ extension Simulation {
     }
 
     private func condition(of driver: MemberDriver) -> MemberCondition {
-        let state = driver.core.stateMachine.published.withLock { $0 }
-        let own = driver.core.identity.memberID
-        return MemberCondition(
-            isLearner: state.members.first { $0.id == own }?.isLearner == true, isCorrupt: driver.isCorrupt,
+        MemberCondition(
+            isLearner: driver.published.isLearner, isCorrupt: driver.isCorrupt,
             hasLeader: driver.core.replica.leader != .none)
     }
 

@@ -69,7 +69,7 @@ extension Simulation {
     /// The members that serve clients.
     private var running: [(Machine, MemberDriver)] {
         machines.compactMap { machine in
-            guard machine.status == .running, let driver = machine.driver, driver.contradiction == nil else {
+            guard machine.status == .running, let driver = machine.driver, !driver.raft.refusesClients else {
                 return nil
             }
             return (machine, driver)

@@ -35,6 +35,16 @@ import Testing
         #expect(accused(marks(1, 9, 8)) == [Self.c])
     }
 
+    @Test func aStartingMemberEndsOnlyIfAMajorityDiffers() {
+        func result(_ hashes: UInt32...) -> String {
+            let voters = [Self.a, Self.b, Self.c]
+            let all = Dictionary(uniqueKeysWithValues: zip(voters, hashes.map { marks($0) }))
+            return "\(StartComparison(of: Self.a, among: all, voters: voters))"
+        }
+        #expect(result(7) == "agrees" && result(7, 7, 8) == "agrees")
+        #expect(result(7, 8).hasPrefix("undecided") && result(7, 8, 8).hasPrefix("differs"))
+    }
+
     @Test func agreementBlamesNobody() {
         let same = marks(7, 8)
         #expect(blamed([Self.a: same, Self.b: same, Self.c: same], voters: [Self.a, Self.b, Self.c]) == [])

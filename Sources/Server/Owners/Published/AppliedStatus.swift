@@ -3,7 +3,7 @@ import Primitives
 package import Synchronization
 
 /// The state after the last applied entry, for other threads. Written by the apply thread, and before its start by the
-/// starting thread.
+/// starting thread. The replica thread calls `refuseClients`.
 package final class AppliedStatus: Sendable {
     package let appliedIndex: Atomic<UInt64>
     /// The member started without a store. It serves no clients, and restarts when it has received a snapshot.
@@ -39,10 +39,12 @@ package final class AppliedStatus: Sendable {
     }
 
     /// Refuses clients until the process ends, as if an alarm CORRUPT named this member. Any thread.
-    package func refuseClients() {
+    ///
+    /// - Returns: whether `isCorrupt` changed.
+    package func refuseClients() -> Bool {
         isEnding.withLock { isEnding in
             isEnding = true
-            isCorrupt.store(true, ordering: .releasing)
+            return !isCorrupt.exchange(true, ordering: .releasing)
         }
     }
 }

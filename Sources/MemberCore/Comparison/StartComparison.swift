@@ -1,0 +1,30 @@
+package import MVCC
+package import Primitives
+package import StateMachine
+
+/// The feature gate `InitialCorruptCheck`: a starting member compares a hash of all its records with the others.
+package enum StartComparison: Equatable {
+    case agrees
+    /// The hashes differ, but none has a majority. The member serves.
+    case undecided(StateSuspect)
+    /// A majority has another hash. The member must end.
+    case differs(StateSuspect)
+
+    /// Members without a mark do not count.
+    package init(of own: MemberID, among marks: [MemberID: [StateHashMark]], voters: [MemberID]) {
+        let suspect = StateSuspect.among(marks, voters: voters, waitsForAll: false).suspects.first { $0.member == own }
+        self = suspect.map { $0.isProven ? .differs($0) : .undecided($0) } ?? .agrees
+    }
+
+    /// A new store and a snapshot that was just verified are not compared.
+    package static func isDue(after recovery: MemberParts.Recovery) -> Bool {
+        !recovery.isFirstStart && !recovery.hasInstalledImage
+    }
+}
+
+extension KeyValueHash {
+    /// The answer to a member that has compacted at `revision`. Hashes after different compactions are not comparable.
+    package func marks(ifCompactedAt revision: Int64) -> [StateHashMark] {
+        compactRevision == revision ? [StateHashMark(self)] : []
+    }
+}

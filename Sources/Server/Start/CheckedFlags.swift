@@ -1,0 +1,25 @@
+import Logging
+import Peers
+import Transport
+
+/// Values that are made from flags. Wrong flags are found here, before the data directory is converted or gets an
+/// identity.
+struct CheckedFlags {
+    let autoCompaction: AutoCompaction
+    let tokens: TokenKind
+    let rejections: RejectionLog
+    let clientSecurity: PipelineSecurity?
+    let peerTLS: PeerTLS
+    let backups: BackupThread?
+
+    init(_ configuration: ServerConfiguration, logger: Logger) throws {
+        try AddressCheck.run(configuration)
+        autoCompaction = try AutoCompaction(
+            mode: configuration.autoCompactionMode, retention: configuration.autoCompactionRetention)
+        tokens = try TokenKind(configuration.authToken)
+        rejections = RejectionLog(logger: logger)
+        clientSecurity = try Front.security(configuration, logger: logger, rejections: rejections)
+        peerTLS = try PeerSide.security(configuration, logger: logger)
+        backups = try BackupThread(configuration.backup, logger: logger)
+    }
+}
