@@ -158,6 +158,7 @@ soak: reference build bench-program
 	$(BUILD) martlet-simulate
 	$(PROGRAMS)
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
+	$(TEST) timed --no-parallel --filter InRealTime
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
 	$(TEST) soak --filter 'KillSoak|ClusterSoak|MigrationSoak'
 	@./scripts/dependencies $(CONSOLE_PACKAGES)

@@ -214,9 +214,12 @@ let package = Package(
                 "MemberCore", "StateMachine", "RaftCore", "WriteAheadLog", "IOInterfaces", "MVCC", "Wire",
                 "Leasing", "Auth", "Snapshots", "Primitives", "Simulator",
             ]),
-        tests("TransportSecurityTests", ["TransportSecurity", "IOInterfaces", nio, posix, embedded]),
         tests(
-            "TransportTests", ["TestSupport", "Transport", "TransportSecurity", "Primitives", nio, posix, embedded]),
+            "TransportSecurityTests",
+            ["TestSupport", "ServerProcesses", "TransportSecurity", "IOInterfaces", nio, posix, embedded]),
+        tests(
+            "TransportTests",
+            ["TestSupport", "ServerProcesses", "Transport", "TransportSecurity", "Primitives", nio, posix, embedded]),
         tests(
             "PeersTests",
             [
@@ -235,7 +238,7 @@ let package = Package(
             ["Conformance", "Client", "Transport", "Wire", "EtcdAPI", "Primitives", nio, posix, protobuf]),
         tests(
             "ResourceStoreTests",
-            ["TestSupport", "ServerProcesses", "ResourceStore", "EmbeddedStore", "Client", "EtcdAPI"]),
+            ["TestSupport", "ServerProcesses", "ResourceStore", "EmbeddedStore", "Client", "EtcdAPI", "Primitives"]),
         tests("EmbeddedStoreTests", ["TestSupport", "EmbeddedStore", "ResourceStore"]),
         tests(
             "ClientTests",
@@ -256,7 +259,8 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "TestSupport", "ServerProcesses", "Server", "MemberCore", "StateMachine", "Client", "Transport",
+                "TestSupport", "ServerProcesses", "Server", "MemberCore", "Peers", "StateMachine", "Client",
+                "Transport",
                 "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,
             ]),
         tests(

@@ -10,30 +10,18 @@ import ssl
 import struct
 import subprocess
 import tempfile
-import time
 import unittest
 from pathlib import Path
 from urllib.parse import quote, urlencode
 
+from waiting import PATIENCE_SECONDS, eventually
+
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = ROOT / os.environ.get("MARTLET_BIN", ".build/release")
 ETCD = ROOT / os.environ.get("MARTLET_REFERENCE", ".build/reference") / "etcd"
-PATIENCE_SECONDS = 180
+# With this flag a busy machine causes no election, which would fail writes.
+RARE_ELECTIONS = "--election-timeout=15000"
 os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
-
-
-def eventually(function):
-    """Repeats a call until its result is true."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while True:
-        try:
-            result = function()
-            assert result, "the condition did not come true"
-            return result
-        except (AssertionError, OSError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.05)
 
 
 def encoded(data):
@@ -142,7 +130,7 @@ class Member:
         """Returns the last revision."""
         puts = [{"request_put": {"key": encoded(key), "value": encoded(value)}} for key, value in pairs]
         for start in range(0, len(puts), 100):
-            answer = eventually(lambda: self.json("/v3/kv/txn", {"success": puts[start:start + 100]}, **options))
+            answer = self.json("/v3/kv/txn", {"success": puts[start:start + 100]}, **options)
         return int(answer["header"]["revision"])
 
     def watch(self, prefix):

@@ -1,7 +1,8 @@
 """The console's JSON: its figures, and the callers that get them."""
 import json
 
-from members import Case, encoded, eventually
+from members import RARE_ELECTIONS, Case, encoded
+from waiting import until
 
 SECRET = "/registry/secrets/hidden/token"
 KEY_TARGETS = [f"/console/api/{target}" for target in
@@ -49,6 +50,21 @@ class Access(Case):
         self.assertEqual(member.http(KEY_TARGETS[3], headers=root, port=member.metrics_port).status, 403)
         member.ctl("user", "revoke-role", "ann", "r", "--user=root:pw")
         self.assertEqual(member.api("keys", ann)["rows"], [])
+
+    def test_open_peer_port_hides_writers_once_users_exist(self):
+        m1, m2 = self.start(2, RARE_ELECTIONS)
+        m2.put("key", source="127.0.0.7")
+
+        def writers(headers=()):
+            [row] = [row for row in m1.api("cluster", headers)["members"] if row["name"] == "m2"]
+            assert row.get("report"), "m2 has not answered"
+            return [writer["address"] for writer in row["report"]["writers"]]
+
+        until(lambda: "127.0.0.7" in writers())
+        m1.enable_users("ann")
+        root = {"authorization": m1.json("/console/api/sign-in", {"name": "root", "password": "pw"})["token"]}
+        until(lambda: writers(root) == [])
+        self.assertIn("127.0.0.7", str(until(lambda: m2.api("member", root))))
 
     def test_certificate_names_the_user_and_serves_no_other_site(self):
         [member] = self.plan(1)
@@ -138,5 +154,5 @@ class Figures(Case):
                 connection.close()
             return 429 in statuses
 
-        eventually(some_are_refused)
-        eventually(lambda: member.api("usage"))
+        until(some_are_refused)
+        until(lambda: member.api("usage"))

@@ -13,8 +13,9 @@ from selenium import webdriver
 from selenium.webdriver import ActionChains, Keys
 from selenium.webdriver.chrome.service import Service
 
-from members import ROOT, Case, encoded, eventually
+from members import RARE_ELECTIONS, ROOT, Case, encoded
 from objects import deployment, stored
+from waiting import until
 
 WIDTH = 1280
 
@@ -47,7 +48,7 @@ class Browser(Case):
         return self.evaluate("[...document.querySelectorAll(arguments[0])].map(n => n.innerText).join()", selector)
 
     def shows(self, text, selector="body"):
-        eventually(lambda: self.assertIn(text, self.text(selector)) is None)
+        until(lambda: self.assertIn(text, self.text(selector)) is None)
 
     def press(self, *keys):
         ActionChains(self.browser).send_keys(*keys).perform()
@@ -55,7 +56,7 @@ class Browser(Case):
     def choose(self, text):
         """Reaches a link or a button with the keyboard."""
         self.shows(text, "a, button")
-        eventually(lambda: self.press(Keys.TAB) or self.evaluate("document.activeElement.innerText") == text)
+        until(lambda: self.press(Keys.TAB) or self.evaluate("document.activeElement.innerText") == text)
         self.press(Keys.ENTER)
 
     def picture(self, name):
@@ -98,11 +99,11 @@ class Browser(Case):
         self.addCleanup(ended.set)
 
     def test_troubled_cluster(self):
-        m1, m2, m3 = members = self.plan(3, "--quota-backend-bytes=8000000")
+        m1, m2, m3 = members = self.plan(3, "--quota-backend-bytes=8000000", RARE_ELECTIONS)
         m1.flags.append(f"--backup-to={self.folder}/backups")
         self.launch(members)
         [second] = [member["id"] for member in m1.api("cluster")["members"] if member["name"] == "m2"]
-        eventually(lambda: m1.ctl("move-leader", second, f"--endpoints={m1.url},{m2.url},{m3.url}"))
+        m1.ctl("move-leader", second, f"--endpoints={m1.url},{m2.url},{m3.url}")
         self.fill(m1)
         m2.slow_down(0.02)
         self.keep_busy(m1)
@@ -116,10 +117,10 @@ class Browser(Case):
             self.assertLess(time.monotonic() - start, 5)
         m3.kill()
         drawing = "document.querySelector('.plot canvas')?.toDataURL()"
-        first = eventually(lambda: self.evaluate(drawing))
-        eventually(lambda: self.evaluate(drawing) != first)
-        eventually(lambda: len(m1.api("history")["rows"]) >= int(os.environ.get("MARTLET_PLOT_SAMPLES", 0)))
-        eventually(lambda: "–" not in self.text(".legend"))
+        first = until(lambda: self.evaluate(drawing))
+        until(lambda: self.evaluate(drawing) != first)
+        until(lambda: len(m1.api("history")["rows"]) >= int(os.environ.get("MARTLET_PLOT_SAMPLES", 0)))
+        until(lambda: "–" not in self.text(".legend"))
         for text in ["m3 does not answer", "of its quota of 8 MB", "The disk of m2 is slow"]:
             self.shows(text, "#findings")
         self.picture("cluster")
@@ -177,7 +178,7 @@ class Browser(Case):
         # The policy would stop a mistake in the page, too.
         with self.assertRaisesRegex(Exception, "TrustedHTML"):
             self.evaluate("document.body.innerHTML = arguments[0]", markup)
-        eventually(self.errors)
+        until(self.errors)
 
     def test_signing_in_and_losing_the_member(self):
         [member] = self.start(1)

@@ -6,7 +6,8 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from members import ETCD, Case, eventually, martletctl
+from members import ETCD, Case, martletctl
+from waiting import until
 
 
 class DoctorCase(Case):
@@ -29,22 +30,22 @@ class DoctorCase(Case):
             self.assertEqual(done.returncode, 1)
             return re.search(pattern, done.stdout)[1]
 
-        return eventually(attempt)
+        return until(attempt)
 
     def mend(self, member, command):
         for part in command.split(" && "):
             member.ctl(*part.split()[1:])
-        eventually(lambda: not self.rules(member))
+        until(lambda: not self.rules(member))
 
 
 class BrokenClusters(DoctorCase):
     def test_quorum_at_risk(self):
         m1, _, m3 = self.start(3)
-        eventually(lambda: not self.rules(m1))
+        until(lambda: not self.rules(m1))
         m3.kill()
         self.says(m1, "CRITICAL: m3 does not answer; 2 of 3 voting members are left.", "systemctl restart martlet")
         m3.launch()
-        eventually(lambda: not self.rules(m1))
+        until(lambda: not self.rules(m1))
 
     def test_quorum_lost(self):
         m1, _, _ = self.plan(3)
@@ -93,7 +94,7 @@ class BrokenClusters(DoctorCase):
         members[1].flags.append("--enable-console=false")
         self.launch(members)
         self.says(members[0], "WARNING: --max-txn-ops differs: m1 has 128, m3 has 64.", "systemctl restart martlet")
-        eventually(lambda: "Not checked: m2, which has no console." in members[0].ctl("doctor", check=False).stdout)
+        until(lambda: "Not checked: m2, which has no console." in members[0].ctl("doctor", check=False).stdout)
 
     def test_lagging_watch(self):
         [member] = self.start(1, "--unsafe-no-fsync")
@@ -105,7 +106,7 @@ class BrokenClusters(DoctorCase):
                 member.put("/a/small", "x" * 2000)
         self.says(member, "WARNING: Watches lag on m1: 1 of 1, by * revisions on average.", "ss *")
         watch.close()
-        eventually(lambda: not self.rules(member))
+        until(lambda: not self.rules(member))
 
     def test_leases_pile_up(self):
         [member] = self.start(1, "--unsafe-no-fsync")
@@ -132,7 +133,7 @@ class BrokenClusters(DoctorCase):
         self.assertRegex(member.ctl("du", "--interval=0s").stdout, r"/registry/pods/ +100 +~10000 ")
         self.assertRegex(member.ctl("du", "--interval=10ms", "--exact").stdout, r"/registry/pods/ +100 +10000 ")
         top = ["top", "--once", "--interval=10ms"]
-        eventually(lambda: re.search(r"m1 .* leader .*ms +\S+ms", member.ctl(*top).stdout))
+        until(lambda: re.search(r"m1 .* leader .*ms +\S+ms", member.ctl(*top).stdout))
         self.assertEqual(self.rules(member), set())
         while member.ctl("put", "/registry/events/a/e", "x" * 100_000, check=False).returncode == 0:
             pass

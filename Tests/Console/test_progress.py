@@ -4,7 +4,8 @@ import os
 import pty
 import subprocess
 
-from members import PATIENCE_SECONDS, PROGRAMS, Case, eventually
+from members import PROGRAMS, Case
+from waiting import PATIENCE_SECONDS, until
 
 
 class Progress(Case):
@@ -36,9 +37,9 @@ class Progress(Case):
         convert = self.begin("snapshot convert saved c -w json")
         restore = self.begin("snapshot restore saved --data-dir restored -w json")
         save = self.begin("snapshot save again -w json")
-        eventually(lambda: b"writing  [####################]" in screen.read(1000))
-        eventually(lambda: self.progress(convert, "remainingSeconds")["step"] == "writing")
-        eventually(lambda: self.progress(save, "remainingSeconds")["done"] > 300_000)
+        until(lambda: b"writing  [####################]" in screen.read(1000))
+        until(lambda: self.progress(convert, "remainingSeconds")["step"] == "writing")
+        until(lambda: self.progress(save, "remainingSeconds")["done"] > 300_000)
         self.assertIn(self.progress(restore)["step"], ["preparing", "copying"])
         self.finish(quiet, drawn, convert, restore, save)
         self.assertEqual(quiet.stderr.read(), "")

@@ -4,7 +4,8 @@ import signal
 import uuid
 from pathlib import Path
 
-from support import CACHE, PACKAGES, eventually, run
+from support import CACHE, PACKAGES, run
+from waiting import eventually
 
 NAMES = ["store-0", "store-1", "store-2"]
 

@@ -5,14 +5,14 @@ import signal
 import subprocess
 import tempfile
 import textwrap
-import time
 import unittest
 from pathlib import Path
+
+from waiting import PATIENCE_SECONDS, eventually
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ROOT / ".build/packages"
 CACHE = ROOT / ".build/installation"
-PATIENCE_SECONDS = 180
 
 needs_kubernetes = unittest.skipUnless((CACHE / "kubernetes/bin/kubeadm").exists(), "Kubernetes was not downloaded")
 
@@ -23,18 +23,6 @@ def run(script, prefix=(), cwd=None):
                           timeout=PATIENCE_SECONDS, stdin=subprocess.DEVNULL, capture_output=True)
     assert done.returncode == 0, f"exit status {done.returncode}:\n{script}\n{done.stdout}{done.stderr}"
     return done.stdout.strip()
-
-
-def eventually(function, *arguments):
-    """Repeats a call until it raises no AssertionError."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while True:
-        try:
-            return function(*arguments)
-        except AssertionError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.2)
 
 
 def sections(path):

@@ -4,7 +4,8 @@ import shlex
 
 import yaml
 
-from support import PACKAGES, ROOT, Case, blocks, eventually, needs_kubernetes, run
+from support import PACKAGES, ROOT, Case, blocks, needs_kubernetes, run
+from waiting import eventually
 
 ARCHIVE = PACKAGES / "martlet-image.tar"
 PKI = "/etc/kubernetes/pki/etcd"

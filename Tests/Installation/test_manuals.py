@@ -1,7 +1,8 @@
 """The commands of README.md and manifests/README.md that need no installed package."""
 from pathlib import Path
 
-from support import ROOT, Case, blocks, eventually, needs_kubernetes, run, sections
+from support import ROOT, Case, blocks, needs_kubernetes, run, sections
+from waiting import eventually
 
 READY = "ready to serve client requests"
 

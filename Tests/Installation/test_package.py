@@ -3,7 +3,8 @@ import json
 import time
 
 from hosts import NAMES, Host
-from support import PACKAGES, Case, blocks, eventually, run
+from support import PACKAGES, Case, blocks, run
+from waiting import eventually
 
 
 class Files(Case):

@@ -4,6 +4,7 @@ import NIOCore
 import NIOPosix
 import Primitives
 import RaftCore
+import TestSupport
 import Testing
 import Transport
 import Wire
@@ -12,14 +13,10 @@ import Wire
 
 let group = MultiThreadedEventLoopGroup.singleton
 
-/// Waits until `condition` holds. Returns false after a minute.
+/// `TestSupport.eventually` for use in `#expect`, which reports the condition's source text.
 func eventually(_ condition: () -> Bool) async throws -> Bool {
-    let end = NIODeadline.now() + .seconds(60)
-    while NIODeadline.now() < end {
-        if condition() { return true }
-        try await Task.sleep(nanoseconds: 5_000_000)
-    }
-    return condition()
+    do { try await TestSupport.eventually("the condition holds", condition) } catch is TestFailure { return false }
+    return true
 }
 
 /// Waits until every event loop has finished the work that it had at the time of the call.

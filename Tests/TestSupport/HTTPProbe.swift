@@ -1,4 +1,4 @@
-import Client
+package import Client
 import Foundation
 import Glibc
 import NIOCore
@@ -17,44 +17,29 @@ package enum HTTPProbe {
 
     /// Makes a GET request on a new connection.
     package static func get(port: Int, _ target: String, timeoutSeconds: Int = 60) async throws -> Answer {
-        guard let endpoint = Endpoint("http://127.0.0.1:\(port)") else { throw TestFailure("no port: \(port)") }
-        let answer = try await HTTPClient.send(.init(target), to: endpoint, timeout: .seconds(Int64(timeoutSeconds)))
-        let headers = Dictionary(answer.headers.map { ($0.name, $0.value) }) { $1 }
-        return Answer(status: answer.status, headers: headers, body: answer.text)
+        try await send(port: port, HTTPClient.Request(target), timeoutSeconds: timeoutSeconds)
     }
 
     /// Makes a POST request on a new connection.
     package static func post(port: Int, _ path: String, _ body: String) async throws -> Answer {
-        let head = "POST \(path) HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
-        return try await send(port: port, head + body)
+        try await send(port: port, HTTPClient.Request(method: "POST", path, body: Array(body.utf8)))
     }
 
-    /// One request, which asks for the end of the connection, on a connection of its own.
-    package static func send(port: Int, _ request: String, timeoutSeconds: Int = 60) async throws -> Answer {
-        let bytes = try await exchange(port: port, Array(request.utf8), timeoutSeconds: timeoutSeconds)
-        let text = String(decoding: bytes, as: UTF8.self)
-        guard let end = text.range(of: "\r\n\r\n"), text.hasPrefix("HTTP/1.1 "),
-            let status = Int(text.dropFirst(9).prefix(3))
-        else { throw TestFailure("no HTTP answer to \(request.prefix(200)): \(text.prefix(200))") }
-        var headers: [String: String] = [:]
-        for line in text[..<end.lowerBound].split(separator: "\r\n").dropFirst() {
-            let parts = line.split(separator: ":", maxSplits: 1)
-            headers[parts[0].lowercased()] = parts.count == 2 ? parts[1].trimmingCharacters(in: .whitespaces) : ""
+    /// The value of a series on the page `/metrics`.
+    package static func metric(port: Int, _ series: String) async throws -> Double {
+        let line = try await get(port: port, "/metrics").body.split(separator: "\n").first {
+            $0.hasPrefix(series + " ")
         }
-        let body = String(text[end.upperBound...])
-        let isChunked = headers["transfer-encoding"] == "chunked"
-        return Answer(status: status, headers: headers, body: isChunked ? dechunk(body) : body)
+        guard let line, let value = Double(line.dropFirst(series.count + 1)) else { throw TestFailure("no \(series)") }
+        return value
     }
 
-    private static func dechunk(_ body: String) -> String {
-        var rest = body[...]
-        var result = ""
-        while let line = rest.range(of: "\r\n"), let size = Int(rest[..<line.lowerBound], radix: 16), size > 0 {
-            let chunk = rest[line.upperBound...].utf8.prefix(size)
-            result += String(decoding: chunk, as: UTF8.self)
-            rest = rest[chunk.endIndex...].dropFirst(1)
-        }
-        return result
+    package static func send(port: Int, _ request: HTTPClient.Request, timeoutSeconds: Int = 60) async throws -> Answer
+    {
+        guard let endpoint = Endpoint("http://127.0.0.1:\(port)") else { throw TestFailure("no port: \(port)") }
+        let answer = try await HTTPClient.send(request, to: endpoint, timeout: .seconds(Int64(timeoutSeconds)))
+        let headers = Dictionary(answer.headers.map { ($0.name, $0.value) }) { $1 }
+        return Answer(status: answer.status, headers: headers, body: answer.text)
     }
 
     /// Sends bytes and returns all received bytes until the server closes the connection or the time is over.

@@ -28,7 +28,7 @@ package final class TestServer: Sendable {
         environment: [String: String] = [:], wrapper: [String] = []
     ) throws {
         let folder = try TemporaryFolder(kind.rawValue)
-        let (clientPort, peerPort) = (try Ports.free(), try Ports.free())
+        let (clientPort, peerPort) = (try FreePorts.next(), try FreePorts.next())
         let peer = "http://127.0.0.1:\(peerPort)"
         let client = "\(scheme)://127.0.0.1:\(clientPort)"
         try self.init(

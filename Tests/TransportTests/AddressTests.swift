@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import ServerProcesses
 import TestSupport
 import Testing
 
@@ -104,7 +105,7 @@ struct AddressTests {
 
     @Test("A repeated URL has one socket")
     func twice() async throws {
-        let port = try Ports.free()
+        let port = try FreePorts.next()
         try await with(["http://127.0.0.1:\(port)", "http://localhost:\(port)", "http://127.0.0.1:\(port)"]) {
             #expect($0.map(\.port) == [port, port, port])
         }

@@ -21,7 +21,7 @@ private struct DatabaseNode {
     init(_ name: String, in folder: TemporaryFolder, store: TestCluster) throws {
         self.name = name
         log = folder.path(name + ".log")
-        let port = try Ports.free(consecutive: 2)
+        let port = try FreePorts.next(2)
         self.port = port
         let settings = """
             scope: test

@@ -98,7 +98,7 @@ final class TestCluster: Sendable {
             defer { state.nextName += 1 }
             return "m\(state.nextName)"
         }
-        let listenPort = try Ports.free()
+        let listenPort = try FreePorts.next()
         let advertised = try await links?.open(to: name, port: listenPort) ?? listenPort
         return Place(name: name, listenPort: listenPort, peerURL: "\(scheme)://127.0.0.1:\(advertised)")
     }
@@ -109,7 +109,7 @@ final class TestCluster: Sendable {
         let folder = try TemporaryFolder("cluster-\(place.name)")
         let disk = hasDisks ? try await TestDisk(in: folder) : nil
         let slowDisk = hasSlowDisks ? try SlowDisk(in: folder) : nil
-        let clientPort = try Ports.free()
+        let clientPort = try FreePorts.next()
         let client = "http://127.0.0.1:\(clientPort)"
         let arguments =
             ServerProcess.flags(

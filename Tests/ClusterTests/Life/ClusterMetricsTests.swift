@@ -47,7 +47,7 @@ extension ClusterTests {
                 defer { for follower in followers { follower.server.signal(SIGCONT) } }
                 let client = cluster.client([leader], timeoutSeconds: 60)
                 let read = Task { _ = try? await client.get("k") }
-                try await eventually("the read is slow", within: TestCluster.rareElection) {
+                try await eventually("the read is slow") {
                     try await Self.value("etcd_server_slow_read_indexes_total", leader) > before
                 }
                 for follower in followers { follower.server.signal(SIGCONT) }

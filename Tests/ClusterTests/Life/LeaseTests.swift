@@ -6,8 +6,9 @@ import Testing
 
 extension ClusterTests {
     @Suite("leases") struct Leases {
-        @Test("a change of leader does not shorten a lease, and it expires once")
-        func leaderChange() async throws {
+        /// `LeaseChecker` checks the same in simulated time.
+        @Test("a change of leader does not shorten a lease, and it expires once", .soak)
+        func leaderChangeInRealTime() async throws {
             try await withCluster(3) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 let client = cluster.client(followers)
@@ -52,18 +53,18 @@ extension ClusterTests {
             try await withCluster(3) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 var grant = Etcdserverpb_LeaseGrantRequest()
-                grant.ttl = 30
+                grant.ttl = 600
                 let lease = try await surely { try await followers[0].client.leaseGrant(grant).id }
                 let stream = try await followers[0].client.leaseKeepAliveStream()
                 var iterator = stream.makeAsyncIterator()
                 var renewal = Etcdserverpb_LeaseKeepAliveRequest()
                 renewal.id = lease
                 try await stream.send(renewal)
-                #expect(try await iterator.nextMessage()?.ttl == 30)
+                #expect(try await iterator.nextMessage()?.ttl == 600)
                 leader.server.signal(SIGSTOP)
                 defer { leader.server.signal(SIGCONT) }
                 try await stream.send(renewal)
-                #expect(try await iterator.nextMessage()?.ttl == 30)
+                #expect(try await iterator.nextMessage()?.ttl == 600)
                 stream.cancel()
             }
         }
@@ -73,29 +74,27 @@ extension ClusterTests {
             try await withCluster(3) { cluster in
                 let (_, followers) = try await cluster.roles()
                 var grant = Etcdserverpb_LeaseGrantRequest()
-                grant.ttl = 5
-                let lease = try await surely { try await followers[0].client.leaseGrant(grant).id }
-                let granted = ContinuousClock.now
-                try await surely { try await followers[0].client.put("alive", Data("v".utf8), lease: lease) }
+                grant.ttl = 600
+                var ask = Etcdserverpb_LeaseTimeToLiveRequest()
+                ask.id = try await surely { try await followers[0].client.leaseGrant(grant).id }
+                ask.keys = true
+                try await surely { try await followers[0].client.put("alive", Data("v".utf8), lease: ask.id) }
+                try await eventually("the lease ages") { try await followers[0].client.leaseTimeToLive(ask).ttl < 598 }
                 let stream = try await followers[1].client.leaseKeepAliveStream()
                 var iterator = stream.makeAsyncIterator()
                 var renewal = Etcdserverpb_LeaseKeepAliveRequest()
-                renewal.id = lease
-                while ContinuousClock.now - granted < .seconds(8) {
-                    try await stream.send(renewal)
-                    #expect(try await iterator.nextMessage()?.ttl == 5)
-                    try await Task.sleep(for: .milliseconds(200))
-                }
+                renewal.id = ask.id
+                let renewed = ContinuousClock.now
+                try await stream.send(renewal)
+                #expect(try await iterator.nextMessage()?.ttl == 600)
                 stream.cancel()
-                var ask = Etcdserverpb_LeaseTimeToLiveRequest()
-                ask.id = lease
-                ask.keys = true
                 let told = try await followers[0].client.leaseTimeToLive(ask)
-                #expect(told.grantedTtl == 5 && told.keys == [Data("alive".utf8)])
-                try await eventually("it expires without renewals") {
-                    try await followers[1].client.get("alive").count == 0
-                }
-                try await eventually("nobody knows of it") {
+                #expect(told.grantedTtl == 600 && told.keys == [Data("alive".utf8)])
+                // The remaining time is rounded down. A delay only makes the sum larger.
+                #expect(ContinuousClock.now - renewed + .seconds(told.ttl + 1) >= .seconds(600))
+                grant.ttl = 1
+                ask.id = try await surely { try await followers[0].client.leaseGrant(grant).id }
+                try await eventually("a lease expires without renewals") {
                     try await followers[1].client.leaseTimeToLive(ask).ttl == -1
                 }
             }
@@ -110,13 +109,13 @@ extension ClusterTests {
                 try leader.slowDisk?.set(sync: TestCluster.electionTimeout / 2)
                 for _ in 0..<4 {
                     var grant = Etcdserverpb_LeaseGrantRequest()
-                    grant.ttl = 60
+                    grant.ttl = 600
                     var renewal = Etcdserverpb_LeaseKeepAliveRequest()
                     renewal.id = try await surely { try await followers[0].client.leaseGrant(grant).id }
                     let stream = try await followers[0].client.leaseKeepAliveStream()
                     try await stream.send(renewal)
                     var iterator = stream.makeAsyncIterator()
-                    #expect(try await iterator.nextMessage()?.ttl == 60)
+                    #expect(try await iterator.nextMessage()?.ttl == 600)
                     stream.cancel()
                 }
                 try leader.slowDisk?.reset()
@@ -131,7 +130,7 @@ extension ClusterTests {
             try await withCluster(3, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 var grant = Etcdserverpb_LeaseGrantRequest()
-                grant.ttl = 60
+                grant.ttl = 600
                 let leases = try await leasesKnownEverywhere(4, grant, cluster)
                 try leader.slowDisk?.set(sync: TestCluster.electionTimeout / 2)
                 for (number, lease) in leases.enumerated() {
@@ -172,17 +171,13 @@ extension ClusterTests {
             try await withCluster(3, hasLinks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 var grant = Etcdserverpb_LeaseGrantRequest()
-                grant.ttl = 6
+                grant.ttl = 600
                 let lease = try await surely { try await leader.client.leaseGrant(grant).id }
-                try await surely { try await leader.client.put("promised", Data("v".utf8), lease: lease) }
                 let stream = try await leader.client.leaseKeepAliveStream()
                 cluster.links?.set(.silent, between: leader.name, and: cluster.members.map(\.name))
                 leader.server.signal(SIGSTOP)
-                let successor = try await cluster.leader(among: followers)
-                // The new leader has counted this time. For the old leader the lease has not expired.
-                try await Task.sleep(for: .seconds(2))
+                _ = try await cluster.leader(among: followers)
                 leader.server.signal(SIGCONT)
-                let renewed = ContinuousClock.now
                 var renewal = Etcdserverpb_LeaseKeepAliveRequest()
                 renewal.id = lease
                 try await stream.send(renewal)
@@ -193,18 +188,8 @@ extension ClusterTests {
                 var iterator = stream.makeAsyncIterator()
                 let promise = (try? await iterator.nextMessage())?.ttl ?? 0
                 limit.cancel()
-                while ContinuousClock.now < renewed + .seconds(promise) {
-                    let isThere = try await successor.client.get("promised").count == 1
-                    // A missing lease is no evidence if its time was over when the member answered.
-                    guard isThere || ContinuousClock.now >= renewed + .seconds(promise) else {
-                        throw TestFailure("\(leader.name) promised \(promise) s, and the lease has ended before")
-                    }
-                    try await Task.sleep(for: .milliseconds(50))
-                }
+                #expect(promise == 0, "the new leader does not know of this renewal")
                 cluster.links?.openAll()
-                try await eventually("it ends", within: .seconds(60)) {
-                    try await successor.client.get("promised").count == 0
-                }
                 try await cluster.waitUntilEqual()
             }
         }

@@ -70,7 +70,7 @@ extension ClusterTests {
                 try await cluster.add(newcomer, through: cluster[0])
                 for index in 1...2 { await cluster[index].server.killHard() }
                 try await eventually("no member leads") { await cluster[0].status()?.leader == 0 }
-                let port = try Ports.free()
+                let port = try FreePorts.next()
                 try newcomer.server.launch(["--listen-metrics-urls", "http://127.0.0.1:\(port)"])
                 try await eventually("it waits") {
                     newcomer.server.logText.contains("waiting for a snapshot from the cluster")

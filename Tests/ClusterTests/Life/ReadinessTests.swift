@@ -14,7 +14,7 @@ extension ClusterTests {
         @Test(
             "a member without its cluster is alive but not ready, and serves early clients when it has joined")
         func alone() async throws {
-            let port = try Ports.free()
+            let port = try FreePorts.next()
             let cluster = try await TestCluster(3)
             let first = cluster[0]
             do {

@@ -13,34 +13,37 @@ extension ClusterTests {
             await SlowDisk.isAvailable
         })
     struct SlowDisks {
-        private func durations(of count: Int, through member: TestMember) async throws -> [Duration] {
-            var result: [Duration] = []
-            for number in 0..<count {
-                let begin = ContinuousClock.now
-                try await surely { try await member.client.put("slow/\(number)", "1") }
-                result.append(ContinuousClock.now - begin)
-            }
-            return result.sorted()
-        }
+        /// A sync of this length lasts until the test resets the disk.
+        private static let endless = Duration.seconds(3600)
 
         @Test("a leader with a slow disk stays the leader, and each write takes as long as the disk needs")
         func slowLeader() async throws {
             try await withCluster(3, TestCluster.rareElections, hasSlowDisks: true) { cluster in
-                let (leader, _) = try await cluster.roles()
+                let (leader, followers) = try await cluster.roles()
                 let term = try await leader.client.status().raftTerm
                 let sync = Duration.milliseconds(300)
                 try leader.slowDisk?.set(sync: sync)
-                let durations = try await durations(of: 6, through: leader)
-                #expect(durations[0] >= sync, "a write was answered before the leader's disk had it: \(durations)")
-                // Writes share syncs: a separate sync for each write would take twice the limit.
-                let begin = ContinuousClock.now
-                try await forEach(0..<100, atOnce: 100) { number in
-                    _ = try await surely { try await leader.client.put("together/\(number)", "1") }
+                for number in 0..<6 {
+                    let time = try await ContinuousClock().measure {
+                        _ = try await leader.client.put("slow/\(number)", "1")
+                    }
+                    #expect(time >= sync, "a write was answered before the leader's disk had it")
                 }
-                #expect(ContinuousClock.now - begin < sync * 50)
+                // Writes that arrive during one sync share the next.
+                let (port, syncs) = (leader.server.clientPort, "etcd_disk_wal_fsync_duration_seconds_count")
+                let before = try await HTTPProbe.metric(port: port, syncs)
+                try leader.slowDisk?.set(sync: Self.endless)
+                async let writes: Void = forEach(0..<100, atOnce: 100) { number in
+                    _ = try await leader.client.put("together/\(number)", "1")
+                }
+                try await eventually("a follower has all writes") {
+                    try await followers[0].client.list("together/").kvs.count == 100
+                }
+                try leader.slowDisk?.reset()
+                try await writes
+                #expect(try await HTTPProbe.metric(port: port, syncs) - before < 10)
                 let status = try await leader.client.status()
                 #expect(status.leader == status.header.memberID && status.raftTerm == term, "leadership moved")
-                try leader.slowDisk?.reset()
                 try await cluster.waitUntilEqual()
             }
         }
@@ -48,11 +51,9 @@ extension ClusterTests {
         @Test("a follower with a slow disk does not delay the cluster, and catches up")
         func slowFollower() async throws {
             try await withCluster(3, TestCluster.rareElections, hasSlowDisks: true) { cluster in
-                let delay = Duration.seconds(2)
                 let (leader, followers) = try await cluster.roles()
-                try followers[0].slowDisk?.set(sync: delay, write: .milliseconds(20))
-                let durations = try await durations(of: 30, through: leader)
-                #expect(durations[15] < delay, "writes wait for the slow follower: \(durations)")
+                try followers[0].slowDisk?.set(sync: Self.endless, write: .milliseconds(20))
+                for number in 0..<30 { _ = try await leader.client.put("slow/\(number)", "1") }
                 try followers[0].slowDisk?.reset()
                 try await cluster.waitUntilEqual()
             }

@@ -1,22 +1,9 @@
 import Foundation
+import Primitives
 import Testing
 import YAML
 
 @testable import ResourceStore
-
-/// A small random number generator with a seed (SplitMix64).
-struct SeededGenerator: RandomNumberGenerator {
-    private var state: UInt64
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var z = state
-        z = (z ^ (z >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        z = (z ^ (z >> 27)) &* 0x94d0_49bb_1331_11eb
-        return z ^ (z >> 31)
-    }
-}
 
 extension ResourceStoreTests {
     /// Tests for reading and writing JSON and YAML.
@@ -34,7 +21,7 @@ extension ResourceStoreTests {
             "a,b", "key: |\n  x", "'", "\"", "\\", "x\r\ny", "64Mi", "100%", "1d", "5m30s", "0.1.2-rc.1",
         ]
 
-        private static func value(_ random: inout SeededGenerator, depth: Int) -> JSONValue {
+        private static func value(_ random: inout PRNG, depth: Int) -> JSONValue {
             switch Int.random(in: 0..<(depth > 3 ? 6 : 9), using: &random) {
             case 0: return .null
             case 1: return .bool(Bool.random(using: &random))
@@ -58,7 +45,7 @@ extension ResourceStoreTests {
 
         @Test("written documents are read back unchanged", arguments: 0..<200)
         func roundTrip(_ seed: UInt64) throws {
-            var random = SeededGenerator(seed: seed)
+            var random = PRNG(seed: seed)
             for _ in 0..<10 {
                 let value = Self.value(&random, depth: 0)
                 #expect(try JSONValue(parsing: value.bytes) == value)
@@ -184,7 +171,7 @@ extension ResourceStoreTests {
 
         @Test("random bytes never make the readers trap", arguments: 0..<50)
         func garbage(_ seed: UInt64) {
-            var random = SeededGenerator(seed: seed)
+            var random = PRNG(seed: seed)
             let alphabet = Array("{}[]\",:\\ue0-19.etrufalsn \n\t#&*!|>%@`k8s\u{0}\u{ff}<~".utf8)
             for _ in 0..<100 {
                 let bytes = (0..<Int.random(in: 0..<60, using: &random)).map { _ in

@@ -52,7 +52,9 @@ extension ResourceStoreTests {
             throw TestFailure("no answer; the log:\n\(text.suffix(2000))")
         }
 
-        private static func freePorts(_ count: Int) throws -> [Int] { try (0..<count).map { _ in try Ports.free() } }
+        private static func freePorts(_ count: Int) throws -> [Int] {
+            try (0..<count).map { _ in try FreePorts.next() }
+        }
 
         private static func end(_ process: ChildProcess) async {
             process.signal(SIGKILL)

@@ -1,4 +1,5 @@
 import Foundation
+import ServerProcesses
 import TestSupport
 import Testing
 
@@ -17,10 +18,10 @@ extension ServerTests {
 
         private func check(_ deployment: Deployment, _ files: Certificates) async throws {
             let folder = try TemporaryFolder("deployment")
-            let (client, peer) = (try Ports.free(), try Ports.free())
+            let (client, peer) = (try FreePorts.next(), try FreePorts.next())
             let values = [
-                ("CLIENT", "\(client)"), ("PEER", "\(peer)"), ("METRICS", "\(try Ports.free())"),
-                ("HTTP", "\(try Ports.free())"), ("DATA", folder.path("data")), ("PKI", files.folder.root),
+                ("CLIENT", "\(client)"), ("PEER", "\(peer)"), ("METRICS", "\(try FreePorts.next())"),
+                ("HTTP", "\(try FreePorts.next())"), ("DATA", folder.path("data")), ("PKI", files.folder.root),
             ]
             func lines(_ text: String) -> [String] {
                 Self.filled(text, values).split(separator: "\n").map(String.init)

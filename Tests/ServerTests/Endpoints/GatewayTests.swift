@@ -1,3 +1,4 @@
+import Client
 import Foundation
 import TestSupport
 import Testing
@@ -110,14 +111,16 @@ extension ServerTests {
             try await withServer(.martlet, ["--enable-grpc-gateway=false", "--cors", "http://page"]) { server in
                 let answer = try await post(server, "/v3/kv/range", "{}")
                 #expect(answer.status == 404 && !answer.head.lowercased().contains("access-control"))
-                let asked = "GET /version HTTP/1.1\r\nHost: a\r\nOrigin: http://page\r\nConnection: close\r\n\r\n"
+                var asked = HTTPClient.Request("/version")
+                asked.headers = [("Origin", "http://page")]
                 let told = try await HTTPProbe.send(port: server.clientPort, asked)
                 #expect(told.head.lowercased().contains("access-control-allow-origin: http://page"))
             }
             try await withServer(.martlet, ["--host-whitelist", "127.0.0.1"]) { server in
-                let refused = try await post(server, "/v3/kv/range", "{}")
+                let foreign = "POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+                let refused = try await HTTPProbe.exchange(port: server.clientPort, Array(foreign.utf8))
                 let served = try await HTTPProbe.get(port: server.clientPort, "/version")
-                #expect(refused.status == 421 && served.status == 200)
+                #expect(refused.starts(with: "HTTP/1.1 421".utf8) && served.status == 200)
             }
         }
     }

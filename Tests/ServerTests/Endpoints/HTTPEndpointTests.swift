@@ -53,7 +53,7 @@ extension ServerTests {
 
         @Test("with separate HTTP addresses, the gRPC addresses serve no plain HTTP")
         func ownAddress() async throws {
-            let port = try Ports.free()
+            let port = try FreePorts.next()
             let server = try TestServer(.martlet, ["--listen-client-http-urls", "http://127.0.0.1:\(port)"])
             try server.launch()
             try await eventually("health on the other port") {
@@ -71,7 +71,7 @@ extension ServerTests {
 
         @Test("an https address for metrics serves HTTP/2, but no gRPC")
         func secureMetrics() async throws {
-            let url = "https://127.0.0.1:\(try Ports.free())"
+            let url = "https://127.0.0.1:\(try FreePorts.next())"
             try await withServer(.martlet, ["--listen-metrics-urls", url, "--auto-tls"]) { _ in
                 let curl = ["curl", "-sik", "--http2"]
                 let page = try await Shell.run(curl + [url + "/metrics"]).output
@@ -115,7 +115,7 @@ extension ServerTests {
 
         @Test("the metrics of the etcd mixin exist, also on the metrics listener, which has no gRPC")
         func metrics() async throws {
-            let port = try Ports.free()
+            let port = try FreePorts.next()
             try await withServer(
                 .martlet, ["--listen-metrics-urls", "http://127.0.0.1:\(port)", "--metrics", "extensive"]
             ) { server in

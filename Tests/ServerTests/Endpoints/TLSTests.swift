@@ -73,12 +73,11 @@ extension ServerTests {
             let server = try await start(files, clientCertificates: true)
             let (plain, secure) = ("http://127.0.0.1:\(server.clientPort)", server.endpoint)
             func ask(_ endpoint: String, _ flags: [String]) async throws -> String {
-                let start = ContinuousClock.now
+                // A client that waited for these limits would exceed that of `Tool.run`.
                 let result = try await Tool.run(
-                    ["--endpoints", endpoint, "--command-timeout", "50s", "--dial-timeout", "50s"] + flags
+                    ["--endpoints", endpoint, "--command-timeout", "1h", "--dial-timeout", "1h"] + flags
                         + ["get", "a"])
                 #expect(result.exitStatus != 0)
-                #expect(ContinuousClock.now - start < .seconds(40), "it waited: \(result.errors)")
                 return result.errors
             }
             let ours = ["--cacert", files.authority]

@@ -2,6 +2,7 @@ import Client
 import EtcdAPI
 import Foundation
 import NIOConcurrencyHelpers
+import ServerProcesses
 import SwiftProtobuf
 import TestSupport
 import Testing
@@ -46,7 +47,7 @@ extension ServerTests {
 
         @Test("unread metrics on one connection use limited memory")
         func unreadMetrics() async throws {
-            let port = try Ports.free()
+            let port = try FreePorts.next()
             try await withServer(.martlet, ["--listen-metrics-urls", "http://127.0.0.1:\(port)"]) { server in
                 try await measure(server, growthMax: 64 << 20) {
                     try await onThread {

@@ -61,7 +61,7 @@ extension ServerTests {
         @Test(
             "TLS without a certificate is refused", arguments: ["--listen-metrics-urls", "--listen-client-http-urls"])
         func certificate(_ flag: String) async throws {
-            let server = try TestServer(.martlet, [flag, "https://127.0.0.1:\(try Ports.free())"])
+            let server = try TestServer(.martlet, [flag, "https://127.0.0.1:\(try FreePorts.next())"])
             try server.launch()
             #expect(await server.waitForEnd(within: .seconds(60)) == 1)
             #expect(server.logText.contains(/--cert-file(,| and) --key-file/), "\(server.logText)")

@@ -122,7 +122,7 @@ extension ServerTests {
 
         @Test("three killed members with different logs move to Martlet and back, and keep every acknowledged write")
         func cluster() async throws {
-            let ports = try (0..<3).map { _ in try Ports.free() }
+            let ports = try (0..<3).map { _ in try FreePorts.next() }
             let members = try (0..<3).map { try MovingMember(peerPorts: ports, place: $0) }
             var (written, identity) = (0, [UInt64]())
             func write(_ count: Int) async throws {

@@ -84,7 +84,7 @@ private final class Journey {
 
     /// Removes the learner, and adds another one, which never starts.
     private func changeLearner(adds: Bool) async throws {
-        let (first, second) = ("http://127.0.0.1:\(try Ports.free())", "http://127.0.0.1:\(try Ports.free())")
+        let (first, second) = ("http://127.0.0.1:\(try FreePorts.next())", "http://127.0.0.1:\(try FreePorts.next())")
         try await onBoth { client in
             // etcd 3.5.1 drops a change that comes before it has finished the last one. A write between them helps.
             func settle() async throws { try await client.delete("no such key") }

@@ -23,7 +23,9 @@ final class MovingMember {
     var dataDirectory: String { folder.path("data") }
 
     init(peerPorts: [Int]? = nil, place: Int = 0, hasSeparateLog: Bool = false) throws {
-        let (folder, port, ports) = (try TemporaryFolder("moving"), try Ports.free(), try peerPorts ?? [Ports.free()])
+        let (folder, port, ports) = (
+            try TemporaryFolder("moving"), try FreePorts.next(), try peerPorts ?? [FreePorts.next()]
+        )
         let (client, peer) = ("http://127.0.0.1:\(port)", "http://127.0.0.1:\(ports[place])")
         let cluster = ports.enumerated().map { "m\($0)=http://127.0.0.1:\($1)" }.joined(separator: ",")
         self.folder = folder

@@ -24,7 +24,7 @@ private final class Node {
                 ("/etc/kubernetes/pki/etcd", pki.folder.root), ("/etc/kubernetes/manifests", folder.root),
                 ("/var/lib/etcd", folder.path("data")), ("/root/", folder.path("home-")), (",https://NODE_IP:2379", ""),
                 ("NODE_IP", "127.0.0.1"),
-            ] + (try ["2379", "2380", "2381"].map { (":\($0)\\b", ":\(try Ports.free())") })
+            ] + (try ["2379", "2380", "2381"].map { (":\($0)\\b", ":\(try FreePorts.next())") })
         let own = Shell.read(Self.manifests + "/deploy/kubeadm/etcd.yaml")
         martletImage = String(try #require(own.firstMatch(of: /image: (.*)/)).1)
         // This is kubeadm's manifest for etcd 3.5.

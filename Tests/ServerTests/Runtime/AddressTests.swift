@@ -13,7 +13,7 @@ extension ServerTests {
             wrapper: [String] = [], environment: [String: String] = [:], peerURL: (Int, Int) -> String,
             _ body: ([TestServer]) async throws -> Void = { _ in }
         ) async throws {
-            let ports = try (0..<3).map { _ in (client: try Ports.free(), peer: try Ports.free()) }
+            let ports = try (0..<3).map { _ in (client: try FreePorts.next(), peer: try FreePorts.next()) }
             let urls = ports.enumerated().map { peerURL($0.offset, $0.element.peer) }
             let cluster = urls.enumerated().map { "m\($0.offset)=\($0.element)" }.joined(separator: ",")
             var servers: [TestServer] = []
@@ -71,14 +71,14 @@ extension ServerTests {
         func bothSchemes() async throws {
             let files = try await Certificates()
             try await files.issue("server", serial: 1)
-            let (port, folder) = (try Ports.free(), try TemporaryFolder("both"))
+            let (port, folder) = (try FreePorts.next(), try TemporaryFolder("both"))
             let urls = "http://127.0.0.1:\(port),https://127.0.0.1:\(port),http://localhost:\(port)"
             let server = try TestServer(
                 .martlet, folder: folder, clientPort: port, peerPort: 0,
                 arguments: [
                     "--data-dir", folder.path("data"), "--cert-file", files.certificate("server"), "--key-file",
                     files.key("server"), "--listen-client-urls", urls, "--advertise-client-urls", urls,
-                    "--listen-peer-urls", "http://127.0.0.1:\(try Ports.free())",
+                    "--listen-peer-urls", "http://127.0.0.1:\(try FreePorts.next())",
                 ])
             // The server checks its health over plain text at its start.
             try await server.start()
@@ -94,7 +94,7 @@ extension ServerTests {
         func peerPortInUse() async throws {
             try await withServer { server in
                 // The member looks up and connects to other members when it finds that it cannot listen.
-                let (own, taken) = (try Ports.free(), server.clientPort)
+                let (own, taken) = (try FreePorts.next(), server.clientPort)
                 let folder = try TemporaryFolder("in-use")
                 let others = (1...4).map { "m\($0)=http://localhost:\(20_000 + $0)" }.joined(separator: ",")
                 let second = try TestServer(

@@ -35,7 +35,7 @@ extension ServerTests {
         private func member(
             _ name: String, _ flags: [String], ports: Int? = nil, scheme: String = "http"
         ) throws -> TestServer {
-            let port = try ports ?? Ports.free(consecutive: 2)
+            let port = try ports ?? FreePorts.next(2)
             let (client, peer) = ("\(scheme)://127.0.0.1:\(port)", "http://127.0.0.1:\(port + 1)")
             return try launch(
                 [
@@ -46,7 +46,7 @@ extension ServerTests {
         }
 
         private func gateway(_ flags: [String]) throws -> TestServer {
-            let port = try Ports.free()
+            let port = try FreePorts.next()
             return try launch(["gateway", "--listen-addr=127.0.0.1:\(port)", "start"] + flags, client: port)
         }
 
@@ -70,7 +70,7 @@ extension ServerTests {
 
         /// Starts dnsmasq on a loopback address of its own. All records lead to localhost.
         private func serveNames(_ records: [(name: String, port: Int)]) async throws {
-            let unique = try Ports.free()
+            let unique = try FreePorts.next()
             let address = "127.53.\(unique >> 8).\(unique & 255)"
             let (settings, log) = (folder.path("resolv.conf"), folder.path("names"))
             try "nameserver \(address)\noptions timeout:30\n".write(toFile: settings, atomically: true, encoding: .utf8)
@@ -96,7 +96,8 @@ extension ServerTests {
                 _ = try await client.userGrantRole(.with { ($0.user, $0.role) = ("root", "root") })
                 _ = try await client.authEnable()
                 let flags = [
-                    "--discovery-endpoints=127.0.0.1:\(try Ports.free()),\(service.endpoint)", "--discovery-token=t",
+                    "--discovery-endpoints=127.0.0.1:\(try FreePorts.next()),\(service.endpoint)",
+                    "--discovery-token=t",
                     "--discovery-user=root:pw",
                 ]
                 let first = try member("a", flags)
@@ -120,7 +121,7 @@ extension ServerTests {
 
         @Test("Members, the tool and the gateway read SRV records", .enabled(if: getuid() == 0, "needs port 53"))
         func records() async throws {
-            let ports = try (0..<3).map { _ in try Ports.free(consecutive: 2) }
+            let ports = try (0..<3).map { _ in try FreePorts.next(2) }
             try await serveNames(
                 ports.map { ("_etcd-server-x._tcp.a.test", $0 + 1) } + ports.map { ("_etcd-client-x._tcp.a.test", $0) })
             let flags = ["--discovery-srv=a.test", "--discovery-srv-name=x"]

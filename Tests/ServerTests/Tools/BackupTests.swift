@@ -10,9 +10,7 @@ extension ServerTests {
         private static let schedule = ["--backup-interval=1s", "--backup-keep=2"]
 
         private func metric(_ name: String, _ server: TestServer) async throws -> Double {
-            let lines = try await HTTPProbe.get(port: server.clientPort, "/metrics").body.split(separator: "\n")
-            let line = lines.first { $0.hasPrefix("martlet_backup_\(name) ") }
-            return try #require(line?.split(separator: " ").last.flatMap { Double($0) })
+            try await HTTPProbe.metric(port: server.clientPort, "martlet_backup_\(name)")
         }
 
         /// Writes random values, waits for three more backups, and stops the server. Returns the hash of its keys.
@@ -63,7 +61,7 @@ extension ServerTests {
         func bucket() async throws {
             let folder = try TemporaryFolder("bucket")
             defer { folder.remove() }
-            let (address, secret) = ("127.0.0.1:\(try Ports.free())", "top/secret+1")
+            let (address, secret) = ("127.0.0.1:\(try FreePorts.next())", "top/secret+1")
             let minio = try ChildProcess(
                 [Binaries.environment("MARTLET_MINIO") ?? "", "server", "--address", address, folder.path("data")],
                 environment: [

@@ -56,7 +56,7 @@ extension ServerTests {
             let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../..")
             let bin = URL(fileURLWithPath: try Binaries.martlet()).deletingLastPathComponent().path
             // The port after each client port is for peers.
-            let ports = try (0..<3).map { _ in try Ports.free(consecutive: 2) }
+            let ports = try (0..<3).map { _ in try FreePorts.next(2) }
             let result = try await Shell.run(
                 [
                     root.appendingPathComponent("scripts/cluster").standardized.path, "--check", "--bin", bin,

@@ -17,7 +17,7 @@ extension ServerTests {
 
         @Test("errors have etcdctl's exit code and last line, without a server and with wrong flags")
         func failures() async throws {
-            let nobody = "127.0.0.1:\(try Ports.free())"
+            let nobody = "127.0.0.1:\(try FreePorts.next())"
             try await withThrowingTaskGroup(of: Void.self) { group in
                 // The commands mostly wait for timeouts, so several run at the same time.
                 for (index, line) in Self.failing.enumerated() {
@@ -44,7 +44,7 @@ extension ServerTests {
 
         @Test("the error for an unreachable endpoint has its name and the reason")
         func unreachable() async throws {
-            let endpoint = "127.0.0.1:\(try Ports.free())"
+            let endpoint = "127.0.0.1:\(try FreePorts.next())"
             var result = try await Tool.run(["--endpoints", endpoint, "get", "a", "--command-timeout=1s"])
             // On a busy machine the first second may pass before the first attempt.
             if !result.errors.contains("refused") {

@@ -45,7 +45,7 @@ final class PlannedMembers: Sendable {
     init(_ kind: TestServer.Kind = .martlet, count: Int) throws {
         self.kind = kind
         folder = try TemporaryFolder("planned")
-        let ports = try (0..<count).map { _ in (client: try Ports.free(), peer: try Ports.free()) }
+        let ports = try (0..<count).map { _ in (client: try FreePorts.next(), peer: try FreePorts.next()) }
         let cluster = ports.enumerated().map { "m\($0 + 1)=http://127.0.0.1:\($1.peer)" }.joined(separator: ",")
         self.cluster = cluster
         servers = try ports.enumerated().map { [folder] number, ports in
