@@ -1,13 +1,14 @@
 import ArgumentParser
 
-/// Converts etcdctl's argument forms to those of the parser.
+/// Converts etcdctl's argument syntax to the syntax that ArgumentParser accepts.
 extension GlobalOptions {
-    /// The long names of global flags with a value, and of those without.
+    /// The long names of the global flags that take a value.
     static let valueNames = [
         "endpoints", "write-out", "dial-timeout", "command-timeout", "keepalive-time", "keepalive-timeout", "cert",
         "key", "cacert", "user", "password", "auth-jwt-token", "discovery-srv", "discovery-srv-name",
         "max-request-bytes", "max-recv-bytes",
     ]
+    /// The long names of the global flags that take no value.
     static let switchNames = ["hex", "debug", "insecure-transport", "insecure-skip-tls-verify", "insecure-discovery"]
 
     /// Flags for which an empty value means that the flag is not given.
@@ -15,7 +16,7 @@ extension GlobalOptions {
         "cert", "key", "cacert", "user", "password", "auth-jwt-token", "discovery-srv", "discovery-srv-name",
     ]
 
-    /// Flags of single commands without a value. Like global flags they may be written as `--prefix=true`.
+    /// Command-specific flags that take no value. Like global flags, they may be written as `--prefix=true`.
     private static let commandSwitchNames: Set<String> = [
         "prefix", "prev-kv", "from-key", "keys-only", "count-only", "print-value-only", "ignore-value",
         "ignore-lease", "interactive", "progress-notify", "physical", "once", "keys", "cluster", "learner", "range",
@@ -31,9 +32,9 @@ extension GlobalOptions {
         "insecure-transport", "insecure-discovery", "mark-compacted", "interactive", "dest-insecure-transport",
     ]
 
-    /// Converts command-line arguments. Global flags before the command move to its end, but stay before `--`. Requests
-    /// for help lose them. `--flag=true` becomes `--flag`; `--flag=false` is removed. Flags from the environment are
-    /// added.
+    /// Converts command-line arguments. Global flags before the command move to its end, but stay before `--`. A
+    /// request for help drops the global flags. `--flag=true` becomes `--flag`; `--flag=false` is removed. Flags from
+    /// the environment are added.
     static func arrange(_ arguments: [String], environment: (String) -> String?) -> [String] {
         let head = Array(arguments.prefix { $0 != "--" })
         let tail = arguments.dropFirst(head.count)
@@ -56,7 +57,8 @@ extension GlobalOptions {
                     own.append(argument)
                 }
             } else if let name, ["make-mirror", "check"].contains(own.first), name == "prefix" || value == "" {
-                // The prefix of these commands is a text. The parser takes an empty text only as a separate argument.
+                // In these commands `--prefix` takes a value. The parser accepts an empty value only as a separate
+                // argument.
                 own += value == "" ? ["--\(name)", ""] : [argument]
             } else if let name, switchNames.contains(name) || commandSwitchNames.contains(name) {
                 given.insert(name)

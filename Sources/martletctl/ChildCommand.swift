@@ -4,8 +4,8 @@ import ToolSupport
 
 /// A command that the tool runs for its user.
 enum ChildCommand {
-    /// Runs a command of `PATH` with additional environment variables. Returns its exit status, or 128 plus the number
-    /// of the signal that ended it.
+    /// Runs a command from `PATH` with additional environment variables. Returns its exit status, or 128 plus the
+    /// number of the signal that ended it.
     static func run(_ command: [String], variables: [String: String]) throws(CommandError) -> Int32 {
         let environment = ProcessInfo.processInfo.environment.merging(variables) { _, new in new }
         let words = command.map { strdup($0) }

@@ -7,7 +7,8 @@ import ToolSupport
 enum ConnectionFailures {
     private static let reasons = NIOLockedValueBox<[(endpoint: String, reason: String)]>([])
 
-    /// Stores the latest failure of an endpoint. A timeout does not replace an earlier reason, because it says less.
+    /// Stores the latest failure of an endpoint. A timeout does not replace an earlier reason, because a timeout is
+    /// less informative.
     static func note(_ endpoint: Endpoint, _ error: ClientError) {
         let isTimeout = error.message.hasSuffix(": timed out")
         reasons.withLockedValue { reasons in

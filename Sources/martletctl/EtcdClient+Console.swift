@@ -5,10 +5,10 @@ import Primitives
 import Transport
 
 extension EtcdClient {
-    /// The time for a scan of all keys. `--command-timeout` is meant for single calls.
+    /// The timeout for a scan of all keys. `--command-timeout` is meant for single calls.
     private static let scanTimeout = TimeAmount.minutes(10)
 
-    /// Reads a report of the console. Returns nil if the endpoint has no console, as etcd has none.
+    /// Fetches a report from a member's console. Returns nil if the endpoint has no console (etcd has none).
     func consoleReport<Answer: Report>(
         _ target: String, timeout: TimeAmount? = nil
     ) async throws(ClientError) -> Answer? {
@@ -24,9 +24,9 @@ extension EtcdClient {
         }
     }
 
-    /// Has the member sum up its store by resource.
+    /// Asks the member for its store's usage by resource.
     ///
-    /// - Parameter revision: Later writes count as recent.
+    /// - Parameter revision: Writes after this revision count as recent.
     func consoleUsage(root: String, since revision: Int = .max) async throws(ClientError) -> UsageReport? {
         let root = root.utf8.map { "%" + $0.hex(width: 2) }.joined()
         return try await consoleReport("usage?root=\(root)&since=\(revision)", timeout: Self.scanTimeout)

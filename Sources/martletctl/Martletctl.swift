@@ -29,8 +29,8 @@ struct Martletctl: AsyncParsableCommand {
 
     /// Runs the command of the process's arguments and returns its exit code. Prints an error as one line.
     static func runToExitCode() async -> Int32 {
-        // With this signal ignored, a closed pipe, as in `martletctl get ... | head`, is a write error and does not
-        // kill the process.
+        // Ignores SIGPIPE, so that a closed pipe (`martletctl get ... | head`) causes a write error and does not kill
+        // the process.
         signal(SIGPIPE, SIG_IGN)
         let arguments = GlobalOptions.arrange(RawText.commandLine(), environment: Environment.value)
         do {

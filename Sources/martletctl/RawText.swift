@@ -1,8 +1,8 @@
 import IOInterfaces
 
 /// Represents arbitrary bytes as a `String`: the parser takes strings, but keys and values are bytes. A byte that is
-/// not part of valid UTF-8 becomes one of the last 256 code points, which are private. Each byte of such a code point
-/// is converted in the same way, so the conversion is reversible.
+/// not part of valid UTF-8 becomes one of the last 256 code points, which are private. If the input contains such a
+/// code point, each of its bytes is escaped too, so the conversion is reversible.
 enum RawText {
     private static let base: UInt32 = 0x10ff00
 

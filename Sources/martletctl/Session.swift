@@ -100,7 +100,7 @@ extension GlobalOptions {
             keyFile: key.isEmpty ? nil : key)
         tls.applicationProtocols = ["h2"]
         tls.insecureSkipVerify = insecureSkipTLSVerify
-        // A forged record can name any host, so the certificate must be valid for the domain.
+        // A forged SRV record can name any host, so the certificate must be valid for the domain.
         if !discoverySRV.isEmpty, !insecureDiscovery { tls.serverName = discoverySRV }
         return tls
     }

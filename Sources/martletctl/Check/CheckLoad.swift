@@ -9,7 +9,7 @@ import Transport
 
 /// The clients of a check. Each has a connection of its own and one write in flight.
 struct CheckLoad: Sendable {
-    /// The least time limit of a call. Deleting millions of keys takes longer than other commands.
+    /// The minimum time limit of a call. Deleting millions of keys takes longer than other commands.
     private static let patience = TimeAmount.seconds(30)
 
     let configuration: EtcdClient.Configuration
@@ -58,7 +58,7 @@ struct CheckLoad: Sendable {
 
     /// Puts `count` random keys.
     ///
-    /// - Parameter span: the writes are spread evenly over this time, and none begins later. With nil they are made at
+    /// - Parameter span: the writes are spread evenly over this time, and none begins later. If nil, the writes run at
     ///   full speed, until the first error.
     func write(_ count: Int, keyBytes: Int, valueBytes: Int, over span: Duration?) async -> CheckResults {
         let results = NIOLockedValueBox(CheckResults())

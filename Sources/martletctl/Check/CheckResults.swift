@@ -2,7 +2,7 @@ import ToolSupport
 
 /// The latencies and errors of a check's writes.
 struct CheckResults: Sendable {
-    /// The length of the run.
+    /// The duration of the run.
     var seconds = 0.0
     /// The number of failed writes for each error.
     var errors: [String: Int] = [:]

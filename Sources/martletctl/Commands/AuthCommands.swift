@@ -23,7 +23,7 @@ struct AuthEnableCommand: AsyncParsableCommand {
         }
         try await global.session { client in
             do throws(ClientError) { _ = try await client.authEnable() } catch {
-                // As etcdctl does, the first attempt makes `root` an administrator.
+                // Like etcdctl, grants the root role to the user `root` if that role is missing.
                 guard error.message == "etcdserver: root user does not have root role" else { throw error }
                 var role = Etcdserverpb_AuthRoleAddRequest()
                 role.name = "root"

@@ -12,8 +12,8 @@ struct EndpointCommand: AsyncParsableCommand {
         subcommands: [EndpointHealthCommand.self, EndpointStatusCommand.self, EndpointHashKVCommand.self])
 }
 
-/// Runs `body` for all endpoints at once, with a client for each. Results are in the endpoints' order, or with
-/// `asTheyCome` in the order of their arrival.
+/// Runs `body` for all endpoints concurrently, with one client each. Returns the results in endpoint order, or in
+/// completion order if `asTheyCome` is set.
 func forEachEndpoint<Result: Sendable>(
     _ global: GlobalOptions, _ endpoints: [String], asTheyCome: Bool = false,
     _ body: @escaping @Sendable (EtcdClient) async throws(ClientError) -> Result

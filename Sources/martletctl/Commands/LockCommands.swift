@@ -90,7 +90,7 @@ struct ElectCommand: AsyncParsableCommand {
             while true {
                 do {
                     let leaders = if let stream { stream } else { try await client.observe(request) }
-                    // A new stream begins with the current leader, which may have been printed.
+                    // A new stream first reports the current leader, which may have been printed already.
                     for try await leader in leaders where leader.kv != shown {
                         shown = leader.kv
                         var response = Etcdserverpb_RangeResponse()
@@ -191,7 +191,7 @@ private final class HeldLease: Sendable {
     }
 
     private func revoke(_ renewal: Task<Void, Never>) async {
-        // The cluster may be unreachable, and the user must learn of the lost lock at once.
+        // Does not revoke a lost lease: the cluster may be unreachable, and the user must learn of the loss at once.
         if isGone.load(ordering: .relaxed) { return }
         renewal.cancel()
         var request = Etcdserverpb_LeaseRevokeRequest()

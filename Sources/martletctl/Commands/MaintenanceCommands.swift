@@ -93,7 +93,7 @@ struct DefragCommand: AsyncParsableCommand {
         if hasFailed { throw CommandError.failure("") }
     }
 
-    /// Martlet's file shrinks during the call, which gives the progress. etcd's shrinks only at the end.
+    /// Shows progress by the size of the store file. Martlet's file shrinks during the call; etcd's only at the end.
     private func defragment(_ client: EtcdClient) async throws {
         let progress = ProgressDisplay(global)
         defer { progress.end() }

@@ -95,7 +95,7 @@ struct MakeMirrorCommand: AsyncParsableCommand {
 /// Copies the keys of a prefix and their changes to another cluster.
 private actor KeyMirror {
     private static let pageKeys: Int64 = 1000
-    /// The first copy puts small keys together into transactions of up to this size.
+    /// The initial copy batches small keys into transactions of up to this size.
     private static let batchBytesMax = 256 << 10
 
     /// The number of operations that the destination has acknowledged.

@@ -155,7 +155,7 @@ struct RoleRevokePermissionCommand: AsyncParsableCommand {
     }
 }
 
-/// The range of a permission, from a key, an end or none, and the two flags.
+/// Builds a permission's key range from a key, an optional range end, `--prefix` and `--from-key`.
 private func permissionRange(
     _ words: [String], prefix: Bool, fromKey: Bool
 ) throws(CommandError) -> (key: [UInt8], end: [UInt8]) {

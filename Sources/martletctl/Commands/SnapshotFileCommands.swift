@@ -10,7 +10,8 @@ enum SnapshotFormatName: String, CaseIterable, ExpressibleByArgument {
     case martlet, etcd
 }
 
-/// True if the tool was started as `etcdctl` or `etcdutl`. Scripts for those expect etcd's formats and defaults.
+/// True if the tool was started as `etcdctl` or `etcdutl`. Scripts that use these names expect etcd's formats and
+/// defaults.
 var standsInForEtcd: Bool { ["etcdctl", "etcdutl"].contains(ProcessArguments.programPath.split(separator: "/").last) }
 
 /// Turns any error of `body` into the failure of the command.

@@ -8,7 +8,7 @@ import Transport
 import TransportSecurity
 
 struct SnapshotRestoreCommand: ParsableCommand {
-    /// The default increase of the revision: more than a cluster writes between two backups. etcdutl has none.
+    /// The default revision bump, which is more than a cluster writes between two backups. etcdutl's default is 0.
     private static let revisionBump: UInt64 = standsInForEtcd ? 0 : 1_000_000_000
 
     static let configuration = CommandConfiguration(

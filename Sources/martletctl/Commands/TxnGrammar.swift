@@ -143,7 +143,7 @@ enum TxnGrammar {
 
         mutating func skipBlanks() { rest = rest.drop { TxnGrammar.isBlank($0) } }
 
-        /// A quoted text after blanks.
+        /// Skips blanks and reads a quoted string.
         mutating func quoted() -> [UInt8]? {
             skipBlanks()
             guard let literal = GoText.unquote(rest) else { return nil }
@@ -160,7 +160,7 @@ enum TxnGrammar {
             return true
         }
 
-        /// Everything up to the next blank.
+        /// Skips blanks and reads up to the next blank.
         mutating func word() -> String? {
             skipBlanks()
             let word = rest.prefix { !TxnGrammar.isBlank($0) }

@@ -29,7 +29,7 @@ struct WatchArguments: ParsableArguments {
     @Argument(parsing: .postTerminator, help: "A command to run for each event.")
     var command: [String] = []
 
-    /// The request for these arguments. Without a key, key and end come from `ETCDCTL_WATCH_KEY` and
+    /// The request for these arguments. If no key is given, the key and the range end come from `ETCDCTL_WATCH_KEY` and
     /// `ETCDCTL_WATCH_RANGE_END`.
     func request(environment: (String) -> String?) throws(CommandError) -> Etcdserverpb_WatchCreateRequest {
         var words = [key, end].compactMap { $0 }

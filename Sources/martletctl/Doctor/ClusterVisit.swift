@@ -8,7 +8,7 @@ import TransportSecurity
 
 /// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
 struct ClusterVisit {
-    /// A report, and the client that has got it.
+    /// A cluster report and the client that fetched it.
     private struct Sight {
         var cluster: ClusterReport
         var client: EtcdClient

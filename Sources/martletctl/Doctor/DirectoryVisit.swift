@@ -32,7 +32,8 @@ struct DirectoryVisit {
         guard try files.exists(storePath) else {
             throw CommandError.failure("\(directory) is not a data directory of Martlet")
         }
-        // A lock file that belongs to root would keep the server's user out.
+        // Notes which lock files are new, to remove them later. A lock file owned by root would lock out the server's
+        // user.
         let created = try [directory + "/lock", storePath + "-lock"].filter { try !files.exists($0) }
         let lock: any FileLock
         do { lock = try files.lock(directory + "/lock") } catch {
@@ -45,7 +46,7 @@ struct DirectoryVisit {
         }
         do {
             progress.update("opening the store")
-            // LMDB would make a new store of an empty file.
+            // LMDB would initialise an empty file as a new store.
             guard try files.size(storePath) > 0 else { return damagedStore("\(storePath) is empty") }
             let backend = try LMDBBackend.open(path: storePath)
             defer { backend.close() }
@@ -119,13 +120,13 @@ struct DirectoryVisit {
         return verdict
     }
 
-    /// The reason why an intact log does not continue the store.
+    /// Returns why an intact log does not match the store's applied index and term; nil if they match.
     private func mismatch(_ log: WALExamination, _ store: Store) -> String? {
         func number(_ key: Bytes) -> UInt64? { store.meta(key).flatMap(MetaKeys.parseBigEndian) }
         if let cluster = number(MetaKeys.cluster), cluster != log.metadata.clusterID {
             return "it belongs to another cluster than the store"
         }
-        // A start begins the log again behind an installed snapshot.
+        // If the store is a newly installed snapshot, the server resets the log at startup.
         if number(MetaKeys.installed) == store.appliedIndex.rawValue { return nil }
         guard log.lastIndex < store.appliedIndex || log.term ?? store.appliedTerm != store.appliedTerm else {
             return nil

@@ -1,7 +1,7 @@
 import Primitives
 
 /// Go's text formats in etcdctl's output: quoted strings, sizes and hexadecimal numbers. Scripts parse them, so they
-/// are equal to the byte.
+/// must match byte for byte.
 enum GoText {
     /// Formats bytes as a double-quoted literal. Printable Unicode is unchanged; control characters become `\n` or
     /// `\x07`, other unprintable characters `\u2028`, and invalid UTF-8 `\xff`.
@@ -27,7 +27,7 @@ enum GoText {
     /// Formats a string as a double-quoted literal.
     static func quoted(_ string: String) -> String { quoted(Array(string.utf8)) }
 
-    /// Parses a double-quoted literal, which `literal` begins with. Returns nil if it is malformed. `consumed` is its
+    /// Parses the double-quoted literal at the start of `literal`. Returns nil if it is malformed. `consumed` is its
     /// length with both quotes.
     static func unquote(_ literal: ArraySlice<UInt8>) -> (bytes: [UInt8], consumed: Int)? {
         guard literal.first == UInt8(ascii: "\"") else { return nil }
@@ -48,7 +48,7 @@ enum GoText {
         return nil
     }
 
-    /// A size in powers of a thousand with one decimal below ten: `25 kB`, `2.1 GB`.
+    /// Formats a size in decimal units. Numbers below ten get one decimal: `25 kB`, `2.1 GB`.
     static func humanBytes(_ count: UInt64) -> String {
         if count < 10 { return "\(count) B" }
         let units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"]

@@ -6,7 +6,7 @@ import ToolSupport
 
 /// Responses of `etcdserverpb.Auth`.
 extension Printer {
-    /// Prints the response of a change, which consists of a header.
+    /// Prints the response to an auth change. Such a response contains only a header.
     func change(
         _ response: some Message, _ header: Etcdserverpb_ResponseHeader, _ words: String
     ) throws(CommandError) -> [UInt8] {

@@ -72,8 +72,8 @@ extension Printer {
             })
     }
 
-    /// Prints the response of `member add`. The simple format adds the environment for starting the new member, with
-    /// the URLs to advertise as they were given in `advertised`.
+    /// Prints the response of `member add`. The simple format also prints the environment variables for starting the
+    /// new member. `advertised` holds the peer URLs as the user typed them.
     func memberAdd(
         _ response: Etcdserverpb_MemberAddResponse, name: String, advertised: String
     ) throws(CommandError) -> [UInt8] {

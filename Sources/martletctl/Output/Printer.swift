@@ -17,7 +17,6 @@ enum OutputFormat: String, CaseIterable, Sendable {
 ///
 /// The output equals that of etcdctl 3.5.1, except where etcdctl crashes.
 struct Printer: Sendable {
-    /// The selected format.
     var format: OutputFormat
     /// True to print keys and values as `\x2a` in the simple format, and member IDs in hexadecimal in JSON.
     var isHex: Bool
@@ -27,7 +26,7 @@ struct Printer: Sendable {
         self.isHex = isHex
     }
 
-    /// The error for a command without the selected format.
+    /// The error for a command that does not support the selected output format.
     var unsupported: CommandError {
         .badFeature("\(format.rawValue) not supported as output format")
     }
@@ -98,7 +97,7 @@ struct Text {
         line("\"\(name)\" : \(GoText.quoted(value))")
     }
 
-    /// The four fields of a response header.
+    /// Adds the four fields of a response header.
     mutating func header(_ header: Etcdserverpb_ResponseHeader) {
         field("ClusterID", header.clusterID)
         field("MemberID", header.memberID)
@@ -106,7 +105,7 @@ struct Text {
         field("RaftTerm", header.raftTerm)
     }
 
-    /// The six fields of a record, each name after `prefix`.
+    /// Adds the six fields of a record. Each field name starts with `prefix`.
     mutating func record(_ record: Mvccpb_KeyValue, prefix: String = "") {
         field(prefix + "Key", quoted: record.key)
         field(prefix + "CreateRevision", record.createRevision)

@@ -7,7 +7,7 @@ import Synchronization
 import ToolSupport
 
 /// Shows the progress of a long command on stderr: as one line on a terminal, as lines of JSON with `-w json`, and
-/// otherwise not at all. A command that ends quickly shows nothing. Any thread.
+/// otherwise not at all. A command that ends quickly shows nothing. Any thread may use this type.
 final class ProgressDisplay: Sendable {
     private static let delay = TimeAmount.seconds(1)
     private static let barWidth = 20
@@ -45,7 +45,7 @@ final class ProgressDisplay: Sendable {
 
     var transfer: TransferProgress { { self.update($0, done: $1 == 0 && $2 == nil ? nil : $1, total: $2) } }
 
-    /// Writes to stdout without mixing the text into the line.
+    /// Writes to stdout without mixing the text into the progress line.
     func print(_ text: String) {
         state.withLock { state in
             erase(&state)
@@ -53,7 +53,8 @@ final class ProgressDisplay: Sendable {
         }
     }
 
-    /// Asks the server for figures in a task, if they would be shown. The caller cancels the task.
+    /// Starts a task that runs `ask` to get progress figures from the server. Returns nil if no progress is shown. The
+    /// caller cancels the task.
     func observe(_ ask: @escaping @Sendable () async throws -> Void) -> Task<Void, Never>? {
         state.withLock { $0.timer == nil } ? nil : Task { try? await ask() }
     }
@@ -76,7 +77,7 @@ final class ProgressDisplay: Sendable {
             let elapsed = Double((NIODeadline.now() - state.start).nanoseconds) / 1e9
             let remaining = remainingSeconds(done: state.done ?? 0, total: state.total, elapsedSeconds: elapsed)
             if isJSON { return Output.error(Self.json(state, elapsed, remaining)) }
-            // A wrapped line could not be erased.
+            // Cuts the line at the terminal's width, because a wrapped line could not be erased.
             var size = winsize()
             let columns = ioctl(2, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0 ? Int(size.ws_col) : 80
             Output.progress("\r" + Self.line(state, elapsed, remaining).prefix(columns - 1) + "\u{1b}[K")

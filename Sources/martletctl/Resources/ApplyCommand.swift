@@ -25,7 +25,7 @@ struct ApplyCommand: AsyncParsableCommand {
     @Flag(help: "Print the changes, but do not write them.")
     var dryRun = false
 
-    /// An object is merged and written at most this many times if other writes come first.
+    /// The maximum number of attempts to merge and write an object that other clients change concurrently.
     private static let attemptsMax = 10
 
     func run() async throws {

@@ -28,7 +28,7 @@ struct ApplyPlan: Sendable {
     }
 
     private(set) var steps: [Step] = []
-    /// The reasons that forbid any write, one line each.
+    /// The problems of the plan, one line each. Any problem prevents all writes.
     private(set) var refusals: [String] = []
 
     static func name(_ resource: Resource, _ kind: String, _ name: String) -> String {
@@ -161,7 +161,7 @@ struct ApplyPlan: Sendable {
         for field in ["uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink"] {
             metadata[field] = nil
         }
-        // Removes single fields, because an annotation with the value null requests its removal.
+        // Removes only this annotation. Annotations with the value null must stay, because null requests their removal.
         if var annotations = metadata["annotations"]?.object {
             annotations[ThreeWayMerge.annotation] = nil
             metadata["annotations"] = annotations.isEmpty ? nil : .object(annotations)

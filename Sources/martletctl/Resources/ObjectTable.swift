@@ -17,7 +17,7 @@ struct ObjectTable {
         return rows.map { Self.line($0, widths) }.joined()
     }
 
-    /// One line with these minimum widths. The last cell is not padded.
+    /// Formats one row, padding the cells to `widths`. The last cell is not padded.
     static func line(_ cells: [String], _ widths: [Int]) -> String {
         var line = ""
         for (column, cell) in cells.enumerated() {

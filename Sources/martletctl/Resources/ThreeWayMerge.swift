@@ -33,8 +33,8 @@ struct ThreeWayMerge: Sendable {
         self.mergesLists = mergesLists
         isFirst = last == nil
         result = live
-        // Nulls are never stored, so the last manifest has none. Those of the new manifest stay until the merge reaches
-        // them.
+        // Nulls are never stored, so they are dropped from the last manifest. The new manifest keeps its nulls, which
+        // the merge treats as removals.
         result = merge(last: last?.withoutNulls, wanted: wanted, live: live, path: "")
     }
 
@@ -106,8 +106,9 @@ struct ThreeWayMerge: Sendable {
                 result.append(item.withoutNulls)
             }
         }
-        // Elements that others have added stay, after those of the manifest. An element of the last manifest is removed
-        // as a whole, also if others have added fields to it; fields that they have changed are conflicts.
+        // Elements that other clients added are kept, after the manifest's elements. An element that the manifest has
+        // dropped is removed entirely, even if other clients added fields to it. Fields that they changed are
+        // conflicts.
         for item in live {
             guard let name = item[key], element(wanted, name) == nil else { continue }
             if let applied = element(last, name) {

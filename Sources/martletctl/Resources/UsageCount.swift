@@ -10,14 +10,14 @@ import Transport
 struct UsageCount {
     struct Row {
         var keys = 0
-        /// Writes of the live keys since each was created.
+        /// The sum of the versions of the live keys.
         var versions: Int64 = 0
         var keyBytes = 0
         var sampled = 0
         var sampledBytes = 0
         /// The first keys, whose values are read for the estimate.
         var samples: [Data] = []
-        /// Writes and deletes during the counting time.
+        /// The number of puts and deletes during the measuring interval.
         var writes = 0
 
         /// Size of keys and values, bytes. The values' size is an estimate from those that were read.

@@ -10,7 +10,7 @@ struct UsageTable {
     var report = UsageReport()
     /// The prefixes whose bytes are estimates.
     var estimated: Set<String> = []
-    /// False for a table from etcd's API, which does not tell about history and watchers.
+    /// False for a table from etcd's API, which reports neither history nor watchers.
     var isFromConsole = false
 
     /// Prints a table for each interval; 0 iterations means no end.
@@ -33,7 +33,7 @@ struct UsageTable {
         }
     }
 
-    /// - Parameter seconds: The time for counting writes.
+    /// - Parameter seconds: How long to count writes.
     static func read(_ client: EtcdClient, root: String, isExact: Bool, seconds: Double) async throws -> UsageTable {
         if let member: MemberReport = try? await client.consoleReport("member") {
             try await Task.pause(for: .seconds(seconds))

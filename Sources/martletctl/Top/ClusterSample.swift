@@ -6,7 +6,8 @@ struct MemberSample: Sendable {
     var member: Etcdserverpb_Member
     /// Nil when the member did not answer.
     var status: Etcdserverpb_StatusResponse?
-    /// From the member's console, or else from its status and metrics; nil when it did not answer.
+    /// The report from the member's console, or else built from its status and metrics; nil if the member did not
+    /// answer.
     var report: MemberReport?
     var isMartlet = false
     /// The reason why the member did not answer; else empty.

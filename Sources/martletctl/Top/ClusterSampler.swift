@@ -16,7 +16,7 @@ final class ClusterSampler {
     let seed: EtcdClient
     private var members: [Etcdserverpb_Member] = []
     private var clients: [UInt64: (urls: [String], client: EtcdClient)] = [:]
-    /// The last connection failure of each member. It says more than a timeout.
+    /// The last connection failure of each member, which is more informative than a timeout.
     private let reasons = NIOLockedValueBox<[UInt64: String]>([:])
 
     init(_ global: GlobalOptions, answerTimeout: TimeAmount = .seconds(1)) throws(CommandError) {

@@ -6,7 +6,7 @@ import ToolSupport
 import Transport
 
 struct TopCommand: AsyncParsableCommand {
-    /// Number of samples for the distribution of syncs.
+    /// The number of recent samples that the sync latency distribution covers.
     private static let windowSamplesMax = 10
 
     static let configuration = CommandConfiguration(

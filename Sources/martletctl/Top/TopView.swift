@@ -122,7 +122,7 @@ package struct TopView: Sendable {
 
     // MARK: Numbers
 
-    /// `0.42ms`, `12.5ms`, `1280ms`: three digits or more.
+    /// Formats milliseconds with at least three digits: `0.42ms`, `12.5ms`, `1280ms`.
     static func milliseconds(_ value: Double) -> String {
         if value >= 100 { return "\(Int(value.rounded()))ms" }
         return fixedPoint(value, value >= 10 ? 1 : 2) + "ms"
