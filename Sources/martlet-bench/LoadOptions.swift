@@ -6,7 +6,7 @@ import ResourceStore
 import ToolSupport
 import TransportSecurity
 
-/// The defaults that differ between workloads: each workload runs for seconds on a small machine.
+/// The defaults that differ between workloads. They are chosen so that a workload takes seconds on a small machine.
 protocol LoadDefaults {
     static var clients: Int { get }
     static var rate: Double { get }
@@ -164,7 +164,7 @@ struct KeyOptions: ParsableArguments {
         }
     }
 
-    /// `settings` with these keys.
+    /// Returns `settings` with these key options applied.
     func applied(to settings: LoadSettings) -> LoadSettings {
         var settings = settings
         settings.keyDigits = keySize

@@ -31,7 +31,7 @@ extension ServerProcess {
         return usage
     }
 
-    /// The space of all files in the data directory, bytes.
+    /// The disk space of all files in the data directory, in bytes.
     var dataBytes: Int {
         let directory = settings.dataDirectory
         let names = FileManager.default.enumerator(atPath: directory)?.compactMap { $0 as? String } ?? []
@@ -57,7 +57,7 @@ final class ClusterProcesses {
     private(set) var members: [ServerProcess] = []
     private var clients: [Int: EtcdClient] = [:]
 
-    /// Prepares the founders; `start` runs them.
+    /// Prepares the initial members; `start` runs them.
     init(path: String, directory: String, size: Int = 3) throws(CommandError) {
         self.path = path
         self.directory = directory
@@ -72,10 +72,10 @@ final class ClusterProcesses {
 
     private var initialCluster: String { members.map(\.settings.clusterEntry).joined(separator: ",") }
 
-    /// The processes that run.
+    /// The IDs of the running processes.
     var pids: [Int32] { members.filter(\.isRunning).map(\.pid) }
 
-    /// Makes the others reach a member through `link`. Called before `start`.
+    /// Routes the other members' connections to this member through `link`. Call before `start`.
     func route(_ number: Int, through link: SlowLink) {
         members[number].settings.advertisedPeerPort = link.port
         for member in members { member.settings.initialCluster = initialCluster }
@@ -98,7 +98,7 @@ final class ClusterProcesses {
         return member
     }
 
-    /// The number of the leader. Throws when there is none within half a minute.
+    /// Returns the leader's index in `members`. Throws if there is no leader within 30 seconds.
     func leader() async throws(CommandError) -> Int {
         for _ in 0..<600 {
             for (number, member) in members.enumerated() where member.isRunning {
@@ -110,7 +110,7 @@ final class ClusterProcesses {
         throw .failure("\(path): no member leads; the logs are in \(directory)")
     }
 
-    /// A client of one member, whose calls take a second at most.
+    /// A client of one member, with a call timeout of one second.
     func client(_ number: Int) -> EtcdClient {
         if let client = clients[number] { return client }
         let client = members[number].client(timeout: .seconds(1))

@@ -35,7 +35,7 @@ struct ClusterContext {
 
 /// The table of workloads.
 enum ClusterWorkloads {
-    /// Number of times that the leader is killed, at full length.
+    /// The number of times that the leader is killed at scale 1.
     private static let kills = 20
     private static let stallSeconds = 10
     /// Number of keys. With values of 1 KB they make 1 GB.
@@ -120,7 +120,8 @@ enum ClusterWorkloads {
         return try await LightWorkloads.idle(follower, scale: 3 * context.scale)
     }
 
-    /// Member 2 follows behind a relay. The relay runs without a delay too, because it shares the machine's cores.
+    /// Member 2 is a follower behind a relay. The relay is used even without a delay, so that its CPU cost is in every
+    /// run.
     private static func putAtLeader(
         _ context: ClusterContext, delay: TimeAmount
     ) async throws(CommandError) -> [(CompareMetric, Double)] {
@@ -248,7 +249,7 @@ enum ClusterWorkloads {
         ]
     }
 
-    /// Waits until the new member has applied the leader's revision. Returns the time, seconds.
+    /// Waits until the new member has applied the leader's revision. Returns the elapsed time in seconds.
     private static func waitUntilCaughtUp(
         _ cluster: ClusterProcesses, newcomer: Int, leader: Int, since begin: NIODeadline
     ) async throws(CommandError) -> Double {

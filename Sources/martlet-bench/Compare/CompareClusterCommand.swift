@@ -16,7 +16,7 @@ struct CompareClusterCommand: AsyncParsableCommand {
         }
     }
 
-    /// One workload on a fresh cluster.
+    /// Runs one workload on a fresh cluster.
     private func measure(
         _ workload: CompareWorkload<ClusterContext>, isMartlet: Bool
     ) async throws(CommandError) -> [(CompareMetric, Double)] {
@@ -29,7 +29,7 @@ struct CompareClusterCommand: AsyncParsableCommand {
             cluster.clean()
             return figures
         } catch {
-            // The folder stays: its logs show the reason.
+            // Keeps the folder, because its logs explain the failure.
             await cluster.stop()
             throw error
         }

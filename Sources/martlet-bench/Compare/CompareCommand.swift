@@ -20,7 +20,7 @@ struct CompareCommand: AsyncParsableCommand {
         }
     }
 
-    /// One workload on a fresh server.
+    /// Runs one workload on a fresh server.
     private func measure(
         _ workload: CompareWorkload<CompareContext>, isMartlet: Bool, _ samples: SampleObjects?
     ) async throws(CommandError) -> [(CompareMetric, Double)] {
@@ -33,7 +33,7 @@ struct CompareCommand: AsyncParsableCommand {
             await server.discard()
             return figures
         } catch {
-            // The folder stays: its log shows the reason.
+            // Keeps the folder, because its log explains the failure.
             await server.terminate()
             throw error
         }

@@ -73,7 +73,7 @@ struct CompareOptions: ParsableArguments {
                 continue
             }
             for round in 0..<rounds {
-                // Servers alternate, so that slow changes of the machine affect both.
+                // Servers alternate, so that a drift in the machine's speed affects both.
                 for isMartlet in [true, false] {
                     let name = isMartlet ? "martlet" : "etcd"
                     Output.error("\(workload.name), round \(round + 1) of \(rounds): \(name)")

@@ -3,14 +3,14 @@ import ToolSupport
 
 /// The comparison as a table for the terminal, and as JSON.
 extension CompareReport {
-    /// The table for people: medians and ratios.
+    /// A human-readable table of medians and ratios.
     func text() -> String {
         var table = TableWriter(headings: ["WORKLOAD", "FIGURE", "UNIT", "MARTLET", "ETCD", "RATIO"])
         for row in rows { table.append(cells(row)) }
         return table.render() + (notes + failures.map { "FAILED: \($0)" }).map { $0 + "\n" }.joined()
     }
 
-    /// The report for programs, with the values of every round.
+    /// The machine-readable report, with the values of every round.
     var json: JSONValue {
         [
             "martlet": .string(martletPath), "etcd": .string(etcdPath), "rounds": .integer(Int64(rounds)),

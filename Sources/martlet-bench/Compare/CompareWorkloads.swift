@@ -110,7 +110,7 @@ enum CompareWorkloads {
         }
     }
 
-    /// A workload with the figures of one report.
+    /// Makes a workload whose figures come from a single `BenchReport`.
     private static func simple(
         _ name: String, _ summary: String,
         _ run: @escaping @Sendable (CompareContext) async throws(CommandError) -> BenchReport

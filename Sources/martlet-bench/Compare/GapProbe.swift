@@ -18,7 +18,7 @@ struct GapProbe: Sendable {
 
     init(_ servers: [ServerProcess]) { clients = servers.map { $0.client(timeout: Self.patience) } }
 
-    /// Connects to every endpoint by a write.
+    /// Opens the connection to every endpoint by sending one write.
     func warmUp() async throws(CommandError) {
         for client in clients {
             do throws(ClientError) { _ = try await client.put(Self.request) } catch {
@@ -27,7 +27,7 @@ struct GapProbe: Sendable {
         }
     }
 
-    /// The time until the first answer to a write that starts after this call, seconds.
+    /// Sends new writes and returns the time until the first answer, in seconds.
     func firstWrite(within limitSeconds: Int64) async throws(CommandError) -> Double {
         let begin = NIODeadline.now()
         let limit = begin + .seconds(limitSeconds)
@@ -133,7 +133,7 @@ final class PacedWriter: Sendable {
             let took = UInt64(max(0, (NIODeadline.now() - due).nanoseconds))
             state.withLockedValue { $0.histogram.add(took) }
         } catch {
-            // Writes that are cancelled at the end of the measurement are no failures.
+            // Writes that are cancelled at the end of the measurement do not count as failures.
             if error.code != .cancelled { state.withLockedValue { $0.failures.append(error.message) } }
         }
     }

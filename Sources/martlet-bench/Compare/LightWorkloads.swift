@@ -6,7 +6,7 @@ import ToolSupport
 /// Workloads that leave a server idle for most of the time.
 enum LightWorkloads {
     static let apiServerSummary = "Kubernetes mix at 500 calls/s, a connection and a watch for each of 60 resources"
-    /// Every sleep of a thread counts, also those inside `fdatasync`.
+    /// Counts every sleep of a thread, including sleeps inside `fdatasync`.
     private static let sleeps = CompareMetric(name: "thread sleeps per call", unit: "1", isBetterLower: true)
 
     static func apiServer(
@@ -55,7 +55,7 @@ enum LightWorkloads {
         return figures + [(sleeps, Double(use.after.sleeps - use.before.sleeps) / Double(max(1, report.result.calls)))]
     }
 
-    /// The disk's part of a put: a small write into written blocks of a file, and its sync.
+    /// Measures the disk's share of a put's latency: a small overwrite in a file, followed by a sync.
     private static func bareSyncMilliseconds(in folder: String) throws(CommandError) -> Double {
         let (count, size, path) = (1000, 384, folder + "/sync")
         let file = open(path, O_CREAT | O_RDWR | O_CLOEXEC, 0o600)

@@ -6,7 +6,7 @@ import ServerProcesses
 import SwiftProtobuf
 import ToolSupport
 
-/// One call that changes many keys, and the time for which another client's writes wait meanwhile.
+/// A call that changes many keys. The benchmark measures how long the call delays another client's writes.
 enum LongOperation: String, CaseIterable {
     case delete, revoke, compact
 
@@ -21,7 +21,8 @@ enum LongOperation: String, CaseIterable {
         }
     }
 
-    /// Prepares the store and runs the operation. The writes count from the call until a second after its answer.
+    /// Prepares the store and runs the operation. Measures the other client's writes from the start of the call until
+    /// one second after its answer.
     func measure(
         _ server: ServerProcess, _ target: BenchTarget, scale: Double
     ) async throws(CommandError) -> [(CompareMetric, Double)] {

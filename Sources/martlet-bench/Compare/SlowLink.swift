@@ -2,7 +2,7 @@ import NIOCore
 import NIOPosix
 import ToolSupport
 
-/// A TCP relay on loopback that delays all bytes, like a long line with unlimited bandwidth.
+/// A TCP relay on loopback that delays all bytes, like a long-distance link with unlimited bandwidth.
 struct SlowLink {
     private let listener: any Channel
 
@@ -23,7 +23,7 @@ struct SlowLink {
 
     var port: Int? { listener.localAddress?.port }
 
-    /// Stops listening. Open connections end with their other ends.
+    /// Stops listening. A relayed connection stays open until one of its peers closes it.
     func close() { listener.close(promise: nil) }
 }
 

@@ -3,7 +3,7 @@ import Glibc
 import ServerProcesses
 import ToolSupport
 
-/// A file system in a file for a member's data. While it is frozen, its writes and syncs wait; other disks are not
+/// A loop-mounted file system for a member's data. While it is frozen, its writes and syncs wait; other disks are not
 /// affected. Needs root. Owner: one task.
 final class StallingDisk {
     private static let bytes: off_t = 2 << 30

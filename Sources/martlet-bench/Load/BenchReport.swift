@@ -7,10 +7,11 @@ import ToolSupport
 struct ServerUse: Sendable {
     /// Processor time, user and system, microseconds.
     var cpuMicroseconds: Double
-    /// Memory before and after the run, bytes.
+    /// The server's usage before the run.
     var before: ProcessUsage
+    /// The server's usage after the run.
     var after: ProcessUsage
-    /// Peak memory during the run, bytes; without samples, the larger one of the values before and after.
+    /// Peak resident memory during the run, in bytes. Without samples, this is the maximum of `before` and `after`.
     var residentPeakBytes: Int
     var anonymousPeakBytes: Int
 
@@ -63,7 +64,7 @@ struct BenchReport: Sendable {
         100_000_000, 200_000_000, 500_000_000, 1_000_000_000, 2_000_000_000,
     ]
 
-    /// The report for people.
+    /// The human-readable report.
     func text() -> String {
         var lines: [String] = []
         let parameterText = parameters.map { "\($0.name)=\($0.value)" }.joined(separator: " ")
@@ -134,7 +135,7 @@ struct BenchReport: Sendable {
 
     // MARK: JSON
 
-    /// The report for programs. Times are in microseconds, memory in bytes.
+    /// The machine-readable report. Times are in microseconds, memory in bytes.
     var json: JSONValue {
         var report: JSONValue = [
             "workload": .string(workload), "calls": .integer(Int64(result.calls)),

@@ -1,5 +1,5 @@
-/// A histogram of durations. Values below 128 ns are exact; above, each power of two has 64 buckets, so that a
-/// percentile is at most 1.6 % too high. Owner: one thread; merge the histograms of several.
+/// A histogram of durations. Values below 128 ns are exact; above that, each power of two has 64 buckets, so that a
+/// percentile is at most 1.6 % too high. Owner: one thread; use `merge` to combine the histograms of several threads.
 struct Histogram: Sendable {
     private static let exactBits = 7
     private static let exactCount = 1 << exactBits
@@ -55,7 +55,7 @@ struct Histogram: Sendable {
     }
 
     /// Counts the values below the first bound, between neighbouring bounds (ns, ascending), and from the last bound
-    /// on. A value counts by the end of its bucket.
+    /// on. Each value is rounded up to the end of its bucket.
     func counts(between bounds: [UInt64]) -> [UInt64] {
         var counts = [UInt64](repeating: 0, count: bounds.count + 1)
         var position = 0

@@ -10,7 +10,7 @@ struct KeySpace: Sendable {
 
     /// Number of different keys.
     let count: Int
-    /// Digits behind the prefix.
+    /// The number of digits after the prefix.
     let digits: Int
     private let isSequential: Bool
     private var generator: PRNG

@@ -6,17 +6,16 @@ import TransportSecurity
 
 /// The server of a benchmark, and the connections to it.
 struct BenchTarget: Sendable {
-    /// The connections use these in turn.
+    /// Connections are assigned to these endpoints round-robin.
     var endpoints: [Endpoint]
     var tls: TLSConfiguration?
     /// Number of connections.
     var connections: Int = 10
-    /// Event loops of the load generator. One makes more than 100,000 calls a second; a second one takes CPU time from
-    /// a server on the same machine.
+    /// The number of event loops of the load generator. One loop makes more than 100,000 calls per second. A second
+    /// loop would take CPU time from a server on the same machine.
     var loops: Int = 1
     /// The server's processes, for CPU time and memory; empty for a server on another machine.
     var serverPIDs: [Int32] = []
-    /// The progress display.
     var progress = Progress.none
 
     /// The usage of the server's processes; nil without processes.

@@ -4,7 +4,6 @@ import Transport
 
 /// A call of a workload.
 struct LoadCall {
-    /// The method.
     var path: RPCPath
     /// The encoded request.
     var message: [UInt8]
@@ -12,7 +11,7 @@ struct LoadCall {
     var operation: Int
     /// Data of the workload, returned with the response.
     var token: Int = 0
-    /// The number of the connection, modulo their count; nil for any.
+    /// The index of the connection to use, modulo the number of connections; nil for any connection.
     var connection: Int?
 }
 
@@ -21,7 +20,7 @@ protocol LoadSource: AnyObject {
     /// The names of the kinds of operation. Latencies are reported for each.
     var operations: [String] { get }
 
-    /// The next call; nil if there is none now. Completed calls may make further ones possible.
+    /// Returns the next call, or nil if none is ready. More calls may become ready when others complete.
     func next() -> LoadCall?
 
     /// Checks the response to `call`. Returns the error, or nil if the response is right.
@@ -39,12 +38,12 @@ extension LoadSource {
 struct LoadPlan: Sendable {
     /// Calls in flight on each connection.
     var clientsPerConnection: Int
-    /// Limit of calls; nil for none.
+    /// The maximum number of calls; nil for no limit.
     var total: Int?
-    /// Limit of time; nil for none.
+    /// The maximum duration; nil for no limit.
     var duration: TimeAmount?
     /// Calls per second at equal intervals; 0 for no limit. With a rate, latency counts from the planned start of a
-    /// call, so that a stalled server is charged for all calls of that time.
+    /// call, so a stall of the server adds latency to every call that was due during the stall.
     var rate: Double = 0
 }
 
@@ -86,8 +85,9 @@ final class LoadLoop {
     private var result: LoadResult
     private let promise: EventLoopPromise<LoadResult>
     private let onCall: (Int) -> Void
-    /// Completed calls since the last call of `onCall`, and its time.
+    /// The number of calls completed since `onCall` was last invoked.
     private var unreported = 0
+    /// The time when `onCall` was last invoked.
     private var reported = NIODeadline.now()
 
     /// `onCall` receives the number of completed calls, after every 1,000 calls and at least ten times a second.
@@ -134,7 +134,7 @@ final class LoadLoop {
                 start = nextDue
             }
             guard let call = source.next() else {
-                // No call in flight can make further calls possible, so the workload is complete.
+                // If the source has no next call and no call is in flight, the workload is complete.
                 if inFlight == 0 { remaining = 0 }
                 break
             }

@@ -11,7 +11,7 @@ struct LoadSettings: Sendable {
     var warmUp = TimeAmount.seconds(1)
     /// Calls per second; 0 for no limit.
     var rate = 0.0
-    /// Digits of each key behind its prefix.
+    /// The number of digits after each key's prefix.
     var keyDigits = 8
     /// Number of different keys.
     var keyCount = 100_000
@@ -22,10 +22,10 @@ struct LoadSettings: Sendable {
     /// Seed of all random choices.
     var seed: UInt64 = 1
 
-    /// The measured part.
+    /// The plan for the measured part of the run.
     var plan: LoadPlan { LoadPlan(clientsPerConnection: clients, total: total, duration: duration, rate: rate) }
 
-    /// The part before it.
+    /// The plan for the warm-up.
     var warmUpPlan: LoadPlan { LoadPlan(clientsPerConnection: clients, total: nil, duration: warmUp, rate: rate) }
 
     /// The keys of one event loop. Loops draw different keys.

@@ -4,7 +4,7 @@ import Foundation
 struct ProcessUsage: Sendable, Equatable {
     /// Processor time in user and system mode since the process began, microseconds.
     var cpuMicroseconds: Double
-    /// Voluntary context switches of the living threads. Each is a sleep, which a wake-up ends.
+    /// The number of voluntary context switches (sleeps) of the threads that still exist.
     var sleeps: Int
     /// Resident memory, bytes. It includes pages of mapped files.
     var residentBytes: Int

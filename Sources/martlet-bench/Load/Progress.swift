@@ -32,7 +32,7 @@ struct Progress: Sendable {
 
     private let state: State?
 
-    /// Without a form, all methods do nothing.
+    /// If `form` is nil, all methods do nothing.
     private init(_ form: Form?) { state = form.map(State.init) }
 
     /// Shows nothing.

@@ -1,6 +1,6 @@
 import Wire
 
-/// Reads the checked parts of responses without copying.
+/// Reads the response fields that the workloads check, without copying.
 enum ReplyReader {
     /// The checked parts of a `RangeResponse`.
     struct RangeReply {
@@ -16,7 +16,7 @@ enum ReplyReader {
     struct TxnReply {
         var revision: Int64 = 0
         var succeeded = false
-        /// The rows of the first range among the operations; -1 when there is none.
+        /// The number of rows in the transaction's first range response; -1 if there is none.
         var rows = -1
         /// The mod revision of that range's first row; 0 when there is none.
         var firstModRevision: Int64 = 0

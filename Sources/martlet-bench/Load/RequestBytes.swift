@@ -11,7 +11,7 @@ enum RequestBytes {
         return bytes
     }
 
-    /// A `RangeRequest`. `limit` and `revision` 0 as in the protocol.
+    /// A `RangeRequest`. A `limit` of 0 means no limit, and a `revision` of 0 means the current revision.
     static func range(
         key: [UInt8], end: [UInt8] = [], limit: Int = 0, revision: Int64 = 0, isSerializable: Bool = false,
         isCountOnly: Bool = false

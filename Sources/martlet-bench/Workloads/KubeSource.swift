@@ -56,7 +56,7 @@ final class KubeSource: LoadSource {
     let operations = Operation.allCases.map(\.name)
     private static let pageRows = 500
     private static let valueBytes = 1024..<10_240
-    /// Shares in percent. The rest are creations and deletions in equal parts.
+    /// The shares of the operations, in percent. The remainder is split equally between creations and deletions.
     private static let updatePercent = 60
     private static let stalePercent = 2
     private static let getPercent = 8
@@ -70,7 +70,7 @@ final class KubeSource: LoadSource {
     private var values: ValuePool
     private let samples: SampleObjects?
     private var objects: [[Object]] = KubeSource.prefixes.map { _ in [] }
-    /// Free places in `objects`.
+    /// The indexes of unused slots in `objects`.
     private var free: [[Int]] = KubeSource.prefixes.map { _ in [] }
     private var nextNumber = 0
     private var pages: [Int: Page] = [:]
@@ -195,7 +195,8 @@ final class KubeSource: LoadSource {
         return call(RPCPath(.txn), message, .create, prefix: prefix, slot: slot)
     }
 
-    /// An operation on an existing object without a call in flight; a creation if there is none.
+    /// Returns `operation` for an existing object that has no call in flight. Returns a creation if no such object is
+    /// found.
     private func write(_ operation: Operation, _ prefix: Int) -> LoadCall {
         let all = objects[prefix]
         for _ in 0..<8 where !all.isEmpty {

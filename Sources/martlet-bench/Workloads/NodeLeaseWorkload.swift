@@ -58,7 +58,7 @@ struct NodeLeaseWorkload {
                 guard NIODeadline.now() < end + .minutes(5) else { throw .failure("the watch has lost events") }
                 try? await Task.sleep(for: .milliseconds(10))
             }
-            // An update counts when the watch has it too.
+            // An update is complete only when the watch has delivered it, so the wait counts as run time.
             report.seconds += Double((NIODeadline.now() - end).nanoseconds) / 1e9
             return report
         }

@@ -3,8 +3,8 @@ import Foundation
 import ResourceStore
 import ToolSupport
 
-/// Keys and values for `KubeSource` from manifests. Each object has its own name, namespace and uid. An annotation
-/// fills it up to the drawn size.
+/// Keys and values for `KubeSource` from manifests. Each object has its own name, namespace and uid. An annotation pads
+/// the object to a randomly chosen size.
 struct SampleObjects: Sendable {
     /// An object, split at the places where its copies differ.
     private struct Template: Sendable {
@@ -14,11 +14,10 @@ struct SampleObjects: Sendable {
         /// The namespace without its number; nil for objects without a namespace.
         let namespace: [UInt8]?
         let name: [UInt8]
-        /// The texts before the number of the name, before the number of the namespace, before the uid, and before the
-        /// filling.
+        /// The fixed texts that precede the name's number, the namespace's number, the uid and the padding.
         var parts: [[UInt8]]
         let rest: [UInt8]
-        /// Size of a value without its filling, bytes.
+        /// The size of a value without its padding, in bytes.
         let bytes: Int
     }
 
@@ -28,7 +27,7 @@ struct SampleObjects: Sendable {
     private static let namespaceDigits = 2
     private static let namespaces = 20
     private static let uidBytes = 36
-    /// Minimum size of the filling, bytes. The filling makes each update different.
+    /// The minimum size of the padding, in bytes. The padding makes each update different.
     private static let fillingBytesMin = 16
 
     /// The folder of the manifests.
@@ -37,8 +36,8 @@ struct SampleObjects: Sendable {
     /// The objects for each prefix.
     private let templates: [[Template]]
 
-    /// Reads the manifests of a folder. A prefix gets the objects of its own kind. Prefixes of other custom resources
-    /// get the custom objects, and all others get all objects.
+    /// Reads the manifests of a folder. A prefix gets the objects of its own kind. If there are none, a custom
+    /// resource's prefix gets the custom objects, and any other prefix gets all objects.
     init(folder: String, prefixes: [String], root: String = "/registry/") throws(CommandError) {
         let objects = try Manifests.read([folder], standardInput: { [] })
         var resolver = try KindResolver(override: nil)
@@ -76,7 +75,7 @@ struct SampleObjects: Sendable {
         return key
     }
 
-    /// The value of an object, filled up to `size` bytes.
+    /// The value of an object, padded to `size` bytes.
     func value(index: Int, number: Int, size: Int, filling: inout ValuePool) -> [UInt8] {
         let template = template(index, number)
         var value: [UInt8] = []
@@ -96,11 +95,11 @@ struct SampleObjects: Sendable {
 
     private func template(_ index: Int, _ number: Int) -> Template {
         let own = templates[index]
-        // The numbers of a prefix have a pattern, which the middle bits of the product do not have.
+        // Hashes the number, because the object numbers within one prefix follow a regular pattern.
         return own[(number &* 0x9e37_79b9 >> 16 & 0xffff) % own.count]
     }
 
-    /// The lowest decimal digits of a number.
+    /// Appends the lowest `digits` decimal digits of a number.
     private static func append(_ number: Int, digits: Int, to bytes: inout [UInt8]) {
         let end = bytes.count + digits
         bytes.append(contentsOf: repeatElement(UInt8(ascii: "0"), count: digits))

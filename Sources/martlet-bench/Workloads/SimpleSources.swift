@@ -122,7 +122,7 @@ final class FillSource: LoadSource {
     private var numbers: Range<Int>
     private let lease: Int64
 
-    /// A key is `prefix` and a number of `numbers` with eight digits.
+    /// Each key is `prefix` followed by a number from `numbers`, written with eight digits.
     init(prefix: [UInt8], numbers: Range<Int>, valueBytes: Int, lease: Int64 = 0, seed: UInt64) {
         self.lease = lease
         self.prefix = prefix

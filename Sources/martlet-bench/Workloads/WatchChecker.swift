@@ -10,8 +10,7 @@ final class WatchChecker {
     /// True if the stream has ended, which is a violation during a run.
     private(set) var isEnded = false
     private let name: String
-    /// The mod revision of each key's last event. The dictionary's keys are the numbers in the last eight bytes of the
-    /// keys.
+    /// The mod revision of each key's last event, indexed by the number in the key's last eight bytes.
     private var lastRevisions: [UInt64: Int64] = [:]
 
     init(name: String) { self.name = name }

@@ -14,7 +14,8 @@ struct WatchWorkload: Sendable {
     var streams: Int
     var withPrevious: Bool
     var valueBytes: Int
-    /// If set, each watcher has one of so many keys instead of the whole prefix. Divides `watchers`.
+    /// If set, the number of keys. Each watcher then watches one key instead of the whole prefix. Must divide
+    /// `watchers`.
     var keys: Int?
 
     private var eventsPerPut: Int { watchers / (keys ?? 1) }
@@ -120,7 +121,7 @@ struct WatchWorkload: Sendable {
             progress.begin("waiting for the last events")
             let seen = await settle(counters, expected: puts * eventsPerPut)
             if let use = report.server, let after = target.serverUsage() {
-                // The server sends events until after the last put was acknowledged.
+                // The server still sends events after it has acknowledged the last put, so its usage is read again.
                 report.server = ServerUse(before: use.before, after: after)
             }
             if keys != nil, let unwatched, let watched {
