@@ -2,7 +2,7 @@ import Glibc
 import Synchronization
 import Transport
 
-/// The signal that was received; 0 for none. Outside of the type, because a signal handler can use only such variables.
+/// The signal that was received; 0 for none. This is a global, because a signal handler cannot capture context.
 private let signalNumber = Atomic<Int32>(0)
 
 /// SIGINT and SIGTERM. The first signal ends the command's work, so that the command can clean up; the second ends the

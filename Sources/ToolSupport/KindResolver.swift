@@ -1,7 +1,7 @@
 package import ResourceStore
 
-/// Finds the resource for a kind or for a user's word: among the built-in kinds, the custom resource definitions of
-/// manifests and store, or by the rules of English plurals.
+/// Finds the resource for a kind or for a name that the user typed. Searches the built-in kinds and the custom resource
+/// definitions in the manifests and the store. Falls back to the English plural of the kind.
 package struct KindResolver: Sendable {
     /// A custom resource, from its definition.
     package struct Custom: Sendable {
@@ -69,7 +69,7 @@ package struct KindResolver: Sendable {
         return Resource(apiVersion: object.apiVersion, kind: object.kind)
     }
 
-    /// The resource for a user's word: plural, singular or short name, or `PLURAL.GROUP`.
+    /// The resource for a name that the user typed: plural, singular or short name, or `PLURAL.GROUP`.
     package func resource(named word: String) throws(CommandError) -> Resource {
         if let override { return override }
         if let known = KubernetesKinds.kind(named: word) { return known.resource }

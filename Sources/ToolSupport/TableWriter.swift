@@ -45,8 +45,8 @@ package struct TableWriter {
 
     private static func blanks(_ count: Int) -> String { String(repeating: " ", count: max(0, count)) }
 
-    /// Wraps a cell of more than 30 columns between words, so that its lines have similar lengths: the sum of the
-    /// squares of their unused columns is least, not counting the last line. A blank at the end of the cell is kept.
+    /// Wraps a cell of more than 30 columns between words, so that its lines have similar lengths. Minimises the sum of
+    /// the squared unused widths of all lines except the last. A blank at the end of the cell is kept.
     private static func wrap(_ cell: String) -> [String] {
         guard cell.unicodeScalars.count > wrapColumns else { return [cell] }
         let words = cell.split(separator: " ").map(String.init)
