@@ -4,8 +4,8 @@ import Synchronization
 /// Ports of 127.0.0.1 that nothing listens on. They are below the range from which the kernel takes ports of outgoing
 /// connections, so that a server finds its port free when it starts again.
 ///
-/// No two callers get the same port, in this process or in another one: a process takes ports in blocks, and holds each
-/// block by a socket until it ends.
+/// No two callers get the same port, in this process or in another one: a process reserves ports in blocks, and locks
+/// each block with a socket until the process exits.
 package enum FreePorts {
     private static let range = 20_000..<32_000
     private static let blockSize = 100
@@ -29,7 +29,8 @@ package enum FreePorts {
         for start in stride(from: range.lowerBound, to: range.upperBound, by: blockSize).shuffled() {
             let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
             guard descriptor >= 0 else { break }
-            // An abstract name: it belongs to the network namespace, as ports do, and goes with the socket.
+            // Uses an abstract socket name. Like a port, the name belongs to the network namespace and is released when
+            // the socket closes.
             var address = sockaddr_un()
             address.sun_family = sa_family_t(AF_UNIX)
             let name = Array("\0martlet-ports-\(start)".utf8)

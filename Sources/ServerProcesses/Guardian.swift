@@ -29,7 +29,7 @@ package final class Guardian: Sendable {
 
     package init() {
         var ends: [Int32] = [0, 0]
-        // Close-on-exec from the start: a process that another thread starts now would keep the pipe open.
+        // Sets close-on-exec at creation. Otherwise a process that another thread spawns now would keep the pipe open.
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         let made = socketpair(AF_UNIX, kind, 0, &ends)
         guard made == 0 else { fatalError("no pair of sockets: \(String(cString: strerror(errno)))") }

@@ -22,7 +22,7 @@ package final class ServerProcess: Sendable {
     package struct Settings: Sendable {
         /// The command that etcd's flags are appended to.
         package var command: [String]
-        /// The folder of the log, which is appended to. Created when it is missing.
+        /// The folder of the server's log file, which every launch appends to. A missing folder is created.
         package var folder: String
         /// The server's `--data-dir`.
         package var dataDirectory: String
@@ -95,7 +95,7 @@ package final class ServerProcess: Sendable {
         set { box.withLock { $0 = newValue } }
     }
 
-    /// The process; 0 before the first launch.
+    /// The process ID; 0 before the first launch.
     package var pid: pid_t { child.withLock { $0?.pid ?? 0 } }
 
     package var isRunning: Bool { child.withLock { $0.map { $0.exitStatus == nil } ?? false } }
