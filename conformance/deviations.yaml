@@ -1,6 +1,6 @@
-# Differences from the documented behaviour that are known and meant, or, for released versions of etcd, known bugs.
-# A map from a server's name to a list of cases and reasons; a case may end in *. With `failure`, only a message that
-# contains it is the difference that is meant. `--deviations FILE --server NAME`.
+# Intended differences from the documented behaviour, and known bugs of released etcd versions. Maps a server's name to
+# a list of cases and reasons; a case ID may end in *. If `failure` is set, the entry covers only failures whose message
+# contains that text. Use with `--deviations FILE --server NAME`.
 martlet: []
 etcd-3.5.1:
   - case: auth/denials[nested]
@@ -31,8 +31,8 @@ etcd-3.5.1:
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
   - case: kubernetes/etcd-15220-progress-while-unsynced
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
-# Tests of etcd v3.7.1 itself (tests/common, tests/e2e) that fail with Martlet as the `etcd` binary, because their subject
-# does not exist here.
+# Tests of etcd v3.7.1 itself (tests/common, tests/e2e) that fail with Martlet as the `etcd` binary, because Martlet
+# lacks the feature that they test.
 martlet-in-etcd-tests:
   - case: TestAuthority
     reason: The test reads the debug output of Go's HTTP/2 library (GODEBUG=http2debug=2) in the server's log.

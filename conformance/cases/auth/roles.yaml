@@ -1,4 +1,4 @@
-# The reach of a role, and changes of it. Source: https://etcd.io/docs/v3.6/op-guide/authentication/rbac/.
+# The keys that a role covers, and changes to a role. Source: https://etcd.io/docs/v3.6/op-guide/authentication/rbac/.
 area: auth
 level: "3.5"
 needs: fresh

@@ -1,4 +1,4 @@
-# Codes and texts. Clients compare the texts to the letter. Source: etcd api/v3rpc/rpctypes/error.go.
+# Error codes and messages. Clients compare the messages exactly. Source: etcd api/v3rpc/rpctypes/error.go.
 area: errors
 level: "3.4"
 cases:

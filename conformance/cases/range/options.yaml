@@ -109,7 +109,7 @@ cases:
       - {row: version-descend, order: DESCEND, target: VERSION, found: [{key: b}, {key: d}, {key: c}, {key: a}]}
       - {row: create-none-is-ascend, order: NONE, target: CREATE, found: [{key: d}, {key: b}, {key: a}, {key: c}]}
     steps:
-      # Created d b a c; versions a1 c2 d3 b4; modified a d c b; values c a b d.
+      # Order by creation: d b a c. By version: a c d b. By modification: a d c b. By value: c a b d.
       - put: {d: "9"}
       - put: {b: "9"}
       - put: {a: "2"}

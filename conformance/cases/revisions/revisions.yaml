@@ -1,4 +1,4 @@
-# Reads of the past, and compaction. Sources: [data model] https://etcd.io/docs/v3.6/learning/data_model/;
+# Reads at past revisions, and compaction. Sources: [data model] https://etcd.io/docs/v3.6/learning/data_model/;
 # [rpc.proto, KV.Compact]; https://etcd.io/docs/v3.6/op-guide/maintenance/#history-compaction.
 area: revisions
 level: "3.4"

@@ -68,8 +68,7 @@ enum ClusterCases {
         },
     ]
 
-    /// The leaders that the endpoints report, and the members' IDs. Asks again for a while if the leader is just
-    /// changing.
+    /// The leaders that the endpoints report, and the members' IDs. Retries for a while during a leader change.
     private static func settledLead(_ context: CaseContext) async throws -> (leaders: Set<UInt64>, members: Set<UInt64>)
     {
         let deadline = ContinuousClock.now + Duration.seconds(5).patient

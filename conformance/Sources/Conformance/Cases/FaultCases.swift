@@ -155,7 +155,7 @@ enum FaultCases {
         }
     }
 
-    /// Repeats a write until it succeeds or the run's patience is over.
+    /// Repeats a write until it succeeds or the time limit (see `Patience`) expires.
     private static func eventually(_ write: () async throws -> Int64) async throws -> Int64 {
         let deadline = ContinuousClock.now + Duration.seconds(10).patient
         while true {

@@ -4,9 +4,9 @@ import Foundation
 ///
 /// File format (YAML): a map with `area` and `cases`, and defaults for all its cases (`level`, `needs`, `doc`). A case
 /// is a map:
-/// - `name`: short, of words joined by hyphens; with the area it is the case's identity;
-/// - `doc`: the behaviour that is checked, and after a colon-free dash or in brackets its source;
-/// - `level`, `until`: the API level since which, and the last at which, it holds;
+/// - `name`: a few words joined by hyphens; area and name together identify the case;
+/// - `doc`: the behaviour that is checked, followed by its source after a dash or in brackets;
+/// - `level`, `until`: the first and the last API level that the case applies to;
 /// - `needs`, `flags`, `required`, `timeout` (seconds): see `Case`;
 /// - `vars`: variables; `rows`: a list of maps of variables, each of which makes a case of its own (`row` names it);
 /// - `steps`: see `Step`.

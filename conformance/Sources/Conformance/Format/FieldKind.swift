@@ -15,7 +15,7 @@ enum FieldKind {
         }
     }
 
-    /// By field, the name of the enumerator with the value 0, which JSON leaves out.
+    /// Maps each enum field to the name of its zero value, which JSON omits.
     static let zeroNames: [String: String] = [
         "type": "PUT", "alarm": "NONE", "action": "GET", "sort_order": "NONE", "sort_target": "KEY", "result": "EQUAL",
         "target": "VERSION", "status": "UNKNOWN", "permType": "READ",

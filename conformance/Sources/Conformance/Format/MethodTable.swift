@@ -20,7 +20,7 @@ package struct Method: Sendable {
         }
     }
 
-    /// Decodes a response as a tree, in which bytes fields have bytes.
+    /// Decodes a response as a tree, with bytes fields decoded from base64.
     package func decode(_ message: [UInt8]) throws -> Value { try decodeMessage(message) }
 
     /// The method that a case file calls `name`.

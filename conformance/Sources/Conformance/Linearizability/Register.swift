@@ -75,7 +75,8 @@ package struct RegisterChecker {
         configuration.done[index / 64] & (1 << UInt64(index % 64)) != 0
     }
 
-    /// The possible values after the operation; none if it cannot have happened on `value`.
+    /// Returns the values that the register may hold after the operation; empty if the operation is impossible on
+    /// `value`.
     private static func effects(_ operation: RegisterOperation, _ value: String?) -> [String?] {
         switch operation.kind {
         case .read(let seen): return operation.end == nil || seen == value ? [value] : []

@@ -2,7 +2,7 @@
 package struct Matrix {
     private let columns: [(name: String, report: RunReport)]
 
-    /// There is at least one column. The names are the headings.
+    /// `columns` must not be empty. The names become the headings.
     package init(_ columns: [(name: String, report: RunReport)]) { self.columns = columns }
 
     /// Shortens a text and escapes it for a cell of a Markdown table.

@@ -199,7 +199,7 @@ package struct WatchReader: Sendable {
         try await stream.send(try request.serializedBytes())
     }
 
-    /// Not inlined: in a loop that is unrolled it crashes the optimiser of Swift 6.3 in release builds.
+    /// Not inlined, because inlining into an unrolled loop crashes the Swift 6.3 optimiser in release builds.
     @inline(never)
     package func requestProgress() async throws {
         var request = Etcdserverpb_WatchRequest()

@@ -49,8 +49,7 @@ package final class MessageStream: Sendable {
         }
     }
 
-    /// The next item; nil after `limit` or if the task was cancelled. After the end of the call every further item is
-    /// its end.
+    /// The next item; nil after `limit` or if the task was cancelled. Once the call has ended, always returns `.end`.
     package func next(within limit: Duration) async -> Item? {
         let deadline = ContinuousClock.now + limit
         while true {

@@ -20,7 +20,7 @@ package struct RunOptions: Sendable {
     package var level: Level?
     /// The areas to run; empty for all.
     package var areas: Set<String> = []
-    /// Texts of which the ID of a case must contain one; empty for all cases.
+    /// A case runs only if its ID contains one of these strings. An empty list selects all cases.
     package var filters: [String] = []
     /// True to leave out the cases that need a private server.
     package var isSharedOnly = false
@@ -137,7 +137,7 @@ package final class Runner {
             outcome = await judge(item, context)
             if case .failed = outcome, item.needs.contains(.private) { await context.disarm() }
             await context.cleanUp()
-            // A case that may have stopped its server does not leave it to the next case.
+            // The case may have stopped its server, so the next case must not reuse that server.
             if item.needs.contains(.fresh) || item.needs.contains(.process) { await endOwn() }
         } catch let skip as CaseSkip {
             outcome = .skipped(skip.description)

@@ -77,7 +77,7 @@ package struct PrivateServer: Sendable {
     /// Starts the server again and waits until it serves.
     package func start() async throws { try await process.start() }
 
-    /// Ends the process with SIGKILL, or in order with SIGTERM.
+    /// Ends the process with SIGKILL, or gracefully with SIGTERM.
     package func end(isKilled: Bool) async {
         await target.close()
         if isKilled { await process.killHard() } else { await process.terminate(within: .seconds(60)) }
