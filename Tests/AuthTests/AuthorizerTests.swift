@@ -6,11 +6,11 @@ import Wire
 @Suite struct AuthorizerTests {
     private static let user = Caller(name: "u", revision: .max)
 
-    /// The questions of the user `u`.
+    /// Runs permission checks for the user `u`.
     private final class Checks {
         var authorizer: Authorizer
 
-        /// Gives these permissions to the user, half of them in another role.
+        /// Grants these permissions to the user, split between two roles.
         init(_ permissions: [AuthPermission]) throws {
             var table = AuthTable()
             try table.addUser("u", password: "", hasNoPassword: true)
@@ -47,7 +47,7 @@ import Wire
         }
     }
 
-    /// All keys of up to two letters out of three stand for all keys that there are.
+    /// The test's key space: all keys of one or two letters from a, b and c.
     private static let keys: [Bytes] = {
         let letters: [UInt8] = [0x61, 0x62, 0x63]
         return (letters.map { [$0] } + letters.flatMap { first in letters.map { [first, $0] } }).map { Bytes($0) }
@@ -78,7 +78,7 @@ import Wire
             let writers = permissions.filter { $0.type != AuthPermission.read }
             #expect(checks.allows(key, writes: true) == writers.contains { contains($0, key) })
         }
-        // No range may be allowed that holds a key which is not.
+        // An allowed range must not contain a forbidden key.
         for start in Self.keys {
             for end in Self.keys + [Bytes([0])] where checks.allows(start, end) {
                 let asked = AuthPermission(key: start, rangeEnd: end)

@@ -8,7 +8,8 @@ import ToolSupport
 @testable import martlet_bench
 
 struct HistogramTests {
-    /// Compares percentiles with the sorted values. They are never too low, and at most 1.6 % too high.
+    /// Compares percentiles with the sorted values. A percentile must never be too low, and may be at most 1.6 % too
+    /// high.
     @Test(arguments: 0..<20 as Range<UInt64>)
     func percentilesAreCloseToTheTruth(seed: UInt64) {
         var generator = PRNG(seed: seed)

@@ -46,8 +46,8 @@ import Testing
         #expect(count > 30)
     }
 
-    /// A command may begin with variables and continue on the next line. Words that a shell would replace stay
-    /// unchanged, except those that stand for options.
+    /// Every `martletctl` command in the documents must parse. A command may begin with variable assignments and span
+    /// several lines. Shell variables are not expanded; `$new` and `$old` stand for options and are dropped.
     @Test func commandsAreKnown() throws {
         var count = 0
         for (path, text) in try Self.documents() {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Checks rules for the sources of `martlet` and `martletctl` that the compiler does not know.
+/// Checks rules for the sources of `martlet` and `martletctl` that the compiler cannot enforce.
 @Suite struct SourceRuleTests {
     @Test(
         "the installed programs avoid code that does not run everywhere",

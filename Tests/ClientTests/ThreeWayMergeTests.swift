@@ -19,7 +19,7 @@ struct ThreeWayMergeTests {
             "{\"containers\":[{\"name\":\"a\",\"env\":null}]}", "{\"containers\":[{\"name\":\"a\",\"env\":null}]}",
             "{\"containers\":[{\"name\":\"a\"}]}", "{\"containers\":[{\"name\":\"a\"}]}"
         ),
-        // A field becomes an object, or is no longer one.
+        // A field changes from a number to an object, and back.
         ("{\"a\":1}", "{\"a\":{\"b\":2,\"c\":null}}", "{\"a\":1}", "{\"a\":{\"b\":2}}"),
         ("{\"a\":{\"b\":2}}", "{\"a\":1}", "{\"a\":{\"b\":2}}", "{\"a\":1}"),
         // Fields that the manifest drops are removed. Fields of other clients stay in their place.
@@ -35,7 +35,7 @@ struct ThreeWayMergeTests {
             "{\"env\":[{\"name\":\"c\"},{\"name\":\"a\",\"value\":\"1\"},{\"name\":\"b\",\"value\":\"1\"}]}",
             "{\"env\":[{\"name\":\"b\",\"value\":\"2\"},{\"name\":\"c\"}]}"
         ),
-        // Fields of other clients do not keep an element that the manifest drops.
+        // An element that the manifest drops is removed, even if other clients added fields to it.
         (
             "{\"containers\":[{\"name\":\"a\",\"image\":\"i\"}]}", "{\"containers\":[]}",
             "{\"containers\":[{\"name\":\"a\",\"image\":\"i\",\"pull\":\"Always\"}]}", "{\"containers\":[]}"

@@ -45,7 +45,7 @@ struct TxnGrammarTests {
         #expect(throws: CommandError(.invalidInput, message)) { try TxnGrammar.compare(bytes(line)) }
     }
 
-    /// A truncated or damaged line is refused. It neither crashes the parser nor gets another meaning.
+    /// A truncated or damaged line is refused. It neither crashes the parser nor parses as a different compare.
     @Test func everyPrefixOfACompareIsRefused() {
         let line = bytes(#"value("key") != "va\tlue""#)
         for count in 0..<line.count {

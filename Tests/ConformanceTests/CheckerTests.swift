@@ -55,7 +55,7 @@ extension ConformanceTests {
             #expect(!RegisterChecker.isLinearizable([operation(.read("ghost"), 0, 1)]), "a value nobody wrote")
         }
 
-        /// The random histories come from a single copy, so they are linearizable. Then one read gets an old value.
+        /// Each random history comes from a single register, so it is linearizable. The test then makes one read stale.
         @Test("random histories", arguments: UInt64(1)...40)
         func random(seed: UInt64) {
             var random = PRNG(seed: seed)

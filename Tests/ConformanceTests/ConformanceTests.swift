@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// Tests of the conformance suite: its parts judge correctly, and it detects every falsification.
+/// Tests of the conformance suite: its checkers give correct verdicts, and it detects every falsified response.
 ///
 /// The tests start real servers: the reference etcd from `MARTLET_REFERENCE` and Martlet from `MARTLET_BIN`, which
 /// `make test` sets. Each test has its own servers, because cases expect exact revisions.

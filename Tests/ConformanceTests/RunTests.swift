@@ -129,7 +129,7 @@ extension ConformanceTests {
             options.isExclusive = true
             let failed = try await Runner([alarming], options: options).run()
             #expect(failed.count("FAIL") == 1)
-            // An alarm that is still raised would prevent new leases, and the next case would fail earlier.
+            // If the failed case had left its alarm raised, the next case could not grant a lease and would fail early.
             let running = Task { [options] in try await Runner([endless, never], options: options).run() }
             for await _ in reached {}
             running.cancel()

@@ -175,7 +175,7 @@ class Browser(Case):
             self.shows(text, ".version")
             self.assertIsNone(self.evaluate("window.hacked ?? document.querySelector('main :is(img, script)')"))
         self.assertEqual(self.errors(), [])
-        # The policy would stop a mistake in the page, too.
+        # The content security policy also blocks HTML that the page itself inserts by mistake.
         with self.assertRaisesRegex(Exception, "TrustedHTML"):
             self.evaluate("document.body.innerHTML = arguments[0]", markup)
         until(self.errors)

@@ -175,7 +175,7 @@ class StoppedMembers(DoctorCase):
         self.says(self.member, "CRITICAL: The store is damaged: revision 3: *", "* restore BACKUP *", self.flag)
 
     def test_unusable_catalog(self):
-        # In the catalog the revision follows the key. In a record a tag does.
+        # Damages only the catalog: there the key is followed by its revision, but in a record by a protobuf tag.
         store = self.member.directory / "store/data.mdb"
         store.write_bytes(store.read_bytes().replace(b"/needle\x03", b"/noodle\x03"))
         self.says(self.member, "WARNING: The store's catalog cannot be used: its block at revision * is damaged.",

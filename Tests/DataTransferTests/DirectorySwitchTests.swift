@@ -69,7 +69,8 @@ private struct Fixture {
         for renames in 0... {
             let fixture = try Fixture(direction, hasSeparateLog: hasSeparateLog)
             let isComplete = try fixture.run(renames: renames, canExchange: canExchange)
-            // An etcd that starts now finds a whole member, or a file that stops it.
+            // An etcd that starts now must find either a complete `member` directory, or a file that prevents its
+            // start.
             let member = fixture.directory + "/member"
             if try fixture.files.isDirectory(member) {
                 let word: Bytes = direction == .fromEtcd ? "old" : "new"

@@ -2,9 +2,9 @@ import Diagnosis
 import Primitives
 import Testing
 
-/// The limits of the rules. Tests/Console breaks real clusters.
+/// Tests the thresholds of the diagnosis rules. Tests/Console tests the rules against real broken clusters.
 struct ExaminationTests {
-    /// The findings for a sound cluster after a change of its first member, which leads.
+    /// Applies `change` to the leader (the first member) of a healthy cluster, and returns the findings.
     private func findings(size: Int = 3, _ change: (inout ObservedMember) -> Void) -> [Finding] {
         var cluster = ClusterReport()
         cluster.members = (1...size).map { number in

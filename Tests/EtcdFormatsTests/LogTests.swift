@@ -16,7 +16,7 @@ import Wire
         Entry(term: Term(term), index: LogIndex(index), payload: Bytes([UInt8](repeating: 7, count: bytes)))
     }
 
-    /// Returns the segment.
+    /// Writes an etcd log with these entries and returns its segment file.
     private func write(_ entries: [Entry]) throws -> any File {
         try EtcdLog.write(
             in: directory.path, files, identity: .init(clusterID: 1, memberID: MemberID(2)), members: MemberTable(),

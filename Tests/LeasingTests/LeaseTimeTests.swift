@@ -91,7 +91,7 @@ import Testing
             for id in pending { _ = try lessor.revoke(id: id) }
             revoked += pending.count
             pending = lessor.expired(now: window + UInt64(step) * second / 1000, limit: 7)
-            // Looks at all 5,000 leases.
+            // The check visits all 5,000 leases, so it runs only every 100 steps.
             if step % 100 == 0 { lessor.checkInvariants() }
             #expect(pending.count <= 7)
             if step == 998 { #expect(revoked + pending.count == 1016) }
@@ -263,7 +263,7 @@ struct LeaseCluster {
         case 12:
             let due = members[leader].checkpointsDue(now: now)
             checkpoints += due.count { $0.remainingSeconds > 0 }
-            // The log may lose the last proposals of a leader, but never one between two others.
+            // The log may lose a leader's last proposals, but never has gaps between them.
             if !random.chance(oneIn: 8) { log += due.map { .checkpoint($0) } }
         default:
             let member = random.next(in: 0..<3)

@@ -7,7 +7,7 @@ import Testing
 
 /// Opens stores from their catalog, and stores whose catalog is missing, stale or damaged.
 @Suite struct CatalogTests {
-    /// Opens the backend without verifying its records. The index must be that of `original`.
+    /// Opens the backend without verifying its records. The index must equal the index of `original`.
     private func reopen(_ backend: any Backend, like original: Fixture) throws -> StoreOpening {
         let store = try Fixture(backend, verifies: false).store
         store.withState { $0.index.checkInvariants() }
@@ -34,7 +34,8 @@ import Testing
         try fixture.persistAll()
     }
 
-    /// Imitates a version without a catalog: the commits of `body` leave the table as it is, or absent.
+    /// Imitates an older Martlet version without a catalog: the commits of `body` neither create nor change the
+    /// catalog.
     private func withCatalogUnchanged(_ backend: LMDBBackend, _ body: () throws -> Void) throws {
         var blocks: [(Revision, Bytes)] = []
         let reader = try backend.makeReader()
@@ -93,7 +94,7 @@ import Testing
         #expect(try reopen(crashed, like: fixture).scannedVersions > 0)
         try crashed.commit(PersistBatch())
         #expect(try reopen(crashed, like: fixture).scannedVersions == 0)
-        // The running store meets the damage when it removes records.
+        // The running store finds the damage when it removes records.
         try write(fixture, 0..<300)
         try fixture.compactAndSweep(fixture.store.currentRevision)
         #expect(try reopen(backend, like: fixture).scannedVersions == 0)

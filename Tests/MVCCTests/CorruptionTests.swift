@@ -82,8 +82,8 @@ import Testing
         }
     }
 
-    /// Cuts the file at every page after the two roots. A read beyond the end of a mapped file would be a signal
-    /// instead of an error.
+    /// Cuts the file at every page after the two roots. A read beyond the end of a mapped file would raise SIGBUS
+    /// instead of returning an error.
     @Test func aFileThatWasCutOffIsFound() throws {
         let directory = try TemporaryDirectory()
         do {

@@ -110,7 +110,7 @@ struct Driver {
         return query
     }
 
-    /// Random operations that change different keys. The server's checks ensure the same.
+    /// Random operations that change different keys. The server also rejects duplicate keys in a transaction.
     mutating func transaction() -> [Command.Operation] {
         var touched: Set<Bytes> = []
         var result: [Command.Operation] = []

@@ -7,7 +7,7 @@ import Testing
 @Suite struct KeyIndexTests {
     private static func key(_ random: inout PRNG, shape: Int) -> Bytes {
         switch shape {
-        case 0:  // Short keys over a small alphabet, zero bytes among them: prefixes of each other.
+        case 0:  // Short keys over a small alphabet that includes zero, so that many are prefixes of others.
             Bytes((0..<random.next(in: 1..<6)).map { _ in UInt8([0, 1, 0x61, 0xff][random.next(in: 0..<4)]) })
         case 1: Bytes(utf8: "/registry/pods/namespace-\(random.next(in: 0..<9))/pod-\(random.next(in: 0..<500))")
         case 2: Bytes(utf8: "k" + String(repeating: "x", count: random.next(in: 0..<40)))
@@ -39,7 +39,7 @@ import Testing
             versions.keys.filter { $0 >= start && (end == nil || $0 < end!) && live($0, at: revision) != nil }.sorted()
         }
 
-        /// Compacts by the rule for the versions that stay.
+        /// Compacts the model at `revision`, and returns the main revisions of the removed versions.
         mutating func trim(to revision: Int64) -> Set<Int64> {
             var removed: Set<Int64> = []
             for (key, all) in versions {
@@ -247,7 +247,7 @@ import Testing
         index.checkInvariants()
     }
 
-    /// Each field is small, or lies on one side of a power of two.
+    /// Each field is 1, a power of two, or one less than a power of two.
     @Test func anEntryKeepsNumbersOfAnySize() {
         var random = PRNG(seed: 1)
         func number(_ bits: Int) -> Int {

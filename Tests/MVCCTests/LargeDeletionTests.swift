@@ -3,7 +3,8 @@ import Testing
 
 @testable import MVCC
 
-/// A large deletion must look like an ordinary one, also to a member of a version that has none.
+/// A large deletion must give the same result as an ordinary deletion, because older Martlet versions only have the
+/// ordinary kind.
 @Suite struct LargeDeletionTests {
     private struct Outcome: Equatable {
         var stateHash: UInt32
@@ -40,7 +41,7 @@ import Testing
         if sweeps {
             try fixture.put("later", "v")
             try fixture.compactAndSweep(fixture.store.currentRevision)
-            // New keys take the memory of the deleted ones.
+            // New keys reuse the memory of the deleted ones.
             for number in 6000..<9000 { try fixture.put(Self.key(number), "v") }
         }
         fixture.store.withState { $0.index.checkInvariants() }

@@ -10,8 +10,9 @@ import Testing
     private static let pageBytes = 4096
 
     private let directory: TemporaryDirectory
-    /// The file when the member stopped; `former` is the same file some commits earlier.
+    /// The contents of the file when the member stopped.
     private let sound: [UInt8]
+    /// The contents of the same file some commits earlier.
     private let former: [UInt8]
     private let expected: State
 

@@ -4,8 +4,8 @@ import Testing
 
 @testable import MVCC
 
-/// Damages a file of several regions, whose pages are checked after it was opened. Each kind of first use gives the
-/// right result or names the file.
+/// Damages a file of several regions, whose pages are verified only after the store has opened. Whichever operation
+/// comes first must return the right result, or an error that names the file.
 @Suite struct PageGuardTests {
     private static let count = 1500
     private let directory: TemporaryDirectory

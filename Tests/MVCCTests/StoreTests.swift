@@ -229,7 +229,7 @@ struct Fixture {
         #expect(fixture.store.numbers().persistedIndex == LogIndex(20))
     }
 
-    /// The meta entries of the founding are written before the first entry, and are persisted like all others.
+    /// The meta entries of a new cluster are written before the first log entry, and are persisted like all others.
     @Test func foundingMetaIsPersistedAtIndexZero() throws {
         let fixture = try Fixture()
         fixture.store.setMeta("member", "1")

@@ -7,7 +7,7 @@ import Musl
 import Glibc
 #endif
 
-/// The system's calls. Methods with the same names hide them.
+/// Aliases for the system calls, which the methods of the same names shadow.
 private let systemRead = read
 private let systemWrite = write
 

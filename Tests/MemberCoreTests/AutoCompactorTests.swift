@@ -22,7 +22,7 @@ import Testing
         var random = PRNG(seed: seed)
         var compactor = AutoCompactor(policy)
         var compactions: [(time: UInt64, revision: Int64)] = []
-        // One revision for each second. The clock does not start at 0, like a real one.
+        // Records the revision at each second. Like a real clock, the simulated clock does not start at 0.
         var revisions: [Int64] = []
         var revision: Int64 = 1
         var isBusy = true

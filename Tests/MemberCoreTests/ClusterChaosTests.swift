@@ -79,7 +79,7 @@ import WriteAheadLog
             }
         }
 
-        /// Stops members that were removed, if they or the others know it.
+        /// Stops every member whose removal at least one member has applied.
         private func buryRemoved() {
             var removed: Set<MemberID> = []
             for node in world.nodes {

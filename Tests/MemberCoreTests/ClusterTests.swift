@@ -175,7 +175,7 @@ import WriteAheadLog
         world.crash(old)
         let node = world.nodes.first { $0.driver != nil }!
         node.driver?.isLogStalled = true
-        // No other member is elected, and no member still supports the old leader.
+        // Waits until no member supports the old leader any more. The isolation prevents another election meanwhile.
         world.isolate(node)
         try world.tick(25)
         world.isolate(node, false)

@@ -10,8 +10,8 @@ import StateMachine
 import Synchronization
 import WriteAheadLog
 
-/// Several members with their disks, and a network in memory. This class does the work of the server around the members
-/// in the simplest way, including snapshots.
+/// Several members with their disks, and a network in memory. This class is a minimal replacement for the server around
+/// each member, including snapshot transfer.
 final class ClusterWorld {
     /// The moment at which a crash interrupts the installation of a snapshot.
     enum InstallCrash: CaseIterable {
@@ -22,12 +22,13 @@ final class ClusterWorld {
         let id: MemberID
         var fileSystem: MemoryFileSystem
         var options: MemberOptions
-        /// The store, and the store that a snapshot is being received into.
+        /// The backend of the member's store.
         var backend = MemoryBackend()
+        /// The backend that a snapshot is being received into.
         var incoming: MemoryBackend?
         var driver: MemberDriver?
         var installs = 0
-        /// False for a member of an earlier version.
+        /// False to imitate an older Martlet version, which has no nonce.
         var hasNonce = true
         var applied: [MemberDriver.AppliedEntry] = []
         var readable: [UInt64] = []
@@ -56,8 +57,8 @@ final class ClusterWorld {
     var cutLinks: Set<[MemberID]> = []
     /// True if messages are lost, duplicated and reordered.
     var isNetworkBad = false
-    /// Changes messages on their way. The agreement of members is not checked then, because false messages can break
-    /// it. They must not stop any member.
+    /// Changes messages in transit. If set, the members' agreement is not checked, because forged messages can break
+    /// it. Forged messages must still not stop any member.
     var tamper: ((inout Message, inout PRNG) -> Void)?
     /// The crash during the next installation of a snapshot.
     var installCrash = InstallCrash.none
@@ -153,7 +154,7 @@ final class ClusterWorld {
 
     // MARK: Time
 
-    /// Processes all work that needs no time to pass.
+    /// Runs all pending work without advancing the clock.
     func run() throws {
         var rounds = 0
         while true {

@@ -51,7 +51,7 @@ import Testing
     @Test("Proposals and reads wait until there is a leader", arguments: 0..<5 as Range<UInt64>)
     func held(seed: UInt64) throws {
         let world = World(seed: seed)
-        // A member clears its own alarm with an additional entry.
+        // Disables alarms, because a member would append an extra entry to clear its own alarm.
         world.workload.raisesAlarms = false
         try world.open(campaigns: false)
         for _ in 0..<10 { world.proposeRandomly() }

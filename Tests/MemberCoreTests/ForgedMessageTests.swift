@@ -6,10 +6,10 @@ import Simulator
 import StateMachine
 import Testing
 
-/// Messages that do not come from the member that they name. A peer port without TLS cannot tell, and neither can the
-/// holder of another member's certificate be stopped there.
+/// Tests messages with a forged sender. The peer port cannot detect them if it has no TLS, or if the forger holds
+/// another member's certificate.
 @Suite struct ForgedMessageTests {
-    /// A message of the type as somebody would write it who knows everything but the members' nonces.
+    /// Builds a message of this type, as forged by an attacker who knows everything except the members' nonces.
     private static func forgery(
         _ type: MessageType, from sender: MemberID, to target: ClusterWorld.Node, _ random: inout PRNG
     ) -> Message {
@@ -86,7 +86,7 @@ import Testing
     @Test("Members of an earlier version, which have no nonces, take part", arguments: 1...3 as ClosedRange<UInt64>)
     func earlierVersion(newest: UInt64) throws {
         let world = try ClusterWorld(seed: newest, count: 3)
-        // One after the other is replaced by the newer version.
+        // Upgrades the members to the newer version one at a time.
         for node in world.nodes {
             node.hasNonce = node.id.rawValue <= newest
             try world.restart(node)

@@ -22,8 +22,8 @@ import WriteAheadLog
     private static let second: UInt64 = 1_000_000_000
     /// An allowance for one tick, the turns after it, and revocations in groups of sixteen.
     private static let slack = 5 * second
-    /// A checkpoint may be two intervals old: one interval lies between two checkpoints, and the last interval may have
-    /// none.
+    /// A checkpoint may be two intervals old: checkpoints are one interval apart, and a lease's last interval may have
+    /// no checkpoint.
     private static let checkpointAge = 605 * second
 
     @Test("A day", arguments: 0..<3 as Range<UInt64>)

@@ -78,7 +78,7 @@ import WriteAheadLog
         #expect(refused?.code == .noSpace)
         #expect(number > 8)
         #expect(writer.takeNewFirstIndex() == nil)
-        // The log may keep half of the free space. There is none, so the persisted entries are removed.
+        // The log may keep half of the free space. No space is free, so the persisted entries are removed.
         let persisted = LogIndex(number - 3)
         try writer.cut(through: persisted)
         let first = try #require(writer.takeNewFirstIndex())

@@ -68,7 +68,7 @@ import Testing
         let behind = try #require(world.nodes.first { $0 !== leader })
         let forgetful = try #require(world.nodes.first { $0 !== leader && $0 !== behind })
         world.crash(behind, losesPower: false)
-        // One member's whole disk goes back to an earlier state. The disk itself has no sign of this.
+        // Copies one member's disk, to roll it back later. The restored disk shows no sign of the rollback.
         let disk = forgetful.fileSystem.copy(seed: seed)
         for number in 1..<16 {
             world.put(leader, "k", Bytes(utf8: "\(number)"))
@@ -122,7 +122,7 @@ import Testing
             return
         }
         #expect(restored.allSatisfy { $0.driver?.contradiction == nil })
-        // Its store was not replaced, also when the others' logs no longer reach back to it.
+        // The intact member has installed no snapshot, even if the others' logs start after its last entry.
         #expect(intact.installs == 0)
     }
 }

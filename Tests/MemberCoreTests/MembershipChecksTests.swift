@@ -71,7 +71,7 @@ import Testing
         #expect(remove(1, Self.situation(voters: 1)) == .notEnoughStarted)
         #expect(remove(1, Self.situation(voters: 2)) == nil)
         #expect(remove(1, Self.situation(voters: 3, started: 2)) == .notEnoughStarted)
-        // The member that is down can be removed. Another one cannot, because the rest would have no quorum.
+        // The member that is down can be removed. A running member cannot, because the rest would have no quorum.
         #expect(remove(3, Self.situation(voters: 3, connected: 2)) == nil)
         #expect(remove(2, Self.situation(voters: 3, connected: 2)) == .unhealthy)
         #expect(remove(10, Self.situation(voters: 3, connected: 1, learners: 1)) == nil)

@@ -219,7 +219,7 @@ import WriteAheadLog
         for _ in 0..<10 { world.put(leader) }
         try world.settle()
         let last = follower.core!.replica.lastIndex
-        // This snapshot is ten puts old and seems to have just arrived.
+        // Gives the follower a store that is ten puts old, as if an outdated snapshot had just arrived.
         world.crash(follower)
         follower.backend = leader.backend
         let store = try #require(leader.store).numbers().persistedIndex
@@ -234,7 +234,7 @@ import WriteAheadLog
         let world = try ClusterWorld(seed: 5, count: 3)
         let learner = try Self.join(world, 4)
         for _ in 0..<3 { try world.restart(learner) }
-        // The flags for the founding have no effect any more.
+        // A member with data ignores the flags for founding a cluster.
         learner.options.founding = .new(clusterID: 7, members: [ClusterWorld.member(4)])
         try world.restart(learner)
         #expect(learner.core?.identity.clusterID == ClusterWorld.clusterID)

@@ -82,8 +82,7 @@ struct ReferenceModel {
     /// Applies one entry. The result has the exact bytes of the answer.
     mutating func apply(_ operation: Operation, term: Term) -> ApplyOutcome {
         let before = self
-        // An alarm CORRUPT hides results if it names this member. It has the same effect if it names no existing
-        // member.
+        // A CORRUPT alarm hides results if the alarm names this member or a member that does not exist.
         let isSecret = alarms.contains { $0.kind == .corrupt } && (4...9).contains(operation.fieldNumber)
         do {
             let answer = try perform(operation, term)

@@ -3,8 +3,7 @@ import Primitives
 import RaftCore
 import Testing
 
-/// The leader offers a snapshot to a member that has the same data already, because it missed the member's
-/// acknowledgement.
+/// The leader misses a member's acknowledgement, and offers a snapshot of data that the member already has.
 @Suite struct SnapshotOfferTests {
     private static func answers(to index: LogIndex, _ world: ClusterWorld) throws -> [Message] {
         let leader = try world.elect()

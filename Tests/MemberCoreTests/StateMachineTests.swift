@@ -287,7 +287,8 @@ private final class Machine {
             put("a"), .txn(TxnOperation()), .delete(DeleteOperation(key: "a")), .compact(1), .revoke(9),
             .grant(id: 1, ttlSeconds: 5), .garbage(4, [0x80]),
         ]
-        // The alarm names a member, all members, or a missing member. The last one also stands for all members.
+        // The alarm names a member, all members, or a missing member. An alarm for a missing member applies to all
+        // members.
         for (member, namesOther) in [(0xa1, false), (0, true), (5, true)] as [(UInt64, Bool)] {
             for machine in [named, other] { try machine.respond(.alarm(action: 1, member: member, kind: 2)) }
             for request in requests {
@@ -313,8 +314,7 @@ private final class Machine {
         #expect(other.stateMachine.published.withLock { $0.alarms } == [])
         #expect(other.store.metaEntries(prefix: MetaKeys.alarmPrefix).isEmpty)
         #expect(try other.refuse(put("a")) == nil)
-        // An alarm that was proposed before the removal and applied later does not stay either, because no member would
-        // clear it.
+        // An alarm that is applied after its member's removal is dropped too, because no member would ever clear it.
         try other.respond(.alarm(action: 1, member: 0xa3, kind: 1))
         #expect(try other.refuse(put("a")) == nil)
     }
@@ -361,7 +361,7 @@ private final class Machine {
         // Without ignore_lease a put detaches the key from its lease.
         try machine.respond(.put(PutOperation(key: "a", ignoresValue: true)))
         #expect(machine.lessor.keys(of: LeaseID(1)).isEmpty)
-        // Within a transaction they see its earlier operations.
+        // Within a transaction, ignore_value and ignore_lease see the results of earlier operations.
         let txn = TxnOperation(success: [
             .put(PutOperation(key: "a", value: "three", lease: 1)),
             .txn(TxnOperation(success: [.put(PutOperation(key: "a", ignoresValue: true, ignoresLease: true))])),

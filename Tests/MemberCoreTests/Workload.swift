@@ -5,7 +5,7 @@ import StateMachine
 /// Random requests with few keys and leases, so that they affect each other.
 struct Workload {
     var random: PRNG
-    /// The revision and the member that requests may refer to.
+    /// The store revision that requests may refer to.
     var revision: Int64 = 1
     let memberID: UInt64
     /// True if requests may raise alarms that block all others.

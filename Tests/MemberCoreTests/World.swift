@@ -36,10 +36,11 @@ final class World {
     private var nextID: UInt64 = 0
     private var operations: [Bytes: Operation] = [:]
     private var droppedIDs: Set<UInt64> = []
-    /// The payload, the answer and the following state of each entry, by index from 0. A founding member has applied
-    /// entry 1, which is not in its log.
+    /// The payload of each entry, by log index from 0. A founding member has applied entry 1, which is not in its log.
     private(set) var payloads: [Bytes] = [Bytes(), Bytes()]
+    /// The answer to each entry, by log index.
     private var answers: [String] = ["", ""]
+    /// The state after each entry, by log index.
     private(set) var states: [ReferenceModel]
     private var hashes: [UInt32?] = [nil, nil]
     /// The minimum revision that each linearizable read must see, by its context.

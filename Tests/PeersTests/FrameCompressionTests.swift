@@ -7,8 +7,9 @@ import Testing
 private struct LinkModel {
     static let frameBytes = 256.0 * 1024
     static let windowBytes = 8.0 * 1024 * 1024
-    /// The rates of content, bytes per second: reading alone, and reading with compression.
+    /// The rate at which the sender reads content without compressing it, in bytes per second.
     static let storedRate = 1.0e9
+    /// The rate at which the sender reads and compresses content, in bytes per second.
     static let compressedRate = 190.0e6
     static let ratio = 4.0
 
@@ -67,7 +68,8 @@ private struct LinkModel {
         #expect(model.compressedFrames == 0)
     }
 
-    /// At rates between these, a mixture of both kinds is better than either.
+    /// On a link of medium speed, mixing compressed and uncompressed frames must be about as fast as the better fixed
+    /// strategy, or faster.
     @Test(arguments: [4e7, 5e7, 6e7, 1e8, 1.5e8, 2e8, 3e8, 5e8, 8e8, 1e9])
     func nobodyWaitsForTheCompressor(linkRate: Double) {
         var model = LinkModel(linkRate: linkRate)
@@ -82,7 +84,7 @@ private struct LinkModel {
         for _ in 0..<20 {
             let isSlow = random.chance(oneIn: 2)
             model.linkRate = isSlow ? 1e6 * Double(random.next(in: 1..<30)) : 1e9 * Double(random.next(in: 2..<10))
-            // The strategy changes after the amount of data that may wait on the link.
+            // Lets the sender adapt, which takes about one window of data.
             model.makeFrames(40)
             let before = model.compressedFrames
             model.makeFrames(100)

@@ -60,7 +60,7 @@ import Transport
     @Test func aBrokenConnectionIsLentAgain() async throws {
         try await withPair { (a, b) async throws in
             for round in 1...3 {
-                // The connections that `a` shares with `b` end with its links.
+                // When `a` drops its links, the connections that it has lent to `b` close too.
                 a.network.setMembers([])
                 #expect(try await eventually { !b.isConnected(to: a) })
                 a.knows((b, b.url))

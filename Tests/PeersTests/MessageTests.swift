@@ -34,7 +34,7 @@ import Transport
             }
         }
         for member in members {
-            // The connections in both directions are no longer needed, because all members have received all messages.
+            // Every member has counted all messages in both directions, and has dropped none.
             let statuses = member.network.statuses()
             #expect(statuses.count == 2)
             for status in statuses {
@@ -46,7 +46,7 @@ import Transport
         for member in members { await member.network.stop() }
     }
 
-    /// The bytes of the message are shared.
+    /// Messages to several members share their encoded bytes, but each member must receive its own `echo`.
     @Test func eachMemberGetsItsOwnEcho() async throws {
         let members = [try await TestMember(1), try await TestMember(2), try await TestMember(3)]
         TestMember.introduce(members[0], members[1], members[2])
@@ -160,7 +160,7 @@ import Transport
         #expect(a.status(b)?.url == stalled)
         proxy.stall()
         a.network.setMembers([(b.id, [stalled, b.url])])
-        // The next URL is tried at once, so the test cannot rely on seeing the time without a connection.
+        // The next URL is tried at once, so the test cannot rely on observing the disconnected state.
         #expect(try await eventually { a.isConnected(to: b) && a.status(b)?.url == b.url })
         // There is one line, unless the machine was suspended for a second. Another test covers repeated lines.
         #expect(!a.log.lines("prober detected unhealthy status", "url=\(stalled)", "no answer to a probe").isEmpty)

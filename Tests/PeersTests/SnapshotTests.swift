@@ -149,8 +149,8 @@ import Transport
         await pair.stop()
     }
 
-    /// The receiver has the whole snapshot, but the sender missed the acknowledgement, and the receiver has forgotten
-    /// the stream, as after a restart.
+    /// The receiver has the whole snapshot, but the sender missed the acknowledgement. The receiver has since forgotten
+    /// the stream, as it would after a restart.
     @Test func theOutcomeIsHeardAfterARestart() async throws {
         let pair = try await Pair { $0.limits.snapshotKeepTime = .milliseconds(1) }
         pair.a.sends(try Image.kubernetes(objects: 50, seed: 3))
@@ -222,7 +222,7 @@ import Transport
         pair.a.network.send([pair.a.snapshotRequest(to: pair.b)])
         #expect(try await eventually { pair.a.results == [false] })
         c.network.send([c.snapshotRequest(to: pair.b)])
-        // The offer waits behind the data of the first transfer after its event loop has finished a round.
+        // After one round of the event loops, the second offer is queued behind the data of the first transfer.
         #expect(try await eventually { offers.withLockedValue { $0 } == [pair.a.id, c.id] })
         try await eventLoopsCameRound()
         mayGoOn.withLockedValue { $0 = true }

@@ -68,7 +68,7 @@ final class PeerFiles {
 final class OpenSSL: Sendable {
     private let process: ChildProcess
     private let directory: TemporaryDirectory
-    /// Keeps the process's standard input open, because `openssl` ends with its input.
+    /// Keeps the process's standard input open, because `openssl` exits at the end of its input.
     private let input: Int32
 
     init(list arguments: [String]) throws {
@@ -237,7 +237,7 @@ final class OpenSSL: Sendable {
                 }, "\(a.log.lines()) \(server.text)")
             #expect(a.network.statuses()[0].isConnected == false)
             #expect(a.network.statuses()[0].lastError?.contains(reason) == true)
-            // The server must live until all checks are done, because its end would give another error.
+            // The server must live until all checks are done, because its exit would cause a different error.
             withExtendedLifetime(server) {}
         }
         await stop(a)

@@ -25,22 +25,22 @@ import Testing
     // MARK: Terms
 
     /// Seed 800642 of the simulator. The voters are 3 and 4. Member 3 is behind and only knows of 1 and 2, which are
-    /// gone; it has campaigned there for a long time. Only member 4 can win. It must learn the high term of member 3,
-    /// which only the answer to its own vote request can contain.
+    /// gone; it has campaigned in that configuration for a long time. Only member 4 can win. Member 4 can learn the
+    /// high term of member 3 only from the answer to its vote request.
     @Test func p51_aVoteRequestOfAnOldTermIsAnsweredWithTheTerm() {
         let cluster = TestCluster(voters: 4) { $0.preVote = false }
         cluster.nodes[2] = node(3, voters: [1, 2, 3], terms: [1], term: 100) { $0.preVote = false }
         cluster.nodes[3] = node(4, voters: [3, 4], terms: [1, 2, 2], term: 5) { $0.preVote = false }
         cluster.partition([3, 4])
-        // Chance decides which member campaigns first after 4 has reached the term. By itself, 4 would need a thousand
-        // ticks to reach it.
+        // Once member 4 has learned the high term, either member may campaign first. Without learning the term, member
+        // 4 would need a thousand ticks to reach it.
         cluster.tick([3, 4], times: 300)
         #expect(cluster.leaders == [4])
         #expect(cluster[3].raft.leader == MemberID(4))
         #expect(cluster.errors.isEmpty)
     }
 
-    /// Such an answer is not a vote, and does not depose a leader of the same term.
+    /// The refusal of an old vote request is not a vote, and does not depose a leader of the same term.
     @Test func aLateRefusalDisturbsNobody() throws {
         let cluster = TestCluster(voters: 3) { $0.preVote = false }
         cluster.elect(1)
@@ -196,7 +196,7 @@ import Testing
         #expect(candidate.raft.role == .leader)
     }
 
-    /// The membership in a snapshot is valid, even if the replaced log had a later one.
+    /// A snapshot's membership takes effect, even if the replaced log had a later membership change.
     @Test func p7_aSnapshotBringsItsMembership() throws {
         let change = ChangeCodec.encode(ConfigurationChange([.init(.addVoter, MemberID(4))]))
         let disk = TestDisk()
@@ -228,7 +228,7 @@ import Testing
 
     // MARK: Limits
 
-    /// The window of a member is empty after a refusal, a lost connection or a new term.
+    /// A follower's window of appends in flight is empty after a refusal, a lost connection or a new term.
     @Test func t102_aWindowThatEndsIsEmpty() {
         let cluster = TestCluster(voters: 3) {
             $0.messageBytesMax = 100

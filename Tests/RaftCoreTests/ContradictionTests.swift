@@ -23,8 +23,8 @@ import Testing
         } catch { return error }
     }
 
-    /// A leader must have all committed entries (the paper, section 5.4). Members that have lost data have elected this
-    /// one, so its term begins at an index that is already committed here.
+    /// A leader must have all committed entries (the paper, section 5.4). This leader was elected by members that lost
+    /// data, so its term begins at an index that the follower has already committed.
     @Test func aLeaderThatLacksCommittedEntriesIsNotFollowed() {
         let (cluster, node) = follower()
         #expect(node.raft.commit >= LogIndex(5))
@@ -44,8 +44,8 @@ import Testing
         _ = cluster
     }
 
-    /// A majority that came back with old copies of its disks has committed other entries since. An intact member with a
-    /// greater last term asks it for votes.
+    /// A majority was restored from old disk copies and has since committed different entries. An intact member with a
+    /// higher last term then asks that majority for votes.
     @Test func aCandidateWithAnotherHistoryIsNotElected() {
         let cluster = TestCluster(voters: 3, logs: [[1, 2], [1, 2], [1, 9, 9]])
         cluster.partition([1, 2], [3])

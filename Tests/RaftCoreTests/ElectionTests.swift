@@ -18,7 +18,8 @@ import Testing
         #expect(timeouts == Set(10..<20))
     }
 
-    /// Otherwise a leader could crash, forget its term, be elected again, and lead the same term twice.
+    /// A candidate asks for votes only after its own vote is durable. Otherwise a leader could crash, forget its term,
+    /// be elected again, and lead the same term twice.
     @Test func t38_candidatesAskOnceTheirVoteIsDurable() {
         let options = RaftConfiguration(id: MemberID(1), preVote: false)
         let node = TestNode(options: options, disk: threeVoterDisk(), seed: 1)
@@ -47,13 +48,14 @@ import Testing
         }
     }
 
-    /// Disks that were restored from old copies may have forgotten terms, and no term may have two histories.
+    /// The first campaign after a start skips terms. A disk restored from an old copy may have forgotten terms, and
+    /// reusing such a term would give it two histories.
     @Test(arguments: [true, false]) func theFirstCampaignOfAProcessLeavesTermsOut(preVote: Bool) {
         let cluster = TestCluster(voters: 3, logs: [[1], [1], [1]]) {
             $0.preVote = preVote
             $0.firstTermStep = 1000 * $0.id.rawValue
         }
-        // Without a majority the same term is asked for again, or the next one.
+        // The first campaign fails. The retry asks for the same term with pre-vote, and for the next term without.
         cluster.partition([1], [2, 3])
         cluster.elect(1)
         #expect(cluster[1].raft.term == Term(preVote ? 1 : 1001))

@@ -280,7 +280,7 @@ import Testing
         #expect(cluster[2].raft.lastIndex == LogIndex(2))
         #expect(cluster[2].raft.configurationState.voters.count == 2)
         // A refusal tells the candidate that the change is committed. It stops campaigning until it has applied the
-        // change, because the old quorum would count its votes.
+        // change, because it would otherwise count votes by the old configuration.
         cluster[2].raft.campaign()
         while cluster[2].raft.hasReady { cluster[2].takeReady() }
         cluster[2].finishWrites(9)
@@ -299,7 +299,7 @@ import Testing
 }
 
 extension CommitByRefusalTests {
-    /// One refusal of three does not end a campaign, but the news of an unapplied change does.
+    /// A single refusal among three voters ends a campaign only if it reveals a committed, unapplied membership change.
     @Test func learningOfAChangeEndsTheCampaign() throws {
         let disk = TestDisk()
         disk.image.configuration = ConfigurationState(voters: (1...3).map { MemberID($0) })
@@ -315,7 +315,7 @@ extension CommitByRefusalTests {
         }
         node.raft.campaign()
         node.takeReady()
-        // Entries that are missing in this log prove nothing about it.
+        // A refusal's commit index is ignored if the candidate's log has no entry with that index and term.
         try refuse(commit: 1, logTerm: 9)
         try refuse(commit: 7, logTerm: 1)
         #expect(node.raft.role == .candidate)

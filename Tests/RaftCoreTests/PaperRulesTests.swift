@@ -136,7 +136,7 @@ import Testing
         cluster.heal()
         cluster.tick([1], times: 3)
         #expect(cluster[2].image.payloads == ["a", "b", "c"])
-        // Commits wait for the same member as a voter.
+        // Once the same member is a voter, commits wait for it.
         cluster.filter = { $0.to != MemberID(2) }
         try cluster.change(1, [.init(.addVoter, MemberID(2))])
         cluster.propose(1, "d")

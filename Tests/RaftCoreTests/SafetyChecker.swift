@@ -7,7 +7,7 @@ struct SafetyChecker {
     static let foundation = EntryID(term: Term(1), index: LogIndex(1))
 
     private var leaders: [Term: MemberID] = [:]
-    /// All entries that were ever committed, each with the term of the first member that knew it.
+    /// All entries that were ever committed, each with the term of the first member that knew of the commit.
     private var committed: [(entry: Entry, term: Term)]
     private var committedMax: LogIndex
     var leadersCount: Int { leaders.count }

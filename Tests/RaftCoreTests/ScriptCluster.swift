@@ -1,8 +1,8 @@
 import Primitives
 import RaftCore
 
-/// The members of a script and their network. `trace` records all events in the words of the scripts. A member's disk
-/// and state machine work at once, unless a script delays them.
+/// The members of a script and their network. `trace` records all events in the scripts' notation. A member's disk and
+/// state machine work at once, unless a script delays them.
 final class ScriptCluster {
     /// The state of a member that the trace shows when it changes.
     private struct View: Equatable {
@@ -18,14 +18,15 @@ final class ScriptCluster {
     private(set) var network: [Envelope] = []
     /// Messages that match one of these are lost when they are delivered.
     var cuts: [(Message) -> Bool] = []
-    /// The recorded lines. The reader of the trace empties it.
+    /// The recorded lines. The caller clears them after reading.
     var trace = ""
     /// File and line of the current command, for the messages of invariants.
     var label = ""
     /// True to record delivered messages, false to record only their effects.
     var showsMessages = true
-    /// The members whose writes only end by `persist`, and those that only apply entries by `apply`.
+    /// The members whose writes complete only on the `persist` command.
     private var slowDisks: Set<UInt64> = []
+    /// The members that apply entries only on the `apply` command.
     private var heldAppliers: Set<UInt64> = []
     private var checker: SafetyChecker
     private var views: [View]

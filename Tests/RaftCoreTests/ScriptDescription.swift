@@ -1,7 +1,7 @@
 import Primitives
 import RaftCore
 
-/// Describes states in the words of the scripts. An entry is "5@2": index 5 of term 2.
+/// Describes states in the scripts' notation. An entry is "5@2": index 5 of term 2.
 enum Describe {
     static func entry(_ id: EntryID) -> String { "\(id.index.rawValue)@\(id.term.rawValue)" }
 

@@ -18,9 +18,10 @@ final class TestDisk: LogStorage {
     var image = Image()
     /// If true, reads of the log and of the snapshot fail with `temporarilyUnavailable`.
     var isBusy = false
-    /// The numbers of reads of evicted entries, of truncations, and of installed snapshots.
+    /// The number of reads of evicted entries.
     var reads = 0
     var truncations = 0
+    /// The number of installed snapshots.
     var installs = 0
 
     var lastIndex: LogIndex { compacted.index.advanced(by: entries.count) }

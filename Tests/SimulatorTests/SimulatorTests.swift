@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    /// Some seeds together must cause all intended events.
+    /// Together, these seeds must cause all intended events.
     @Test func exercisesWhatItIsFor() {
         var counters = SimulationCounters()
         for seed in [11, 15] + Array(100..<130) as [UInt64] {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Snapshots
 
-/// Damages snapshot files in the ways of disks, networks and people. All damage is detected, and nothing causes a trap.
+/// Damages snapshot files as disks, networks and people do. All damage is detected, and nothing causes a trap.
 @Suite struct DamageTests {
     /// A small snapshot with several frames of each kind.
     private static func small(seed: UInt64 = 21, level: Int32 = 1) throws -> [UInt8] {

@@ -156,7 +156,7 @@ struct Dump: Equatable {
         try self.init(reader)
     }
 
-    /// Number of changes without their predecessor in the same revision, which a compaction has removed.
+    /// The number of records whose predecessor in the same revision was removed by a compaction.
     var lonelyChanges: Int {
         zip([Record?.none] + records.map(Optional.some), records).count { before, record in
             record.revision.sub > 0

@@ -100,7 +100,7 @@ private struct SnapshotListener {
     let service: NIOLoopBound<SnapshotService>
     let eventLoop: any EventLoop
 
-    /// Waits until `count` calls have begun and all of them are over for the service.
+    /// Waits until `count` calls have begun and the service has finished all of them.
     func waitUntilOver(_ count: UInt64) async throws {
         while await server.counters().started[0] < count { try await Task.sleep(for: .milliseconds(10)) }
         while try await eventLoop.submit({ service.value.callCount }).get() > 0 {
@@ -196,7 +196,7 @@ private final class SnapshotDispatcher: RPCDispatcher {
         }
         let whole = results.compactMap(\.self)
         #expect(whole.count >= 4 && Set(whole).count == 1)
-        // Cancelled calls free their places.
+        // A cancelled call no longer counts against the limit of concurrent calls.
         for _ in 0..<6 {
             let stream = try await client.snapshot()
             for try await part in stream where !part.blob.isEmpty { break }

@@ -7,7 +7,7 @@ import NIOCore
 package enum HTTPProbe {
     package struct Answer: Sendable {
         package var status: Int
-        /// By names in lower case.
+        /// The headers, keyed by lower-case name.
         package var headers: [String: String]
         package var body: String
 

@@ -14,7 +14,7 @@ package final class MachineShare: TestTrait, SuiteTrait, TestScoping {
 
     package var isRecursive: Bool { true }
 
-    /// The nearest share counts. The test's own share is the last one in the list.
+    /// The innermost share applies. The test's own share is the last trait in the list.
     package func scopeProvider(for test: Test, testCase: Test.Case?) -> MachineShare? {
         let nearest = test.traits.last { $0 is MachineShare } as? MachineShare
         return testCase != nil && nearest === self ? self : nil

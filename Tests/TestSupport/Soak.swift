@@ -4,7 +4,7 @@ package import Testing
 package enum Soak {
     package static var isOn: Bool { Binaries.environment("MARTLET_SOAK") == "1" }
 
-    /// The duration of a test without an end of its own: `MARTLET_SOAK_MINUTES`, four hours by default.
+    /// The duration of a test that could run forever: `MARTLET_SOAK_MINUTES`, four hours by default.
     package static var duration: Duration {
         .seconds(60 * (Binaries.environment("MARTLET_SOAK_MINUTES").flatMap { Int($0) } ?? 240))
     }

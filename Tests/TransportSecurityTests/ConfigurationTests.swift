@@ -121,7 +121,7 @@ import TransportSecurity
     }
 
     @Test func chainIsSent() throws {
-        // The file has the server's certificate and the CA's. It must load, and the client trusts the CA.
+        // A file with both the server's and the CA's certificate must load. The client trusts the CA.
         let files = try Certificates()
         try files.write(files.server.certificatePEM + files.authority.certificatePEM, "server.pem")
         let pair = try PeerVerificationTests.run(files.serverConfiguration(), files.clientConfiguration())

@@ -46,8 +46,8 @@ final class Certificates {
 
     func path(_ name: String) -> String { directory + "/" + name }
 
-    /// Overwrites a file. The old contents must be at least a second old. Otherwise a new file of the same size could
-    /// have the same modification time, and the change could not be detected.
+    /// Writes a file. If the file existed, advances its modification time by one second. Otherwise new contents of the
+    /// same size could have the same modification time, and the change would go unnoticed.
     func write(_ bytes: [UInt8], _ name: String) throws {
         let before = try? FileManager.default.attributesOfItem(atPath: path(name))[.modificationDate] as? Date
         try Data(bytes).write(to: URL(fileURLWithPath: path(name)))

@@ -27,7 +27,7 @@ import TransportSecurity
         #expect(source.reload() == nil)
         #expect(source.current().certificate == certificate)
 
-        // A key that does not belong to the certificate causes a new pair.
+        // If the key does not match the certificate, a new pair is generated.
         try files.client.keyPEM.withUnsafeBytes { try Data($0).write(to: URL(fileURLWithPath: made.keyFile)) }
         _ = try SelfSigned.ensure(directory: directory, hosts: ["localhost"], validityYears: 1)
         #expect(source.reload() == nil)

@@ -23,7 +23,7 @@ import TransportSecurity
             }
         }
         let seed = bytes("4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb")
-        // PKCS #8's frame around a seed. Source: RFC 8410.
+        // Wraps the seed in a PKCS #8 structure. Source: RFC 8410.
         let encoded = Data(bytes("302e020100300506032b657004220420") + seed).base64EncodedString()
         let path = try pem("PRIVATE KEY", encoded)
         defer { try? FileManager.default.removeItem(atPath: path) }

@@ -40,7 +40,8 @@ struct AbuseTests {
         #expect(probe.goAway == nil && probe.pongs == 400)
     }
 
-    /// gRPC in Go sends pings to measure the connection during a long answer. Earlier these pings ended a snapshot.
+    /// gRPC in Go sends pings to measure the connection during a long answer. These pings must not abort a snapshot
+    /// download.
     @Test func pingsWhileAnAnswerFlowsAreFree() throws {
         let probe = Probe(try EmbeddedServer())
         let id = probe.open("/test.T/Bidi", end: false)

@@ -86,7 +86,7 @@ struct FuzzTests {
             #expect(!server.isOpen)
             for call in calls { #expect(!call.isLive && call.connection == nil) }
             for handler in server.dispatcher.handlers {
-                // A message source also gets the event as a source.
+                // The `Source` handler is cancelled twice: as a stream handler and as a message source.
                 #expect(handler.events.filter { $0 == "cancelled" }.count <= (handler.name == "Source" ? 2 : 1))
             }
             let counters = server.loop.counters

@@ -51,7 +51,7 @@ struct HTTP1Tests {
         #expect(ask(server, (0..<200).map { "GET /\($0) HTTP/1.1\r\nHost: t\r\n\r\n" }.joined()).contains("GET /199?"))
     }
 
-    /// Earlier, unread answers could use gigabytes of memory.
+    /// Regression test: unread answers could use gigabytes of memory.
     @Test func theNextRequestWaitsUntilTheAnswerHasLeft() throws {
         let server = try EmbeddedServer()
         let gate = Gate()
@@ -82,7 +82,7 @@ struct HTTP1Tests {
         #expect(!server.isOpen)
     }
 
-    /// Earlier, postponed work for the next requests could run after the connection had closed.
+    /// Regression test: deferred work for waiting requests could run after the connection had closed.
     @Test func connectionsMayCloseWithRequestsWaiting() throws {
         let server = try EmbeddedServer()
         try server.channel.pipeline.syncOperations.addHandler(Gate(), position: .first)

@@ -7,7 +7,7 @@ import Testing
 
 /// Calls within the process see the same service as calls over a connection.
 @Suite struct LocalCallTests {
-    /// A caller that takes everything as soon as it is told.
+    /// A caller that reads all responses as soon as it is notified.
     private final class Caller {
         let loop = EmbeddedEventLoop()
         let dispatcher = TestDispatcher()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Transport
 
-/// Messages whose bytes several streams send are in memory once.
+/// A message that several streams send is held in memory only once.
 struct SharedMessageTests {
     final class Content: SharedBytes {
         let bytes: UnsafeRawBufferPointer
@@ -22,7 +22,7 @@ struct SharedMessageTests {
         call.send(prefixSize: 3, { $0.copyBytes(from: [1, 2, 3]) }, shared: content, range)
     }
 
-    /// Small messages, replies for instance, keep their places between the shared ones.
+    /// Small messages, such as replies, stay in order with the shared messages.
     @Test(arguments: [false, true]) func arriveInOrder(isCompressed: Bool) throws {
         let server = try EmbeddedServer()
         let probe = Probe(server, window: 70_000)
@@ -67,7 +67,7 @@ struct SharedMessageTests {
         #expect(content.holderCount == 0 && server.loop.memory.heldBytes == 0)
     }
 
-    /// The capacity of a buffer counts, and a stream that has sent everything gives it back.
+    /// A buffer's whole capacity counts as held memory. A stream releases that capacity when it has sent everything.
     @Test func idleStreamsKeepLittle() throws {
         let server = try EmbeddedServer()
         let probe = Probe(server)

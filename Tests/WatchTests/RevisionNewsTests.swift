@@ -63,7 +63,7 @@ import Watch
     @Test("A hub that is not told has missed no event", arguments: 0..<10 as Range<UInt64>)
     mutating func missesNothing(seed: UInt64) throws {
         var random = PRNG(seed: seed)
-        // Half of the seeds have keys around the longest prefix that the filter knows.
+        // With half of the seeds, key lengths are near the filter's maximum prefix length.
         let stem = [UInt8](repeating: 7, count: seed % 2 == 0 ? 0 : 61)
         func key() -> Bytes {
             Bytes(stem + (0...random.next(in: 0..<4)).map { _ in [0, 1, 2, 254, 255][random.next(in: 0..<5)] })

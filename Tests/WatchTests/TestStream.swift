@@ -104,7 +104,7 @@ struct TestStream {
 
     init(_ hub: WatchHub) { stream = hub.openStream(sink: sink) }
 
-    /// A stream with a sink of another kind: `sink` is not used.
+    /// Wraps a stream that has its own sink. The `sink` property is unused.
     init(_ stream: WatchStream) { self.stream = stream }
 
     @discardableResult

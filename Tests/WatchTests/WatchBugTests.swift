@@ -94,7 +94,7 @@ import Wire
         #expect(revisions[0] == Array(2...14))
         #expect(revisions[1] == Array(8...14))
         #expect(revisions[2] == [])
-        // The only message is that the snapshot has compacted this history.
+        // If the snapshot has compacted the watched history, the watcher gets only a compaction response.
         let compacted = FakeStore()
         for _ in 0..<30 { compacted.put("a") }
         compacted.compact(to: 20)

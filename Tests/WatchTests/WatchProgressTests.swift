@@ -55,7 +55,7 @@ import Wire
         #expect(stream.read().map(\.created) == [true])
         stream.stream.becameWritable()
         #expect(stream.read().map(\.isProgress) == [true])
-        // Cancelling the only lagging watcher also releases the answer.
+        // Cancelling the only lagging watcher also unblocks the progress response.
         store.put("a")
         stream.sink.highMark = 0
         try test.publish(store)

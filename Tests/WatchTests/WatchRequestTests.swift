@@ -208,7 +208,7 @@ import Wire
         #expect(stream.read().map(\.fragment) == [false, false])
     }
 
-    /// Large events are in memory once for all streams that send them, also for those that come later.
+    /// All streams share one copy of a large event, including streams that start later.
     @Test func largeEventsAreShared() throws {
         let test = TestHub(store)
         let value = Bytes(Array(repeating: 7, count: 1_000_000))
@@ -225,7 +225,7 @@ import Wire
         let first = try #require(sinks[0].events.first)
         #expect(sinks[..<100].allSatisfy { $0.events.count == 1 && $0.events[0] === first })
         #expect(sinks[99].bytes == sinks[0].bytes && sinks[0].bytes > 1_000_000)
-        // One after another, so that each is served by a look at the history of its own.
+        // Creates the watches one at a time, so that each causes a separate read of the history.
         for number in 100..<200 {
             watch(number, from: 3, previous: number >= 150)
             try test.settle()

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Wire
 
-/// The gateway's JSON against swift-protobuf's, in both directions.
+/// Compares the gateway's JSON encoding and decoding with swift-protobuf's.
 @Suite struct JSONTests {
     /// Makes a message of some type out of random values.
     private typealias Sample = (name: String, make: @Sendable (inout RandomValues) -> any Message)

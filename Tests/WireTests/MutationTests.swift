@@ -53,8 +53,8 @@ import Testing
         #expect(refused > Self.mutationsPerTarget / 20)
     }
 
-    /// The same test as the fuzzer's: any decoder reads any bytes, and a decoded message must encode to the same bytes
-    /// again and again.
+    /// Checks the same property as the fuzzer: no input crashes a decoder, and repeated decoding and encoding gives
+    /// stable bytes.
     @Test(arguments: [1, 2, 3, 4] as [UInt64])
     func anyBytesReachAFixedPoint(seed: UInt64) throws {
         var random = RandomValues(seed: seed)

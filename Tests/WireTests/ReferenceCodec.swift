@@ -10,7 +10,7 @@ struct ReferenceCodec {
     let sample: (inout RandomValues) throws -> [UInt8]
     /// Decodes a message with swift-protobuf, converts it to the project's type field by field, and encodes that.
     let canonical: ([UInt8]) throws -> Bytes
-    /// The embedded messages, to recognise bytes for which the handling of repeated fields matters.
+    /// Describes the embedded messages, so that tests can skip inputs in which such a field is repeated.
     let shape: MessageShape
 
     init<M: Message>(
@@ -30,10 +30,10 @@ struct ReferenceCodec {
 }
 
 /// The fields of a message that contain other messages.
-final class MessageShape: @unchecked Sendable {  // never changed once its static is made
+final class MessageShape: @unchecked Sendable {  // immutable after static initialisation
     var single: [Int: MessageShape] = [:]
     var repeated: [Int: MessageShape] = [:]
-    /// The fields of a oneof. They must not follow one another.
+    /// The fields of a oneof. A message is comparable only if at most one of them occurs.
     var oneOf: Set<Int> = []
     /// The highest value of each proto2 enum. swift-protobuf drops higher values, and the project's decoders keep them.
     var closedEnums: [Int: UInt64] = [:]

@@ -9,8 +9,8 @@ import Testing
 /// Compares the project's codecs with swift-protobuf in both directions, byte for byte.
 @Suite struct RoundTripTests {
     /// A message from swift-protobuf must stay the same after decoding and encoding with the project's codecs. The
-    /// project's encoder must also give the same bytes for the same fields. So the numbers, names and order of fields
-    /// agree, and the omitted ones too.
+    /// project's encoder must also give the same bytes for the same fields. This proves that both codecs agree on field
+    /// numbers, names and order, and on which fields to omit.
     @Test(arguments: FuzzTarget.allCases.filter { $0.reference != nil })
     func messagesSurviveBothWays(_ target: FuzzTarget) throws {
         let reference = try #require(target.reference)

@@ -19,7 +19,7 @@ import WriteAheadLog
             var entries: [Entry] = []
             for i in 0..<count {
                 let index = UInt64(i) + 1
-                // The last byte is not zero, as in data from a torn write.
+                // Payloads contain no zero bytes, because trailing zeros would look like a torn write.
                 let payload = Bytes((0..<random.next(in: 1..<400)).map { _ in UInt8(random.next(in: 1..<256)) })
                 entries.append(testEntry(index, term: index / 7 + 1, payload: payload))
                 if recycled { try log.truncatePrefix(through: LogIndex(index / 2)) }
@@ -111,7 +111,8 @@ import WriteAheadLog
                 if result.entries.count < all { taken += 1 }
             }
         }
-        // In a file of zeros, nearly every flipped bit can be distinguished from a torn write.
+        // In a zero-filled file, nearly every flipped bit can be distinguished from a torn write. In a recycled file,
+        // some cannot.
         if recycled { #expect(taken > 0) } else { #expect(taken < 4) }
     }
 
@@ -219,7 +220,7 @@ import WriteAheadLog
     @Test("A torn append is cut off, and reported")
     func tornTail() throws {
         let sample = try Sample(seed: 3, count: 10, segmentBytes: 16384, close: false)
-        // With the mark, the same file counts as damaged.
+        // Removes the sync mark, because with the mark the file would count as damaged.
         try sample.fileSystem.remove("wal/synced.mark")
         let path = try #require(segmentPaths(sample.fileSystem).last)
         var bytes = try #require(sample.fileSystem.contents(of: path))

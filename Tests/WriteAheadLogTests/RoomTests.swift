@@ -7,8 +7,8 @@ import WriteAheadLog
 /// there is room.
 @Suite struct RoomTests {
     private static let kilobyte = 1 << 10
-    /// From 512 KB on, an eighth of the volume is a segment of 64 KB. The smallest segment is 4 KB, and the reserve is
-    /// 8 KB.
+    /// On a volume of 512 KB or more, a 64 KB segment fits into an eighth of the volume. The smallest segment is 4 KB,
+    /// and the reserve is 8 KB.
     private static let options = WALOptions(segmentBytes: 64 << 10, retainedBytes: 256 << 10)
 
     private let fileSystem = MemoryFileSystem(seed: 1)

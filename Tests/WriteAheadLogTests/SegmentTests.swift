@@ -3,7 +3,7 @@ import Primitives
 import Testing
 import WriteAheadLog
 
-/// Tests the room, the retention and the reuse of segments.
+/// Tests the space reservation, retention and reuse of segments.
 @Suite struct SegmentTests {
     private let fileSystem = MemoryFileSystem(seed: 1)
 
@@ -44,7 +44,7 @@ import WriteAheadLog
         try log.append([large(1)])
         try log.append([large(2)])
         #expect(walError { try log.append([large(3)]) }?.code == .noSpace)
-        // Removing the oldest segment gives a new one to continue with.
+        // Removing the oldest segment lets the log reserve the next segment.
         try log.truncatePrefix(through: LogIndex(1))
         #expect(log.isNextSegmentReserved)
         try log.append([large(3)])

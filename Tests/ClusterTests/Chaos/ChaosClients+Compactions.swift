@@ -33,8 +33,8 @@ extension ChaosClients {
         }
     }
 
-    /// Starts a watch near the compacted revision, at a member that has certainly carried out the compaction: it has
-    /// answered a linearizable read since then, and it has not restarted.
+    /// Starts a watch near the compacted revision. The member must have applied the compaction: it has answered a
+    /// linearizable read since the compaction, and has not restarted.
     private func probe(_ member: TestMember, floor: Int64, _ random: inout PRNG) async {
         let start = max(2, floor + Int64(random.next(in: 0..<60)) - 40)
         let client = client(member)

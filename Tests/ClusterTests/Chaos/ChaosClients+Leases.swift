@@ -15,12 +15,12 @@ extension ChaosClients {
         var random = generator
         while !Task.isCancelled {
             await holdLease(number, &random)
-            // The next lease often takes over the keys before the last one has ended.
+            // The next lease often takes over the keys before the previous lease has ended.
             try? await Task.sleep(for: .milliseconds(random.next(in: 0..<1500)))
         }
     }
 
-    /// One lease from its grant to its last renewal.
+    /// Holds one lease, from its grant to its last renewal.
     private func holdLease(_ number: Int, _ random: inout PRNG) async {
         let id = history.newLease()
         let seconds = Int64(random.next(in: 2..<4))

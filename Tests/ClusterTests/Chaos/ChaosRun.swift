@@ -14,7 +14,7 @@ struct ChaosRun {
 
     let members: Int
     let seed: UInt64
-    /// Faults that occur however short the run is.
+    /// Faults that always occur, even in a short run.
     let faults: [Nemesis.Fault]
 
     func run(for time: Duration) async throws {
@@ -52,7 +52,8 @@ struct ChaosRun {
         try await eventually("leases that nobody renews end") {
             (try? await client.leaseLeases())?.leases.isEmpty ?? false
         }
-        // This is a read and not a write. A watcher does not watch this key, so it would miss the event of a write.
+        // Gets the final revision with a read. A write would add a revision that the watchers never see, because they
+        // do not watch this key.
         let last = try await surely { try await client.get("after the storm").header.revision }
         await client.close()
         clients.goal.withLockedValue { $0 = last }

@@ -69,7 +69,7 @@ struct Operation: Sendable {
         case compacted(Int64)
         /// The requested revision was compacted already.
         case tooOld
-        /// The call has no effect and never will have.
+        /// The call has had no effect and will never have one.
         case refused(String)
         /// The call may have had its effect, or may still have it.
         case unknown(String)
@@ -85,9 +85,9 @@ struct Operation: Sendable {
 /// A step in the life of a lease, as its client saw it.
 struct LeaseStep: Sendable {
     enum Kind: Sendable {
-        /// The client requested the lease. A grant is another step.
+        /// The client requested the lease. The acknowledgement is a separate step.
         case asked
-        /// A grant or a renewal for this time was acknowledged.
+        /// A grant or a renewal with this TTL was acknowledged.
         case alive(seconds: Int64)
         /// The client requested the revocation.
         case revoking
@@ -96,13 +96,13 @@ struct LeaseStep: Sendable {
     }
 
     var id: Int64
-    /// The beginning and the end of the call, nanoseconds.
+    /// The start time of the call, in nanoseconds.
     var begin: UInt64
     var end: UInt64
     var kind: Kind
 }
 
-/// The beginning of a watch that started at an old revision.
+/// The first response to a watch that started at an old revision.
 struct WatchStart: Sendable {
     enum Outcome: Sendable {
         case events(first: Int64)
@@ -187,7 +187,7 @@ final class History: Sendable {
     }
 
     var operations: [Operation] { state.withLockedValue { $0.operations } }
-    /// Operations whose outcome is known.
+    /// The number of operations whose outcome is known.
     var answeredCount: Int { operations.count { if case .unknown = $0.outcome { false } else { true } } }
     var events: [Int64: [Change]] { state.withLockedValue { $0.events } }
     var rows: [Int64: [ChangedRows]] { state.withLockedValue { $0.rows } }

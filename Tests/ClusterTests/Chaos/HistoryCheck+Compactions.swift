@@ -1,5 +1,5 @@
-/// Checks the compactions of a history. Requests for compacted revisions fail, and only these. Other checks find out
-/// whether a compaction has damaged anything else.
+/// Checks the compactions of a history. A request must fail as compacted exactly if its revision was compacted. The
+/// other checks detect any further damage from a compaction.
 extension HistoryCheck {
     /// A request for a compaction that may have succeeded.
     private struct Compaction {

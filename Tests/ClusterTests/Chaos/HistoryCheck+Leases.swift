@@ -72,7 +72,7 @@ extension HistoryCheck {
         return step.begin + UInt64(seconds) * 1_000_000_000 > time
     }
 
-    /// The times at which clients knew of revisions, both in ascending order.
+    /// The times at which any client first saw a new highest revision, in ascending order.
     private func evidence() -> [(time: UInt64, revision: Int64)] {
         let answers = operations.compactMap { operation in operation.revision.map { (operation.end, $0) } }
         let watches = history.seen.filter { $0.value != .max }.map { ($0.value, $0.key) }

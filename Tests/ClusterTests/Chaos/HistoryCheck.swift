@@ -2,8 +2,8 @@
 /// its beginning and its end.
 ///
 /// The revisions make this simple. The watches give the order of all changes. Every answer names its revision, so it
-/// must agree with the changes up to that revision. And its revision must not be older than one that any client had
-/// seen before the call began.
+/// must agree with the changes up to that revision. An answer's revision must also not be older than a revision that
+/// any client had seen before the call began.
 struct HistoryCheck {
     let history: History
     let operations: [Operation]
@@ -11,7 +11,7 @@ struct HistoryCheck {
     let last: Int64
     /// All states of each key, by ascending revision. A deleted key has no row.
     private(set) var states: [String: [(revision: Int64, row: Row?)]] = [:]
-    /// The lease whose end made each revision.
+    /// Maps each revision that deleted a lease's keys to that lease.
     var leaseEnds: [Int64: Int64] = [:]
     var violations: [String] = []
 
@@ -78,8 +78,8 @@ struct HistoryCheck {
 
     // MARK: Writes
 
-    /// Every acknowledged write is in the order at its revision. Every change belongs to a write, and no write appears
-    /// twice.
+    /// Checks that every acknowledged write appears at its revision, that every change comes from a write, and that no
+    /// write appears twice.
     private mutating func checkWrites() {
         var revisions: [String: Int64] = [:]
         for (revision, changes) in events {
@@ -193,7 +193,7 @@ struct HistoryCheck {
 
     // MARK: Order
 
-    /// A call cannot belong to a revision that is older than one that a client knew when the call began.
+    /// Checks real-time order: a call's revision must not be older than any revision seen before the call began.
     private mutating func checkOrder() {
         var revisions: [String: Int64] = [:]
         for (revision, changes) in events {

@@ -2,7 +2,7 @@ import EtcdAPI
 import Foundation
 import Testing
 
-/// Tests the checker of the chaos test. Each history has one error, and every check has such a history.
+/// Tests the checker of the chaos test. For every check there is a history with one error that the check must find.
 @Suite("checker of histories") struct HistoryCheckTests {
     @Test("a correct history is accepted") func soundHistory() {
         #expect(HistoryCheck.violations(Falsification.soundHistory(), last: Falsification.last) == [])

@@ -77,7 +77,8 @@ extension Nemesis {
         }
     }
 
-    /// Waits, and waits longer if the links have had no traffic yet, because members may still be starting.
+    /// Waits for a random time. Keeps waiting while the links have had no traffic, because members may still be
+    /// starting.
     private mutating func linger(_ milliseconds: Range<Int>, since before: Links.Effects) async throws {
         try await pause(milliseconds: milliseconds)
         let limit = ContinuousClock.now + .seconds(60)

@@ -44,11 +44,11 @@ struct Nemesis {
     private let start = ContinuousClock.now
     /// The next random faults. All faults occur once before any repeats.
     private var deck: [Fault] = []
-    /// The first faults. They occur whatever the deadline is.
+    /// The faults that run first, regardless of the deadline.
     private let first: [Fault]
     /// A description of each fault, with its time.
     private(set) var timeline: [String] = []
-    /// The number of each fault. A link fault only counts if it met traffic.
+    /// How often each fault has occurred. A link fault counts only if it affected traffic.
     private(set) var made: [Fault: Int] = [:]
 
     /// - Parameter first: faults that occur whatever the deadline is. The seed decides their order.
@@ -60,7 +60,7 @@ struct Nemesis {
         self.first = first.shuffled(using: &random)
     }
 
-    /// The link faults among the first faults that met no traffic.
+    /// The link faults in `first` that have affected no traffic.
     var missing: [Fault] { first.filter { $0.isOfLinks && made[$0] == nil } }
 
     /// Causes the first faults, and then random faults until the deadline. Then ends all of them.

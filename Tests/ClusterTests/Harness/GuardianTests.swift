@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     @Suite("clean-up after tests") struct GuardianTests {
-        /// The guardian of this program only acts when the program ends. The test therefore ends a guardian of its own.
+        /// The shared guardian acts only when this program exits, so the test creates and releases its own guardian.
         @Test("watched processes end with the program, even suspended ones, and released processes stay")
         func processes() async throws {
             let folder = try TemporaryFolder("guardian")

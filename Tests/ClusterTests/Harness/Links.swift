@@ -4,8 +4,8 @@ import NIOCore
 import NIOPosix
 import TestSupport
 
-/// The links between the members of a cluster. Each member has a TCP proxy in front of it, which knows the member that
-/// connects. Members only send on connections that they have opened, so a link has a direction.
+/// The links between the members of a cluster. Each member has a TCP proxy in front of it, which identifies the
+/// connecting member. Members only send on connections that they have opened, so a link has a direction.
 ///
 /// The proxy finds the connecting member in `/proc`: the socket at the other end belongs to one of the members'
 /// processes.
@@ -24,11 +24,11 @@ final class Links: Sendable {
 
     /// The amount of traffic that each condition has affected. A fault without traffic tests nothing.
     struct Effects: Equatable {
-        /// Pieces of data that arrived while a link was silent, and connections without an answer.
+        /// The number of reads and new connections that a silent link held back.
         var held = 0
         /// Closed and refused connections.
         var broken = 0
-        /// Pieces of data that arrived while a link was slow.
+        /// The number of reads that a slow link delayed.
         var delayed = 0
     }
 

@@ -73,8 +73,8 @@ extension ClusterTests {
             links.adopt("sender") { getpid() }
             let end = try await LinkEnd(expected: Self.byte) { try await links.open(to: "end", port: $0) }
             do {
-                // A condition only affects existing connections after the link has connected, which the first byte
-                // proves.
+                // Sends one byte first, to prove that the connection is established before the test changes the link's
+                // condition.
                 try await end.send(-1..<0)
                 try await eventually("the way is open") { end.received == 0 }
                 try await body(links, end)

@@ -6,7 +6,7 @@ import TestSupport
 ///
 /// The process loads a library that replaces `fsync`, `fdatasync`, `sync_file_range`, `msync`, `pwrite` and `pwritev`.
 /// The library reads the delays from a file that both processes map. It only needs a C compiler, which comes with
-/// Swift. Many containers lack device mapper, network block devices or limits of control groups.
+/// Swift. The alternatives (device mapper, network block devices, cgroup I/O limits) are missing in many containers.
 struct SlowDisk: Sendable {
     private static let variable = "MARTLET_TEST_SLOW_DISK"
 
@@ -30,8 +30,7 @@ struct SlowDisk: Sendable {
         ["LD_PRELOAD": try await Self.library.value, Self.variable: path]
     }
 
-    /// Sets the minimum duration of every sync and every write. It also applies to calls that have started but do not
-    /// wait yet.
+    /// Sets the minimum duration of every sync and every write. The new delays also apply to calls in progress.
     func set(sync syncTime: Duration, write writeTime: Duration = .zero) throws {
         let times = [syncTime, writeTime].map { time in
             let (seconds, attoseconds) = time.components

@@ -10,7 +10,7 @@ import TestSupport
 /// A cluster of processes on loopback. Members can be added and removed while it runs. Each member's folder and log are
 /// kept until the cluster is discarded.
 final class TestCluster: Sendable {
-    /// The shortest times with which members still elect reliably on a busy machine.
+    /// The shortest heartbeat interval and election timeout that still give reliable elections on a busy machine.
     static let heartbeatMilliseconds = 50
     static let electionMilliseconds = 500
     static var electionTimeout: Duration { .milliseconds(electionMilliseconds) }

@@ -39,7 +39,7 @@ struct TestDisk: Sendable {
         try await Self.run("dd if=/dev/zero of=\"$0/ballast\" bs=1M 2> /dev/null || true; sync -f \"$0\"", directory)
     }
 
-    /// Makes room again.
+    /// Frees the space that `fill` took.
     func relieve() async throws { try await Self.run("rm -f \"$0/ballast\"", directory) }
 
     /// Unmounts the disk, whose processes must have ended. If this fails, the guardian unmounts the disk when the

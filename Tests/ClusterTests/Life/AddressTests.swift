@@ -45,7 +45,7 @@ extension ClusterTests {
             try await withCluster(1) { cluster in
                 let newcomer = try await cluster.newcomer()
                 try await cluster.add(newcomer, through: cluster[0])
-                // With the state `new` the process tries to found a cluster, and refuses to do so.
+                // With `--initial-cluster-state new`, a member that was added to an existing cluster refuses to start.
                 try newcomer.server.launch(["--initial-cluster-state", "new"])
                 #expect(await newcomer.server.waitForEnd(within: .seconds(60)) == 1)
                 #expect(newcomer.server.logText.contains("start it with --initial-cluster-state existing"))

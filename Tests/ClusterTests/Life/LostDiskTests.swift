@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 extension ClusterTests {
-    /// Disks that have lost acknowledged data, in the ways that operators meet.
+    /// Tests realistic cases of disks that have lost acknowledged data.
     @Suite("lost disks") struct LostDisks {
         @Test("an intact member does not join members that formed a new cluster with the same flags")
         func foundedAnew() async throws {

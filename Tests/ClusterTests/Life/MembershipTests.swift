@@ -23,8 +23,8 @@ extension ClusterTests {
                 try await cluster.add(newcomer, through: cluster[1], isLearner: true)
                 let id = try await cluster.listed(newcomer).id
                 let hex = String(id, radix: 16)
-                // Both requests are refused, each for its own reason. A member that is added within the same second
-                // would get the same ID.
+                // Waits a second, because a member added within the same second would get the same ID. The two requests
+                // below are then refused for different reasons.
                 try await Task.sleep(for: .seconds(1))
                 let twice = try await cluster[2].etcdctlError(add + " --learner")
                 #expect(twice == "etcdserver: Peer URLs already exists")

@@ -39,7 +39,8 @@ extension ClusterTests {
                 #expect(await channel.range("k", requiringLeader: true) == .failure(Self.noLeader))
                 #expect(await channel.watch(requiringLeader: true).end == Self.noLeader)
                 #expect(try await last.localValue("k") == "v")
-                // Otherwise clients with health checks would leave every member during an election.
+                // The gRPC health check still reports SERVING. Otherwise clients would drop every member during an
+                // election.
                 #expect(await channel.healthCheck() == .serving)
                 let health = try await HTTPProbe.get(port: last.server.clientPort, "/health", timeoutSeconds: 60)
                 #expect(health.status == 503)
@@ -54,8 +55,8 @@ extension ClusterTests {
 
                 #expect(await watch.end == Self.noLeader)
                 let took = ContinuousClock.now - lost
-                // The time counts from the loss of the leader. The member notices it after one election timeout at
-                // most.
+                // The wait starts when the member notices that the leader is lost, which takes at most one election
+                // timeout.
                 #expect(took > TestCluster.electionTimeout * 2, "cancelled after \(took)")
                 try cluster.launchAll()
                 try await cluster.waitUntilServing()
@@ -63,7 +64,7 @@ extension ClusterTests {
                     let healed = try await last.client.status()
                     return healed.errors.isEmpty && healed.leader != 0
                 }
-                // A stream that does not require a leader survives the time without one.
+                // A stream that does not require a leader stays open while there is no leader.
                 let revision = try await surely { try await last.client.put("k", "x") }
                 var seen: Int64 = 0
                 while seen < revision, let message = try await patient.next() {

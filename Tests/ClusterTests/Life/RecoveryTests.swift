@@ -42,7 +42,7 @@ extension ClusterTests {
                 let away = followers[0]
                 try await surely { try await leader.client.put("before", "1") }
                 await away.server.killHard()
-                // More than the 256 MiB of log that members keep, plus the unfinished segments.
+                // Writes more than the 256 MiB of log that members keep, plus the unfinished segments.
                 let client = cluster.client([leader], timeoutSeconds: 30)
                 let value = Data(repeating: 0x5a, count: 1 << 20)
                 try await withThrowingTaskGroup(of: Void.self) { group in
@@ -63,8 +63,8 @@ extension ClusterTests {
                 await client.close()
                 try away.server.launch()
                 try await away.waitUntilAnswering()
-                // These reads wait for entries that only the snapshot brings. They delay the restart with the snapshot,
-                // while the leader offers another one.
+                // These reads wait for entries that are only in the snapshot. They delay the restart that installs the
+                // snapshot, and meanwhile the leader offers a second snapshot.
                 let patient = cluster.client([away], timeoutSeconds: 60)
                 let reads = Task {
                     await withTaskGroup { group in

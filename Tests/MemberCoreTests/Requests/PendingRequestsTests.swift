@@ -3,7 +3,7 @@ import Primitives
 import StateMachine
 import Testing
 
-/// A path with an inbox that may be full, and with a store that may be behind.
+/// A fake `RequestPath` that can simulate a full inbox and a lagging store.
 private final class TestPath: RequestPath {
     var storeHasRoom = true
     var isStopping = false
@@ -82,7 +82,7 @@ private final class TestPath: RequestPath {
         #expect(path.proposed == [second, third] && !requests.hasBacklog)
     }
 
-    /// Large payloads are proposed up to a limit. Each answer allows the next one.
+    /// The size of large proposals in flight is limited. Each answer lets the next proposal through.
     @Test mutating func limitsLargePayloadsUnderWay() {
         let large = (0..<3).map { _ in propose("large", bytes: 15 << 20).0 }
         #expect(path.proposed == Array(large[..<2]))
@@ -114,7 +114,8 @@ private final class TestPath: RequestPath {
         #expect(requests.endAll() == ["a", "b", "c"])
     }
 
-    /// A request's identity contains the event loop that waits. Only the member that made the identity can use this.
+    /// A request ID encodes the event loop that waits for the answer. Only the member that created the ID can decode
+    /// the loop.
     @Test func identitiesNameTheirLoop() {
         var identities = RequestIdentities(member: MemberID(0xabc_0007), loop: 3, firstNumber: 1 << 39)
         let id = identities.next()

@@ -5,8 +5,9 @@ import Testing
 /// A store with constant writes and a disk, in simulated time.
 private struct DiskModel {
     var pacing = CommitPacing()
-    /// The written bytes per second, and the bytes per second that a commit can write.
+    /// The rate of incoming writes, in bytes per second.
     var comingRate: Double
+    /// The rate at which a commit writes, in bytes per second.
     var diskRate: Double
     /// The duration of a commit without data, seconds.
     var syncSeconds = 0.004
@@ -82,8 +83,8 @@ private struct DiskModel {
         #expect(model.longestWait < 1.2)
     }
 
-    /// If the disk can keep up with the writes, the store commits fast enough: less than twice the urgent amount waits,
-    /// so no write is refused.
+    /// If the disk can keep up with the writes, the store commits fast enough: the backlog stays below twice the
+    /// urgency threshold, so no write is refused.
     @Test(arguments: [50e6, 80e6, 120e6]) func aDiskThatKeepsUpIsUsed(comingRate: Double) {
         var model = DiskModel(comingRate: comingRate, diskRate: 300e6)
         let most = Double(CommitPacing.commitBytes) / (model.syncSeconds + Double(CommitPacing.commitBytes) / 300e6)
@@ -92,7 +93,7 @@ private struct DiskModel {
         #expect(model.mostWaiting < 1.2 * Double(CommitPacing.urgentBytes))
     }
 
-    /// After a burst, the log gradually gets the disk back.
+    /// After a burst, the store works off its backlog and leaves more and more disk time to the log.
     @Test func aBacklogIsWorkedOff() {
         var model = DiskModel(comingRate: 1e6, diskRate: 300e6, waiting: 60e6)
         model.run(seconds: 2)

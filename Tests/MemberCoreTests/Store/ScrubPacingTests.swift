@@ -8,7 +8,7 @@ private struct ScrubModel {
     private static let hour: UInt64 = 3600 * 1_000_000_000
 
     var pacing = ScrubPacing(now: 0)
-    /// The number of steps for a pass over the store, and the duration of a step.
+    /// The number of steps in one pass over the store.
     var steps: Int
     var stepNanoseconds: UInt64 = 10_000_000
     private(set) var now: UInt64 = 0

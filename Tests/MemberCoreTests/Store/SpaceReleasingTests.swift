@@ -9,7 +9,7 @@ import Testing
     private func isBegin(_ step: SpaceReleasing.Step) -> Bool { if case .begin = step { true } else { false } }
     private func isSlice(_ step: SpaceReleasing.Step) -> Bool { if case .slice = step { true } else { false } }
 
-    /// Runs all slices of a pass that has nothing to return.
+    /// Runs all slices of a pass that finds no space to release.
     private func finish(_ releasing: inout SpaceReleasing, now: UInt64) throws {
         releasing.begin(hasRoom: true)
         guard case .slice(var pass) = releasing.next(hasRemovals: false, now: now) else {

@@ -112,7 +112,7 @@ extension ResourceStoreTests {
                 var token: String?
                 var first = true
                 while first || token != nil {
-                    // The first page has the version from before the writer began.
+                    // Reads the first page at the version from before the writer began.
                     let page = try await widgets.list(
                         limit: 10, continueToken: token, version: first ? .exact(version) : .mostRecent)
                     first = false

@@ -114,7 +114,7 @@ extension ResourceStoreTests {
                         #expect(version >= newest)
                         newest = version
                         bookmarks += 1
-                        // Only bookmarks show writes to other resources.
+                        // Writes to other resources are visible to this watch only as bookmarks.
                         if bookmarks == 5 {
                             writer.cancel()
                             await writer.value

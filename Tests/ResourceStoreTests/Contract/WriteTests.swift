@@ -261,7 +261,7 @@ extension ResourceStoreTests {
                 }
                 #expect(events == ["goes"])
                 #expect(try await widgets.get("keeps", namespace: "default").size == 1)
-                // A new time to live starts again, even if the object does not change.
+                // Setting a time to live restarts the countdown, even if the object does not change.
                 let short = try await widgets.create(Widget("renewed"), timeToLive: .seconds(1800))
                 let renewed = try await widgets.guaranteedUpdate(
                     "renewed", namespace: "default", timeToLive: .seconds(3600)

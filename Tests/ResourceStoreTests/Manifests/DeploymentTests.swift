@@ -163,7 +163,7 @@ extension ResourceStoreTests {
         func certificatesAgain() async throws {
             let folder = try TemporaryFolder("store")
             defer { folder.remove() }
-            // This script stands for kubectl and stores secrets in folders.
+            // A fake kubectl that stores secrets in folders.
             let kubectl = """
                 #!/bin/sh
                 shift 2; verb=$1; shift; [ "$1" = secret ] && shift; [ "$1" = generic ] && shift

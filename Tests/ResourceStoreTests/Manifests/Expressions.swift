@@ -8,7 +8,7 @@ struct ExportedMetrics {
     private(set) var types: [String: String] = [:]
     private(set) var labels: [String: Set<String>] = [:]
 
-    /// Families that only have samples during a problem, with their labels.
+    /// Families that only have samples while something is wrong, with their labels.
     private static let inTrouble = ["etcd_debugging_server_alarms": ["alarm_type", "server_id"]]
 
     init(page: String) {
@@ -30,7 +30,8 @@ struct ExportedMetrics {
         return String(name)
     }
 
-    /// The errors in a Prometheus expression for this page. Adds the names of its metrics to `used`.
+    /// Checks a Prometheus expression against the exported metrics and returns its errors. Adds the metric names in the
+    /// expression to `used`.
     func complaints(_ expression: String, used: inout Set<String>) -> [String] {
         var wrong: [String] = []
         var known: Set<String> = ["job", "instance", "le"]

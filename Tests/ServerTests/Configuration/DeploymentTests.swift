@@ -55,7 +55,7 @@ extension ServerTests {
 
         private static func filled(_ text: String, _ values: [(String, String)]) -> String {
             values.reduce(text) { text, value in
-                // A value in capitals is only replaced if it is not part of a longer name.
+                // Replaces an upper-case placeholder only where it is not part of a longer name.
                 text.replacingOccurrences(
                     of: "(?<![A-Z_])\(value.0)(?![A-Z_])", with: value.1, options: .regularExpression)
             }

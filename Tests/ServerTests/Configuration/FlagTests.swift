@@ -328,7 +328,7 @@ import Testing
         #expect(try Self.parse(["--max-concurrent-streams=100000"]).maxConcurrentStreams == 100_000)
         #expect(try Self.parse([]).maxConcurrentStreams == nil)
         #expect(Self.refusal(["--listen-metrics-urls=https://localhost:2381", "--auto-tls"]) == "accepted")
-        // Flags that only a first start needs are only checked then.
+        // Bootstrap flags are validated only at a member's first start.
         #expect(try Self.parse(["--initial-cluster=nonsense"]).initialCluster == "nonsense")
     }
 

@@ -5,10 +5,10 @@ import Primitives
 import SwiftProtobuf
 import TestSupport
 
-/// Random calls of random users to one server, with the answers in a form that compares.
+/// Makes random calls as random users to one server, and returns the answers as comparable text.
 ///
-/// Left out is what etcd 3.5.1 does not refuse and later versions do: ranges of permissions that hold nothing, and questions
-/// about leases and members without a user.
+/// Omits requests that etcd 3.5.1 allows but later versions refuse: permissions with empty ranges, and unauthenticated
+/// lease and member queries.
 struct AuthHistory {
     private static let users = ["root", "ann", "bob", "eve"]
     private static let roles = ["root", "r1", "r2", "r3"]
@@ -29,7 +29,7 @@ struct AuthHistory {
     private mutating func number(below limit: Int) -> Int { Int(random.next() % UInt64(limit)) }
     private mutating func pick(_ names: [String]) -> String { names[number(below: names.count)] }
 
-    /// The administrator makes half of the calls, so that there is something to refuse.
+    /// Root makes half of the calls, so that users, roles and keys exist for the permission checks.
     private mutating func caller() -> (name: String, client: EtcdClient) {
         let name = number(below: 2) == 0 ? "root" : pick(Self.users + [""])
         return (name, clients[name]!)
@@ -42,7 +42,7 @@ struct AuthHistory {
         return (key, number(below: 4) == 0 ? Data([0]) : Data())
     }
 
-    /// Makes the next call. Both servers are to be asked by histories of the same seed.
+    /// Makes the next call. Use the same seed for both servers, so that they get the same calls.
     mutating func next() async -> String {
         let (user, client) = caller()
         let kind = number(below: 22)
@@ -98,7 +98,8 @@ struct AuthHistory {
             })
     }
 
-    /// One operation, in a branch that runs or not, perhaps in a transaction inside.
+    /// Builds a transaction with one operation. The operation may be in the branch that does not run, or in a nested
+    /// transaction.
     private static func transaction(
         _ range: (key: Data, end: Data), writes: Bool, branch: Int
     ) -> Etcdserverpb_TxnRequest {
@@ -123,7 +124,7 @@ struct AuthHistory {
     private func answer(_ body: () async throws -> any Message) async -> String {
         do {
             let text = try await body().textFormatString()
-            // The header differs in the identities, and has the revision, which must be the same.
+            // Removes the IDs and the term, which differ between servers. The revision must match, so it stays.
             return text.replacing(/(cluster_id|member_id|raft_term): \d+/, with: "").split { $0.isWhitespace }
                 .joined(separator: " ")
         } catch let error as ClientError {

@@ -24,8 +24,8 @@ extension ServerTests {
             }
         }
 
-        /// The search ends at the failed step. A shorter prefix fails only if a watch delivered a wrong event before
-        /// the step that noticed it.
+        /// Looks for a shorter failing prefix, at a quarter, a half and three quarters of the failed sequence. A prefix
+        /// fails only if a watch delivered a wrong event before the step that noticed the error.
         private func minimise(seed: UInt64, _ failure: SequenceFailure) async throws -> SequenceFailure {
             var shortest = failure
             for length in [failure.step / 4, failure.step / 2, failure.step * 3 / 4] where length > 0 {

@@ -9,7 +9,7 @@ enum KnownDeviation {
         case .hashKV(let revision):
             without("hash_revision", martlet) == without("hash_revision", etcd)
                 || etcd == compacted && (martlet.text + "\n").contains("hash_revision: \(revision)\n")
-        // Since etcd 3.7, answers with keys only come from the index, which has no leases.
+        // Since etcd 3.7, `keys_only` answers come from the index, which has no leases.
         case .range(let request) where request.keysOnly: without("lease:", martlet) == without("lease:", etcd)
         case .txn where operation.description.contains("keys_only: true"):
             without("lease:", martlet) == without("lease:", etcd) || comesFromOrder(etcd: etcd, martlet: martlet)

@@ -11,7 +11,7 @@ extension ServerTests {
     /// Tests requests that normal clients never send. Martlet must answer them like etcd 3.5.1, with the same code,
     /// text and header.
     @Suite("odd requests") struct OddRequests {
-        /// One call. `masked` has the fields of the answer that depend on chance.
+        /// One call. `masked` has the fields of the answer whose values are random.
         struct Call: Sendable, CustomStringConvertible {
             var name: String
             var path: RPCPath

@@ -16,7 +16,7 @@ enum Operation: Sendable, CustomStringConvertible {
     case watch(Etcdserverpb_WatchCreateRequest)
     case cancelWatch(Int64)
 
-    /// True if the call may decide whether events on their way are delivered. The test then waits for these events
+    /// True if the call can affect whether pending watch events are delivered. The test then waits for these events
     /// first.
     var needsQuietWatches: Bool {
         switch self {

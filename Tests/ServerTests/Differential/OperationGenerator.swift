@@ -10,7 +10,7 @@ import TestSupport
 /// - unknown sort orders and targets: 3.5 ignores them, 3.6 refuses them;
 /// - watches from a negative revision: 3.5 starts them at the beginning, 3.6 cancels them as compacted;
 /// - sorting many rows by anything but the key: from twelve rows on, Go's sort leaves equal rows in any order;
-/// - transactions that delete all keys from one on and put with `ignore_value` or `ignore_lease`: they may crash etcd,
+/// - transactions that delete an open-ended range and put with `ignore_value` or `ignore_lease`: they may crash etcd,
 ///   which notices the missing key too late;
 /// - hashes of a negative revision: etcd hashes nothing, Martlet uses the latest revision.
 struct OperationGenerator {

@@ -9,13 +9,13 @@ extension ServerTests {
     @Suite("client certificates") struct ClientCertificates {
         private struct Row: Sendable {
             let name: String
-            /// The authority that signs the client's certificate. The next fields have its file and the certificates
-            /// that the client also sends.
+            /// The authority that signs the client's certificate.
             var signer = "ca"
             var subject = "/CN=client"
             var extensions = "extendedKeyUsage=clientAuth"
             var key = ["ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
             var days = 2
+            /// Further certificates that the client sends.
             var chain: [String] = []
             let isAccepted: Bool
         }

@@ -4,9 +4,9 @@ import TestSupport
 import Testing
 
 extension ServerTests {
-    /// The JSON gateway, beside etcd's.
+    /// Compares the JSON gateway with etcd's gateway.
     @Suite("JSON gateway") struct GatewayTests {
-        /// Requests in this order, as a path and a body, whose answers are etcd's byte by byte.
+        /// Requests, each a path and a body, whose answers must equal etcd's byte for byte. They run in this order.
         private static let same = [
             "kv/range {}", #"kv/range {"key":"YQ=="}"#, #"kv/put {"key":"Zm9v","value":"YmFy","prev_kv":true}"#,
             #"kv/put {"key":"Zm9v","value":"YmFyMg==","prevKv":true}"#,

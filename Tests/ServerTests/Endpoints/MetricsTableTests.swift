@@ -58,7 +58,7 @@ extension ServerTests {
             }
         }
 
-        /// Alerts compare with earlier values. A series that begins with its first error has none.
+        /// Alerts compare a series with its earlier values, so a series must exist before its first error.
         @Test("the series for methods and codes exist before the first call, as in etcd")
         func freshCalls() async throws {
             func series(_ server: TestServer) async throws -> Set<String> {
@@ -149,7 +149,7 @@ extension ServerTests {
             return rows
         }
 
-        /// The rows `| names | reason |`, which list etcd's missing families. A name may end in `*`.
+        /// The rows `| names | reason |`, which list the etcd families that Martlet omits. A name may end in `*`.
         private static func leftOut() throws -> [String] {
             var names: [String] = []
             for line in try document() where line.hasPrefix("| `") {

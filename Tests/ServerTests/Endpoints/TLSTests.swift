@@ -64,7 +64,7 @@ extension ServerTests {
             await finish(server, [files, others])
         }
 
-        /// Earlier neither side reported the error, and the client retried until its time limit.
+        /// Regression test: neither side reported the error, and the client retried until its timeout.
         @Test("the server logs a refused connection, and the client reports the reason at once")
         func refusalsAreTold() async throws {
             let files = try await Certificates()

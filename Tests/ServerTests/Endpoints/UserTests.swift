@@ -53,7 +53,7 @@ extension ServerTests {
                     let answer = try await plain.authenticate(.with { ($0.name, $0.password) = ("root", "pw") })
                     let taking = try Self.client(taker, token: answer.token)
                     _ = try await taking.put(.with { $0.key = Data("a".utf8) })
-                    // Half a signature is none.
+                    // A token with a truncated signature is invalid.
                     let forging = try Self.client(taker, token: String(answer.token.dropLast(40)))
                     await #expect(throws: ClientError(.unauthenticated, "etcdserver: invalid auth token")) {
                         _ = try await forging.put(.with { $0.key = Data("a".utf8) })

@@ -154,7 +154,7 @@ extension ServerTests {
                             bytes += RawCall.frame(type: 0, flags: 1, stream: stream, request)
                         }
                         try socket.send(bytes)
-                        // Reads everything that comes, but opens no window.
+                        // Reads all incoming data, but never extends the flow-control window.
                         while let part = socket.receive(atMost: 1 << 20), !part.isEmpty {}
                         return [socket]
                     }

@@ -33,8 +33,8 @@ extension ServerTests {
             await server.discard()
         }
 
-        /// Work for an event loop that has ended was rare and harmless. In its strict mode, NIO ends the process for
-        /// it.
+        /// Scheduling work on a stopped event loop is normally harmless. NIO's strict mode turns it into a crash, which
+        /// this test detects.
         @Test("no work is left for ended event loops, even if requests arrive meanwhile")
         func inOrder() async throws {
             try await forEach(0..<3, atOnce: 3) { _ in
@@ -73,7 +73,7 @@ extension ServerTests {
             try await client.put("a", "b")
             await client.close()
             #expect(await server.terminate(within: .seconds(60)) == 128 + SIGTERM)
-            // The same holds for a start that fails.
+            // A full pipe must not block the exit after a failed start either.
             try server.launch(["--max-txn-ops", "many"], errors: pipe.path)
             #expect(await server.waitForEnd(within: .seconds(60)) == 2)
             withExtendedLifetime(pipe) {}

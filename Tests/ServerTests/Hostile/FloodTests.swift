@@ -12,7 +12,7 @@ extension ServerTests {
         enum Flood: String, CaseIterable, Sendable {
             case resets, pings, settings, continuations, emptyContinuations, openStreams, emptyData, priorities
 
-            /// The first frames of the flood, and the repeated ones.
+            /// The frames that open the flood, and the frames that it repeats.
             var frames: (opening: [UInt8], turn: (_ number: Int) -> [UInt8]) {
                 let headers = RawCall.headers("/etcdserverpb.Watch/Watch")
                 let unfinished = RawCall.frame(type: 1, flags: 0, stream: 1, headers)

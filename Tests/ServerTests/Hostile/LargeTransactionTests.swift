@@ -7,8 +7,8 @@ import Testing
 import Transport
 
 extension ServerTests {
-    /// A request of one kilobyte can ask for gigabytes. Only the member that received it reads them, once, while it
-    /// sends the answer.
+    /// A request of one kilobyte can ask for gigabytes. Only the member that received it reads that data, once, while
+    /// it sends the answer.
     @Suite("large transactions") struct LargeTransactions {
         /// A transaction with a put and with ranges over all of `/big/`.
         private static func request(ranges: Int) throws -> Data {

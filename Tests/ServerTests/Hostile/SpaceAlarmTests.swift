@@ -97,7 +97,7 @@ extension ServerTests {
                 }
                 #expect(refused?.message == Self.refusal)
                 var compactor = APIServerCompactor()
-                // The first round only stores the revision. Its key does not exist yet.
+                // The first round only records the revision, because the compactor's key does not exist yet.
                 try await compactor.round(client)
                 for object in try await client.list("/registry/").kvs {
                     let key = String(decoding: object.key, as: UTF8.self)

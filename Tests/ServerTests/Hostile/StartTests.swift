@@ -68,8 +68,8 @@ extension ServerTests {
             await server.discard()
         }
 
-        /// The second start names three members. It must found their cluster, and not find an existing cluster of one
-        /// member.
+        /// The second start names three members. It must create that cluster, and not resume a one-member cluster left
+        /// by the failed start.
         @Test("a failed first start leaves no identity behind", arguments: ["certificate", "peer certificate", "port"])
         func identity(_ fault: String) async throws {
             let folder = try TemporaryFolder("identity")

@@ -16,9 +16,11 @@ final class Journal: Sendable {
         var sent: Set<Data> = []
         var highestRevision: Int64 = 1
         var compactRevision: Int64 = 0
-        /// The leases whose grant was acknowledged, and those whose revocation was sent or acknowledged.
+        /// The leases whose grant was acknowledged.
         var granted: Set<Int64> = []
+        /// The leases whose revocation was sent.
         var revoking: Set<Int64> = []
+        /// The leases whose revocation was acknowledged.
         var revoked: Set<Int64> = []
         var violations: [String] = []
         var nextValue = 0

@@ -50,7 +50,8 @@ extension ServerTests {
             try await member.crash()
             try await expectRefusal(by: .etcd)
 
-            // A link, like a mount point, cannot be replaced by a directory.
+            // The restore must work inside a symbolic link, which, like a mount point, cannot be replaced by a
+            // directory.
             member.removeData()
             try files.createDirectory(atPath: disk + "/lost+found", withIntermediateDirectories: true)
             try files.createSymbolicLink(atPath: member.dataDirectory, withDestinationPath: disk)

@@ -7,7 +7,8 @@ import SwiftProtobuf
 import TestSupport
 import Testing
 
-/// One random history on two members. One stays on etcd. The other moves between etcd and Martlet on every path.
+/// One random history on two members. One stays on etcd. The other moves between etcd and Martlet by every migration
+/// path.
 private final class Journey {
     private enum Path: CaseIterable {
         /// Each of these goes from etcd to Martlet and back.

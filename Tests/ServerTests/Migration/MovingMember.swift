@@ -7,13 +7,14 @@ import TestSupport
 
 /// One data directory, on which etcd and Martlet run in turns with the same flags.
 final class MovingMember {
-    /// etcd commits its store rarely with these flags, so that a kill leaves much in the log alone.
+    /// etcd commits its store rarely with these flags, so that after a kill many writes exist only in the log.
     static let flags = ["--backend-batch-interval=1h", "--snapshot-count=70", "--bcrypt-cost=4"]
     static let quickElection = ["--heartbeat-interval=10", "--election-timeout=100"]
 
     let folder: TemporaryFolder
-    /// The flags for the directories, and those that a restore needs beside them.
+    /// The flags that name the member's directories.
     let directoryFlags: [String]
+    /// The additional flags that a restore needs.
     let identityFlags: [String]
     private let etcd: TestServer
     private let martlet: TestServer
@@ -53,7 +54,8 @@ final class MovingMember {
         try await server.start()
     }
 
-    /// Kills the server. A single etcd 3.5.1 acknowledges a write while it logs it, so one more comes first.
+    /// Kills the server. A single etcd 3.5.1 may acknowledge a write before logging it, so an extra write first makes
+    /// the earlier ones durable.
     func crash() async throws {
         _ = try await server.asRoot { try await $0.delete("no such key") }
         await server.killHard()

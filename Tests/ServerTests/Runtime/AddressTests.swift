@@ -80,7 +80,7 @@ extension ServerTests {
                     files.key("server"), "--listen-client-urls", urls, "--advertise-client-urls", urls,
                     "--listen-peer-urls", "http://127.0.0.1:\(try FreePorts.next())",
                 ])
-            // The server checks its health over plain text at its start.
+            // `start` waits for the server with a plain-text read.
             try await server.start()
             #expect(try await server.etcdctl(["put", "a", "b"]).exitStatus == 0)
             let secure = ["--endpoints", "https://127.0.0.1:\(port)", "--cacert", files.authority, "get", "a"]

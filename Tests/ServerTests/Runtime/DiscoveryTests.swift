@@ -12,7 +12,7 @@ extension ServerTests {
         private let folder: TemporaryFolder
         private var servers: [TestServer] = []
         private var nameServer: ChildProcess?
-        /// Runs a command with the test's name server, once that is started.
+        /// The command prefix that makes a process use the test's name server; empty until that server is started.
         private var wrapper: [String] = []
 
         init() throws { folder = try TemporaryFolder("discovery") }
@@ -112,7 +112,7 @@ extension ServerTests {
                 try await service.start()
                 try await expectCluster([first, second], names: ["a", "b"])
                 await expectEnd(try member("c", flags), "cluster is full")
-                // A member with data needs no service.
+                // A member with data restarts without the discovery service.
                 await service.killHard()
                 await first.killHard()
                 try await first.start()

@@ -42,7 +42,8 @@ import Transport
         }
     }
 
-    /// The key is created at revision 5. The store is then compacted at 9, where no older key is left.
+    /// The lock's key is created at revision 5. After a compaction at revision 9, no older key is left. By then the
+    /// lock's key is missing (0), unchanged (5) or created again (8).
     @Test("A lock is granted only while its key is the one that entered", arguments: [0, 5, 8] as [Int64])
     func lockNeedsItsKey(createdAt revision: Int64) async throws {
         let lock: [UInt8] = try V3lockpb_LockRequest.with { $0.lease = 1 }.serializedBytes()

@@ -17,7 +17,7 @@ import Testing
     private let mailbox = Mailbox<Int>(itemsMax: 1 << 20)
     private let record = NIOLockedValueBox(Record())
 
-    /// - Parameter patience: the time until the next turn after one with items; nil for none.
+    /// - Parameter patience: the delay of the next turn after a turn that had items; nil to schedule no turn.
     private func startOwner(patience: TimeAmount? = nil) -> WorkerThread {
         WorkerThread.start("owner") {
             let owner = pthread_self()

@@ -86,11 +86,11 @@ extension ServerTests {
             try await eventually("the refusal is logged") { wrong.logText.contains("SignatureDoesNotMatch") }
             await wrong.discard()
             let server = try await start(secret: secret)
-            // This needs two parts.
+            // A backup of this size is uploaded in two parts.
             let hash = try await backUp(megabytes: 9, server)
             await server.discard()
             let keys = try await curl("").output.matches(of: /<Key>([^<]*)/).map { String($0.1) }
-            // A slow bucket may keep one more backup of a member that stops.
+            // With a slow bucket, the member may stop before it has deleted the oldest backup.
             try #require((2...3).contains(keys.count) && keys[1].hasPrefix("a/b/martlet-"), "\(keys)")
             _ = try await curl("/" + keys[1], "-o", folder.path("backup"))
             #expect(try await Tool.succeed(["hashkv", folder.path("backup")]).hasPrefix("\(hash), "))

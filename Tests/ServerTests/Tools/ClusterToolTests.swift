@@ -86,7 +86,7 @@ extension ServerTests {
                 let own = String(status.header.memberID, radix: 16)
                 let leader = String(status.leader, radix: 16)
                 let peer = list[0].peerUrls[0]
-                // Members only count as healthy after a connection of some seconds.
+                // Members count as healthy only after they have been connected for a few seconds.
                 try await eventually("a change of the members is let through") {
                     let refused = try await Tool.run(one + words("member add x --peer-urls \(peer)"))
                     return !refused.errors.contains("unhealthy cluster")

@@ -193,7 +193,7 @@ extension ServerTests {
             #expect(!FileManager.default.fileExists(atPath: path + ".part"))
         }
 
-        /// A process that was suspended after it had written a small part of the snapshot. Tries again if the process
+        /// Starts a snapshot save and suspends the process after it has written a small part. Retries if the process
         /// was too fast.
         private func stoppedSave(
             _ server: TestServer, _ folder: TemporaryFolder, _ path: String, bytesMax: Int
