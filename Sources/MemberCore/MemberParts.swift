@@ -7,8 +7,9 @@
 //   store/      the backend (LMDB: data.mdb), and the image that is being received (see SnapshotInstall)
 //   wal/        the write-ahead log's segments
 //
-// The log says whose directory it is. The founders' log begins after entry 1 of term 1, where their common first state
-// stands; a joiner's begins at 0 and its store holds nothing, so that it can only begin with an image.
+// The log records which member owns the directory. A founder's log begins after entry 1 of term 1, the position of the
+// founders' common initial state. A joining member has a log that begins at 0 and an empty store, so it must first
+// receive an image.
 //
 // Invariant: the backend never holds the effect of an entry that the log has not made durable, because only committed
 // entries are applied and a member commits only what its own log holds.
@@ -22,11 +23,11 @@ package import WriteAheadLog
 
 /// The state that a member has at its first start. Later starts use its data directory.
 package enum Founding: Sendable {
-    /// All of `members`, this one among them, found the cluster, each on its own: the state that they agree on stands
-    /// at entry 1 of term 1, which is nowhere in a log.
+    /// `members`, including this one, found a new cluster. Each creates the same initial state independently. That
+    /// state has the position entry 1 of term 1, although no log contains such an entry.
     case new(clusterID: UInt64, members: [ClusterMember])
-    /// This member was added to a cluster that runs, and waits for a snapshot. `members` is whom to talk to until then;
-    /// nothing of it is stored.
+    /// This member was added to a running cluster and waits for a snapshot. `members` lists its peers until then, and
+    /// is not stored.
     case joining(clusterID: UInt64, members: [ClusterMember])
 
     package var clusterID: UInt64 {
@@ -58,13 +59,13 @@ package struct MemberOptions: Sendable {
     package var electionTicks = 10
     package var heartbeatTicks = 1
     package var preVote = true
-    /// `--initial-election-tick-advance`: the first election may come all but one heartbeat of the election timeout
-    /// earlier.
+    /// `--initial-election-tick-advance`: shortens the wait for the first election by the election timeout minus one
+    /// heartbeat interval.
     package var advancesFirstElection = true
     /// `--force-new-cluster`: the other members are removed, and this one continues with its own data.
     package var forceNewCluster = false
     /// The first campaign of a process that starts on an existing log raises the term by a random number from 1 to this
-    /// one (`RaftConfiguration.firstTermStep`).
+    /// value (`RaftConfiguration.firstTermStep`).
     package var firstTermStepMax = 1 << 16
     package var replica = ReplicaOptions()
     package var leases = LessorConfiguration()
@@ -106,7 +107,7 @@ package struct MemberParts {
         package var replayedEntries: Int
         /// Bytes of a torn tail that were cut off.
         package var tornBytes: Int
-        /// The log was begun again behind an image that another member had sent.
+        /// The log was reset to begin after an image that another member had sent.
         package var hasInstalledImage: Bool
         /// Members that `forceNewCluster` removes with entries of the log.
         package var membersForcedOut: [MemberID]

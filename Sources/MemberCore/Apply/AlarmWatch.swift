@@ -7,10 +7,10 @@ package struct AlarmWatch: Sendable {
         case clear
     }
 
-    /// The shortest life of an alarm: refused clients and probes must find it.
+    /// The minimum time for which an alarm stays active, so that refused clients and probes can see it.
     package static let hold: UInt64 = 5_000_000_000
-    /// The pause before an action without effect is proposed again. It doubles up to `retryMax`, because a full log accepts
-    /// nothing and keeps every proposal.
+    /// The delay before an action that had no effect is proposed again. It doubles up to `retryMax`, because a full log
+    /// accepts nothing and keeps every proposal.
     package static let retry: UInt64 = 1_000_000_000
     package static let retryMax: UInt64 = 64_000_000_000
 

@@ -8,7 +8,7 @@ import Synchronization
 package struct ApplyView: Sendable {
     /// The member serves linearizable reads without the replica (`RaftStatus.servesReadsLocally`).
     package var servesReadsLocally = false
-    /// The replica ends leases as fast as it learns that earlier ones have ended.
+    /// The replica is revoking expired leases in batches. It proposes the next batch when the previous one is applied.
     package var isRevokingLeases = false
     /// The disk of the log or of the store is full.
     package var isDiskFull = false
@@ -18,7 +18,7 @@ package struct ApplyView: Sendable {
     package init() {}
 }
 
-/// The state machine's news for all threads: one value for one applied index.
+/// The state that the apply thread publishes to all threads. All properties belong to the same applied index.
 package struct AppliedView: Equatable, Sendable {
     package var appliedIndex: LogIndex
     /// An alarm for some member's quota is active: no member accepts writes that grow the store.
@@ -44,7 +44,7 @@ package struct AppliedView: Equatable, Sendable {
 }
 
 /// The results of `ApplyTurn.step`. The owner carries them out in the order of the properties: clients get answers only
-/// after the state that the answers speak of is published. Reused from turn to turn.
+/// after the state that they depend on is published. Reused from turn to turn.
 package struct ApplyActions {
     /// To be published first; nil when nothing was applied.
     package var published: AppliedView?
@@ -52,9 +52,9 @@ package struct ApplyActions {
     package var replicaEvents: [ReplicaEvent] = []
     /// False when the events can wait until the replica wakes for another reason.
     package var wakesReplica = false
-    /// Changes of the membership that took effect: the network to the other members follows them.
+    /// Membership changes that took effect. The owner updates the peer connections to match.
     package var membershipChanges: [ConfigurationChange] = []
-    /// One for each entry and each read-only transaction, in order.
+    /// One answer for each entry and each read-only transaction, in order.
     package var answers: [Applied] = []
     /// Contexts of linearizable reads whose index is applied.
     package var readable: [UInt64] = []
@@ -74,7 +74,7 @@ package struct ApplyActions {
 
 /// The results of `ApplyTurn.lookAfterStore`.
 package struct ApplyUpkeep {
-    /// The interval in which the apply thread and the backend thread look at each other's progress.
+    /// The interval at which the apply thread and the backend thread poll each other's progress.
     package static let pollNanoseconds: UInt64 = 100_000_000
     private static let restNanoseconds: UInt64 = 60_000_000_000
 
@@ -82,7 +82,7 @@ package struct ApplyUpkeep {
     package var liveBytes = 0
     /// Alarms to raise or to clear through the log.
     package var alarms: [AlarmProposal] = []
-    /// Much waits for the backend: its thread must not sleep on.
+    /// The backend thread must be woken, because many bytes are unpersisted or a sweep has finished.
     package var wakesStore = false
     /// The next commit must not be put off: it lets a compaction free space.
     package var wantsCommit = false
@@ -92,7 +92,7 @@ package struct ApplyUpkeep {
     package var sweptRevision: Int64?
     /// The number of versions that a step of a sweep has removed; nil without a step.
     package var sweptVersions: Int?
-    /// The time until the next step of a sweep that pauses.
+    /// The time until the next step of a paused sweep.
     package var sweepPauseNanoseconds: UInt64?
     /// There is more to sweep: the next turn may follow at once.
     package var hasMore = false

@@ -1,11 +1,11 @@
-// The apply thread's decisions: applies committed entries, releases reads that wait for an index, tells the replica, and
-// looks after the store's space (alarms, removal of compacted history).
+// The apply thread's decisions: applies committed entries, releases reads that wait for an index, reports progress to
+// the replica, and manages the store's space (alarms, removal of compacted history).
 //
 // Callers: `ApplyThread` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `step`, carries out
 // the actions, then calls `lookAfterStore` and carries those out.
 //
-// Invariants: the replica hears of a membership change before it hears that the change's entry is applied; an answer never
-// leaves before the state that it speaks of is published (the order of `ApplyActions`).
+// Invariants: a membership change is reported to the replica before its entry is reported as applied. An answer is sent
+// only after the state that it depends on is published (the order of `ApplyActions`).
 
 package import MVCC
 import Primitives
@@ -15,7 +15,7 @@ import Synchronization
 
 /// See the head of this file. Owner: the apply thread.
 package struct ApplyTurn {
-    /// Deliberate mistakes, made by the simulator only: a seed must find each.
+    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
     package enum Fault: Sendable {
         /// Linearizable reads do not wait for their index.
         case releasesReadsEarly
@@ -27,9 +27,9 @@ package struct ApplyTurn {
         case keepsNoSpace
     }
 
-    /// Applied bytes that the replica hears of at once. It hears of fewer with its next event or tick.
+    /// The replica is woken after this many applied bytes. Smaller progress waits for its next event or tick.
     private static let silentBytesMax = 1 << 20
-    /// Bytes that wait for the backend from which on its thread is woken. Below, it looks by itself.
+    /// The backend thread is woken when this many bytes are unpersisted. It finds smaller amounts by polling.
     private static let persistBytes = 16 << 20
     private let stateMachine: StateMachine
     private let sweepKeys: Int
@@ -50,7 +50,7 @@ package struct ApplyTurn {
     private var store: Store { stateMachine.store }
 
     /// - Parameters:
-    ///   - sweepKeys: keys looked at in one step of removing history. 512 take some tenths of a millisecond.
+    ///   - sweepKeys: the keys examined in one step of a sweep. 512 keys take a few tenths of a millisecond.
     ///   - sweepPauseNanoseconds: the time between two steps of a sweep.
     ///   - fault: nil in production.
     package init(
@@ -68,7 +68,7 @@ package struct ApplyTurn {
 
     // MARK: Entries and reads
 
-    /// Takes in the whole inbox.
+    /// Processes the whole inbox.
     ///
     /// - Parameter now: monotonic nanoseconds.
     /// - Throws: when the store can no longer be trusted; the process must stop.
@@ -108,8 +108,8 @@ package struct ApplyTurn {
         if let change { actions.membershipChanges.append(change) }
     }
 
-    /// Publishes the new state and tells the replica. The replica only frees memory and ends leases with the news, so it is
-    /// not woken for every batch.
+    /// Publishes the new state and reports the applied index to the replica. The replica needs the index only to free
+    /// memory and revoke leases, so it is not woken for every batch.
     private mutating func report(_ view: ApplyView, into actions: inout ApplyActions) {
         published = AppliedView(stateMachine)
         actions.published = published
@@ -138,8 +138,8 @@ package struct ApplyTurn {
 
     // MARK: Space
 
-    /// Looks after alarms about space, and does one step of removing compacted history. Called after the actions of `step`
-    /// are carried out, because no client waits for it.
+    /// Raises or clears the space alarms, and does one step of removing compacted history. Called after the actions of
+    /// `step` are carried out, because no client waits for it.
     package mutating func lookAfterStore(now: UInt64, view: ApplyView) -> ApplyUpkeep {
         let numbers = store.numbers()
         var upkeep = ApplyUpkeep()
@@ -148,14 +148,13 @@ package struct ApplyTurn {
         spaceAlarms.watch(numbers, published, view, now: now, into: &upkeep)
         if now >= nextSweep { sweep(versions: numbers.versions, now: now, into: &upkeep) }
         if now < nextSweep { upkeep.sweepPauseNanoseconds = nextSweep - now }
-        // Nothing is swept for a compaction below revision 2.
         upkeep.isSettled =
             numbers.persistedIndex == numbers.appliedIndex && numbers.pendingDeletions == 0
             && numbers.isSwept && spaceAlarms.isQuiet
         return upkeep
     }
 
-    /// The hashing that the last `lookAfterStore` asked for cannot begin now. The next call asks again.
+    /// Records that the hashing that the last `lookAfterStore` asked for cannot begin now. The next call asks again.
     package mutating func hashingRefused() { isHashing = false }
 
     private mutating func sweep(versions: Int, now: UInt64, into upkeep: inout ApplyUpkeep) {

@@ -10,7 +10,7 @@ package struct SpaceAdmission<Call> {
         /// To be refused at once: an active alarm NOSPACE tells the client why.
         case refused
         /// The request exceeds the quota, and its refusal waits for the alarm NOSPACE. The first such request proposes
-        /// the alarm for all.
+        /// the alarm on behalf of all waiting requests.
         case waits(proposesAlarm: Bool)
     }
 

@@ -30,7 +30,7 @@ struct SpaceAlarms {
     private let fault: ApplyTurn.Fault?
     private var quotaWatch = AlarmWatch()
     private var diskWatch = AlarmWatch()
-    /// The newest compaction that was hastened.
+    /// The revision of the newest compaction for which an immediate commit was requested.
     private var compactRevision: Int64 = 0
 
     init(quota: SpaceQuota, member: MemberID, fault: ApplyTurn.Fault?) {

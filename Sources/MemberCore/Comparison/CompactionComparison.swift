@@ -21,7 +21,7 @@ package struct CompactionComparison: Sendable {
         suspects(among: marks, voters: state.table.voters, corrupt: state.members.map(\.id).filter(state.isCorrupt))
     }
 
-    /// Returns the members that differ from the majority and have not had the alarm for that difference.
+    /// Returns the members that differ from the majority and have not yet been named in an alarm for that difference.
     ///
     /// - Parameter corrupt: the members that an alarm CORRUPT names now.
     package mutating func suspects(

@@ -13,9 +13,9 @@ package struct StateComparison {
 
     /// Results of one comparison.
     package struct Findings: Sendable, Hashable {
-        /// The leader raises the alarm CORRUPT for these. Harmless when repeated.
+        /// The members for which the leader raises the alarm CORRUPT. Raising it again is harmless.
         package var accused: [StateSuspect] = []
-        /// To be reported in this member's log.
+        /// Newly found suspects, which this member reports in its server log.
         package var news: [StateSuspect] = []
 
         package var alarms: [AlarmProposal] {
@@ -25,10 +25,10 @@ package struct StateComparison {
 
     /// The newest marks of every member, this one included.
     private var marks: [MemberID: [StateHashMark]] = [:]
-    /// Since when there is a difference that cannot be judged yet, in the clock's nanoseconds.
+    /// The time at which a still undecided difference was first seen, in monotonic nanoseconds.
     private var undecidedSince: UInt64?
-    /// The newest difference for which each member had the alarm. An alarm that an operator has cleared comes back only for
-    /// a newer difference.
+    /// For each member, the index of the newest difference that caused an alarm. An alarm that an operator has cleared
+    /// comes back only for a newer difference.
     private var handled: [MemberID: LogIndex] = [:]
     /// Suspects that this member has already written a log message about.
     private var logged: Set<MemberID> = []

@@ -4,7 +4,7 @@ package import StateMachine
 /// A member whose state hash differs from that of other members.
 package struct StateSuspect: Sendable, Hashable {
     package let member: MemberID
-    /// The first and the newest index at which it is known to differ.
+    /// The first index at which the member is known to differ. `newest` is the last such index.
     package let first: LogIndex
     package let newest: LogIndex
     /// A majority has another state. False when no majority agrees: then nobody can tell which state is right.
@@ -12,12 +12,13 @@ package struct StateSuspect: Sendable, Hashable {
 
     /// Compares the members' hashes.
     ///
-    /// The state of a majority of the voters is right. Without a majority at an index, nobody is blamed before all voters
-    /// have been heard. Then the state of most members is right, learners included, if at least three were heard. Else all
-    /// that were heard are blamed. A member that agrees at a newer index, after a snapshot, is not blamed for older ones.
+    /// The hash of a majority of the voters is taken as correct. Without such a majority at an index, no member is
+    /// blamed until all voters have reported. The majority of all reports then decides, learners included, if there are
+    /// at least three reports. Otherwise all reporting members are blamed. A member that agrees at a newer index, after
+    /// a snapshot, is not blamed for older differences.
     ///
     /// - Parameters:
-    ///   - marks: of each member, ascending by index.
+    ///   - marks: the hashes of each member, ascending by index.
     ///   - waitsForAll: false to judge without the voters that have not been heard.
     /// - Returns: the suspects in order of identity, and whether every difference could be judged.
     package static func among(

@@ -1,10 +1,10 @@
-// The log owner's decisions: writes and syncs batches, keeps those that a full disk does not take, cuts the log, reserves
-// segments ahead of need, and reads entries back for members that lag.
+// The log owner's decisions: writes and syncs batches, holds batches back while the disk is full, cuts the log,
+// reserves segments ahead of need, and reads entries back for members that lag.
 //
 // Callers: `LogRunner` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `write`, hands on the
 // results, then calls `lookAfterSegments` and hands those on too.
 //
-// Invariant: nothing is reported durable, and no promise leaves, before the sync that covers it.
+// Invariant: nothing is reported durable, and no vote or acknowledgement is sent, before the sync that covers it.
 
 package import Primitives
 package import RaftCore
@@ -15,17 +15,17 @@ package enum LogItem: Sendable {
     case append(AppendBatch)
     /// Nothing at or before this index is needed any more.
     case cut(through: LogIndex)
-    /// To be answered with `ReplicaEvent.logEntries` or `.logUnavailable`. There is never a second one before that.
+    /// To be answered with `ReplicaEvent.logEntries` or `.logUnavailable`. At most one read is outstanding.
     case read(LogRead)
 }
 
 /// The results of one call of `LogTurn`; reused from call to call.
 package struct LogActions: Sendable {
-    /// For the replica, in order, before the messages leave.
+    /// Events for the replica, in order. They are delivered before `messages` are sent.
     package var events: [ReplicaEvent] = []
-    /// To other members: promises that rest on the batches that are durable now.
+    /// Messages for other members that had to wait until their batches were durable.
     package var messages: [Message] = []
-    /// The disk had to sync.
+    /// True if this call synced the log.
     package var didSync = false
 
     package init() {}
@@ -39,7 +39,7 @@ package struct LogActions: Sendable {
 
 /// See the head of this file. Owner: the log's owner (`LogRunner`).
 package struct LogTurn {
-    /// Deliberate mistakes, made by the simulator only: a seed must find each.
+    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
     package enum Fault: Sendable {
         /// Batches are reported durable when they arrive, and written with a later turn.
         case reportsUnwritten
@@ -47,9 +47,9 @@ package struct LogTurn {
         case forgetsVotes
     }
 
-    /// The time that a write that found the disk full waits until it is tried again.
+    /// The delay before a write is retried on a full disk.
     private static let fullPatienceNanoseconds: UInt64 = 200_000_000
-    /// Room on the disk is looked at this often at least, because others use it too.
+    /// The longest time between two checks of the free disk space, which other programs can use up too.
     private static let lookNanoseconds: UInt64 = 10_000_000_000
 
     private let writer: LogWriter
@@ -59,7 +59,7 @@ package struct LogTurn {
     private var postponed: [AppendBatch] = []
     private var cut: LogIndex?
     private var read: LogRead?
-    /// The disk has no room for a batch that waits or for the next segment: writes that grow the store are to be refused.
+    /// The disk has no room for a pending batch or for the next segment. Writes that grow the store must be refused.
     package private(set) var isDiskFull = false
 
     /// - Parameter fault: nil in production.
@@ -68,7 +68,7 @@ package struct LogTurn {
         self.fault = fault
     }
 
-    /// The log owes the replica an answer.
+    /// True while some batches are not yet written and reported to the replica.
     package var isBehind: Bool { !waiting.isEmpty }
 
     /// The time that the owner may sleep without an item.
@@ -78,8 +78,8 @@ package struct LogTurn {
 
     // MARK: Writing
 
-    /// Takes in the whole inbox, and writes and syncs everything that waits. On a full disk the rest waits for the next
-    /// call; the log may be cut meanwhile.
+    /// Processes the whole inbox, and writes and syncs all pending batches. On a full disk the remainder waits for the
+    /// next call; the log may be cut meanwhile.
     ///
     /// - Throws: when the log can no longer be trusted; the process must stop.
     package mutating func write(_ items: [LogItem], into actions: inout LogActions) throws(WALError) {
@@ -130,8 +130,8 @@ package struct LogTurn {
 
     // MARK: Segments
 
-    /// Cuts the log when asked to, looks after the next segment, and reads entries back. Called after the results of `write`
-    /// are handed on, because no client waits for them.
+    /// Cuts the log when asked to, reserves the next segment, and reads entries back. Called after the results of
+    /// `write` are handed on, because no client waits for this work.
     ///
     /// - Parameter now: monotonic nanoseconds.
     /// - Throws: when the log can no longer be trusted; the process must stop.
@@ -140,7 +140,7 @@ package struct LogTurn {
         if let cut { try writer.cut(through: cut) }
         cut = nil
         let hasRoom = try writer.reserve(now: now)
-        // Batches that wait for room keep the disk full, whatever is reserved for later ones.
+        // The disk counts as full while batches are pending, even if the next segment is reserved.
         isDiskFull = !hasRoom || isBehind
         if let first = writer.takeNewFirstIndex() { actions.events.append(.logBegins(at: first)) }
         if let read { actions.events.append(try writer.read(read)) }

@@ -6,7 +6,7 @@ package import WriteAheadLog
 package struct LogProgress: Sendable {
     /// Everything up to this append number is durable.
     package var durableThrough: UInt64
-    /// Promises of durability that may leave now.
+    /// Messages that had to wait for this round's batches to be durable, and may be sent now.
     package var messages: [Message]
     /// True if this round had to sync.
     package var didSync: Bool
@@ -17,15 +17,15 @@ package struct LogProgress: Sendable {
 /// Owner: the log's owner, through `LogTurn`.
 package final class LogWriter {
     private let log: WriteAheadLog
-    /// The debt to batches written since the last sync, also by calls that ended in `.noSpace`.
+    /// The pending sync and messages of batches that are already written, including by calls that threw `.noSpace`.
     private var owed = Owed()
-    /// Nothing of the log at or before this index is needed by this member.
+    /// This member no longer needs the entries at or before this index.
     private var unneeded: LogIndex
-    /// The log's first entry as it was last told.
+    /// The log's first index as last reported by `takeNewFirstIndex`.
     private var toldFirst: LogIndex
     /// The number of segments that had been begun when disk space was last reserved.
     private var lookedAfter: UInt64?
-    /// When it is looked after again at the latest, in nanoseconds.
+    /// The latest time for the next check of disk space, in nanoseconds.
     private var looksAgainAt: UInt64 = 0
 
     /// - Parameter unneeded: the index that the store has persisted.
@@ -46,8 +46,8 @@ package final class LogWriter {
 
     /// Makes `batches` durable, in order.
     ///
-    /// - Parameter written: counts the batches that have been written. On `.noSpace` call again with the others only:
-    ///   what is owed to the written ones, a sync first of all, comes with the next call that succeeds.
+    /// - Parameter written: counts the batches that have been written. After `.noSpace`, call again with only the
+    ///   unwritten batches. The next successful call syncs the written ones and returns their messages.
     /// - Throws: `.noSpace` when there is no room for the next segment (nothing of the failing batch was written);
     ///   anything else means that the process must stop.
     package func write(_ batches: ArraySlice<AppendBatch>, written: inout Int) throws(WALError) -> LogProgress? {
@@ -69,7 +69,7 @@ package final class LogWriter {
             durableThrough: last.number, messages: paid.messages, didSync: paid.mustSync)
     }
 
-    /// Appends `entries`. Where there is no room, the log first gives up what it kept for members that lag.
+    /// Appends `entries`. If the disk is full, deletes the segments kept for lagging members and tries again.
     private func append(_ entries: [Entry], _ hardState: HardState?) throws(WALError) {
         do throws(WALError) { try log.append(entries, hardState: hardState) } catch {
             guard error.code == .noSpace, try log.releaseSpace(through: unneeded) else { throw error }
@@ -77,15 +77,15 @@ package final class LogWriter {
         }
     }
 
-    /// Drops whole segments that hold nothing after `index`, which the store has persisted, as far as the log's
-    /// retention lets them go. `takeNewFirstIndex` tells the first entry that is left.
+    /// Drops the segments that end at or before `index`, as far as the log's retention allows. The store must have
+    /// persisted `index`. `takeNewFirstIndex` returns the first remaining index.
     package func cut(through index: LogIndex) throws(WALError) {
         unneeded = max(unneeded, index)
         try log.truncatePrefix(through: unneeded)
     }
 
-    /// The log's first entry, when it is another one than at the last call: the log was cut, or a full disk made it
-    /// give up entries. To be told with `ReplicaEvent.logBegins`.
+    /// Returns the log's first index if it has changed since the last call, through a cut or a full disk. The caller
+    /// reports it with `ReplicaEvent.logBegins`.
     package func takeNewFirstIndex() -> LogIndex? {
         guard log.firstIndex != toldFirst else { return nil }
         toldFirst = log.firstIndex
@@ -102,16 +102,16 @@ package final class LogWriter {
         return .logEntries(entries)
     }
 
-    /// True if the next segment has its room on the disk.
+    /// True if disk space for the next segment is reserved.
     package var isNextSegmentReserved: Bool { log.isNextSegmentReserved }
 
-    /// Looks after the log's room on the disk: reserves the next segment, and gives up what is kept for members that
-    /// lag when the disk is nearly full. Cheap: it looks at the disk when a segment has been begun, and else once a
-    /// second, five times while room is lacking.
+    /// Reserves disk space for the next segment. If the disk is nearly full, deletes the segments kept for lagging
+    /// members. The call is cheap: it checks the disk only after a new segment has begun, and otherwise once a second
+    /// (five times a second while the disk is full).
     ///
     /// - Parameter now: in nanoseconds.
-    /// - Returns: whether there is room ahead. Else writes should be refused while the current segment still has room
-    ///   for the entries that cannot be refused.
+    /// - Returns: whether enough space is reserved. If not, writes should be refused while the current segment still
+    ///   has room for the entries that cannot be refused.
     package func reserve(now: UInt64) throws(WALError) -> Bool {
         let begun = log.statistics.segmentsStarted
         if lookedAfter != begun || now >= looksAgainAt {
@@ -125,13 +125,13 @@ package final class LogWriter {
         return log.isNextSegmentReserved || log.reservedBytes >= log.segmentBytesMin
     }
 
-    /// The time that the room that the disk was found to have is relied on, and the lack of it, in nanoseconds.
+    /// The time between two checks of disk space, in nanoseconds. `fullLookPeriod` applies while the disk is full.
     private static let lookPeriod: UInt64 = 1_000_000_000
     private static let fullLookPeriod: UInt64 = 200_000_000
 
     package func close() throws(WALError) { try log.close() }
 
-    /// The sync and the messages that written batches are owed.
+    /// The sync and the messages that are still pending for written batches.
     private struct Owed {
         var mustSync = false
         var messages: [Message] = []

@@ -6,10 +6,10 @@ package import WriteAheadLog
 
 /// Makes the data directory of a member of a new cluster from a saved image.
 ///
-/// All members of the new cluster are restored from the same image with the same plan but for `memberID` and the
-/// directories: then their stores are equal, at entry 1 of term 1, as founders' are (`Founding.new`). The new cluster's
-/// identity comes from the members, the image and the revisions it gets, so that members that were restored from
-/// different images, or members of the old cluster, can never be taken for members of this one.
+/// All members of the new cluster are restored from the same image and plan; only `memberID` and the directories
+/// differ. Their stores are therefore equal and start at entry 1 of term 1, like those of founders (`Founding.new`).
+/// The new cluster ID is derived from the members, the image and the new revisions. So members of the old cluster, or
+/// members restored from another image, cannot be mistaken for members of the new cluster.
 ///
 /// Keys, revisions, leases, users, roles and alarms come from the image. The members are those of the plan.
 ///
@@ -21,16 +21,16 @@ package enum DataDirectoryRestore {
         package var dataDirectory: String
         /// Empty: `wal` inside the data directory.
         package var walDirectory = ""
-        /// All of the new cluster, none of them started, this one among them.
+        /// All members of the new cluster, including this one. None of them has started yet.
         package var members: [ClusterMember]
         package var memberID: MemberID
-        /// Added to the image's revision, so that no revision that clients of the old cluster may have seen after the
-        /// image was taken is given out again. 0 adds nothing.
+        /// Added to the image's revision; may be 0. Avoids reusing revisions that the old cluster issued after the
+        /// image was taken.
         package var revisionBump: Int64
         /// Everything below the new revision counts as compacted: clients that watch or read at an older one are told
         /// so, and list again.
         package var marksCompacted: Bool
-        /// Any random number, for the log.
+        /// A random number that salts the log's checksums.
         package var salt: UInt64
         package var log = WALOptions()
 
@@ -78,13 +78,13 @@ package enum DataDirectoryRestore {
         package var compactRevision: Int64
     }
 
-    /// The meta entries of the image, to be changed before they are committed.
+    /// Changes the image's meta entries before they are committed.
     package typealias Adjustment = (inout [MetaChange]) -> Void
 
     /// Makes the directory. After an error, the caller removes `partDirectory` and the log.
     ///
     /// - Parameters:
-    ///   - image: of the stream that `fill` restores.
+    ///   - image: the description of the stream that `fill` restores.
     ///   - fill: restores the stream into the backend, and applies the adjustment before the meta entries are committed.
     /// - Throws: also when the data directory exists and holds something.
     package static func run(

@@ -7,7 +7,8 @@ import StateMachine
 import WriteAheadLog
 
 extension MemberParts {
-    /// Opens, founds or joins: whatever the data directory says, and `options.founding` where it says nothing.
+    /// Opens a member from its data directory. If the directory is empty, founds or joins a cluster as
+    /// `options.founding` specifies.
     ///
     /// The caller holds the lock of the data directory.
     ///
@@ -22,7 +23,7 @@ extension MemberParts {
     }
 }
 
-/// Turns any error of a lower layer into the reason not to start.
+/// Converts any error of a lower layer into a `StartError`.
 func orStop<T, E: Error>(_ body: () throws(E) -> T) throws(StartError) -> T {
     do throws(E) { return try body() } catch { throw StartError("\(error)") }
 }
@@ -90,7 +91,8 @@ struct Opening {
         }
     }
 
-    /// The log lacks what this member has acknowledged: with less it could elect a leader that lacks it too.
+    /// Returns the error for a log that lacks acknowledged entries. The member must not start, because it could help
+    /// elect a leader that lacks them too.
     private func lossOfWrites(_ what: String) -> StartError {
         StartError(
             "\(what). This member does not start without writes that it has acknowledged. Replace it: remove it from the "
@@ -101,8 +103,7 @@ struct Opening {
 
     // MARK: Founding
 
-    /// Begins a data directory that holds nothing yet, or ends what an interrupted first start began; returns whether it
-    /// did.
+    /// Initializes an empty data directory, or completes an interrupted first start. Returns whether it did either.
     private func foundIfNeeded(
         _ store: Store, _ origin: WALOrigin?, _ random: inout PRNG
     ) throws(StartError) -> Bool {
@@ -141,7 +142,7 @@ struct Opening {
         return true
     }
 
-    /// The log comes first: it says who the member is.
+    /// Creates the log. It is written before the store, because it records the member's identity.
     private func createLog(_ random: inout PRNG) throws(StartError) {
         let salt = random.next()
         let metadata = WALMetadata(clusterID: options.founding.clusterID, memberID: options.memberID)
@@ -155,8 +156,8 @@ struct Opening {
         try syncNames()
     }
 
-    /// The names of the log and of the data directory must outlive a power cut, wherever the log is, before anything is
-    /// built on them; those that an interrupted start left too.
+    /// Syncs the directory entries of the log and the data directory, so that they survive a power cut. This includes
+    /// entries that an interrupted start created.
     private func syncNames() throws(StartError) {
         try orStop { () throws(IOError) in
             try fileSystem.syncDirectory(parentDirectory(of: logDirectory))
@@ -165,7 +166,7 @@ struct Opening {
         }
     }
 
-    /// Writes what every founder starts from: identity and members, in one commit of the store, whose presence ends the
+    /// Writes the founders' initial state, the cluster ID and the members, in one commit. That commit completes the
     /// founding.
     private func found(_ store: Store, _ members: [ClusterMember]) throws(StartError) {
         store.setMeta(MetaKeys.cluster, Bytes(MetaKeys.bigEndian(options.founding.clusterID)))
@@ -192,10 +193,10 @@ struct Opening {
         }
     }
 
-    // MARK: The log behind an installed image
+    // MARK: The log after an installed image
 
-    /// Begins the log again where the store stands, if an image was installed that the log does not lead to: see
-    /// `SnapshotInstall`. Returns whether it did.
+    /// Resets the log to begin after the store's applied index, if the store is an installed image whose last entry is
+    /// not in the log (see `SnapshotInstall`). Returns whether the log was reset.
     private func finishInstall(
         _ store: Store, _ log: WriteAheadLog, _ recovered: inout WALRecovered
     ) throws(StartError) -> Bool {
@@ -229,13 +230,13 @@ struct Opening {
 
     // MARK: Replica
 
-    /// By how much the next new term on an existing log exceeds the last one that the log knows.
+    /// Returns the random amount by which the first new term exceeds the last term of an existing log.
     private func termStep(_ random: inout PRNG) -> UInt64 {
         options.firstTermStepMax == 1 ? 1 : UInt64(random.next(in: 1..<options.firstTermStepMax + 1))
     }
 
-    /// Which founding of the cluster this member knows, 0 for none: also when only the log tells yet, so that the member
-    /// follows no other from the start.
+    /// Returns the ID of the cluster's founding, or 0 if it is unknown. Also searches the committed entries that are
+    /// not applied yet, so that the member rejects other foundings from the start.
     private func founding(_ store: Store, _ recovered: WALRecovered) -> UInt64 {
         guard let stored = StateMachine.founding(in: store) else { return 0 }
         if stored != 0 { return stored }
@@ -264,7 +265,7 @@ struct Opening {
         let restored = RestoredState(
             hardState: recovered.hardState,
             configurationState: ConfigurationState(voters: table.voters, learners: table.learners),
-            // The entry that the log begins after, or its first one when the term before is not known any more.
+            // The entry before the log's start, or the log's first entry if the earlier term is no longer known.
             compacted: terms[0], applied: store.appliedIndex,
             entries: recovered.entries)
         let replica = Replica(

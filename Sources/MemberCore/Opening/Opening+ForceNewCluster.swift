@@ -5,12 +5,11 @@ import StateMachine
 import WriteAheadLog
 
 extension Opening {
-    /// Makes this member the only one, by entries at the end of its log, so that every replay finds the same: promotes it
-    /// if it is a learner, and removes everybody else.
+    /// Makes this member the only one: promotes it if it is a learner, and removes all other members. The changes are
+    /// appended to the log, so every replay gives the same result.
     ///
-    /// All that the log holds is taken for committed. (etcd drops what its hard state does not know to be committed. The
-    /// commit index on disk lags, so that would lose writes that were acknowledged; what was not acknowledged may count
-    /// or not.)
+    /// All entries of the log are treated as committed. etcd instead drops the entries after the stored commit index.
+    /// That index lags, so dropping them could lose acknowledged writes. Keeping unacknowledged writes is allowed.
     ///
     /// - Parameter termStep: the distance of the new entries' term from the last known one.
     /// - Returns: the members that are removed.

@@ -10,11 +10,11 @@ package import IOInterfaces
 /// 2. The member's owners stop, and its log and backend are closed. Nothing is lost by that: entries that the store has
 ///    not persisted are in the log.
 /// 3. `publish` renames the file over `store/data.mdb`.
-/// 4. The member is opened again. `MemberParts.open` finds that the log does not lead to the store's applied index, and
-///    the mark, and begins the log again after that index.
+/// 4. The member is opened again. `MemberParts.open` finds the mark, and a log that lacks the store's last applied
+///    entry. It resets the log to begin after that entry.
 ///
 /// A crash before step 3 leaves the old store and its log. A crash after step 3 leaves the new store with the old log,
-/// and the next start does step 4. Step 4 writes one record, so a crash leaves the log as it was or as it should be.
+/// and the next start does step 4. Step 4 writes one record, so a crash leaves the log either unchanged or fully reset.
 /// When the old log holds the image's last entry with the same term, the log is kept: it may hold later entries that
 /// were acknowledged.
 ///
@@ -31,7 +31,7 @@ package enum SnapshotInstall {
         try fileSystem.syncDirectory(storeDirectory)
     }
 
-    /// Removes what an interrupted attempt left, LMDB's lock file included.
+    /// Removes the files of an interrupted attempt, including LMDB's lock file.
     package static func removeLeftover(
         in storeDirectory: String, _ fileSystem: any FileSystem
     ) throws(IOError) {

@@ -9,12 +9,12 @@ package struct HistorySpace: Sendable {
     var isSwept: Bool
     package var historyBytes: Int
     var usedBytes: Int
-    /// The rest of the quota; `.max` without a quota.
+    /// The unused part of the quota; `.max` without a quota.
     var freeBytes: Int
     /// An alarm NOSPACE is active: some member refuses writes.
     var isOutOfSpace: Bool
 
-    /// History is compacted before its time, because it takes more than half of the space that is still free.
+    /// True if history should be compacted early: it exceeds half of the free space, or a member is out of space.
     var isLarge: Bool { isOutOfSpace || historyBytes > freeBytes / 2 }
     /// Writes are refused or soon will be, and compacting history would make room.
     var isLastResort: Bool { historyBytes > usedBytes / 8 && (isOutOfSpace || historyBytes / 8 > freeBytes) }
@@ -24,7 +24,6 @@ extension HistorySpace {
     init(_ numbers: StoreNumbers, quota: SpaceQuota, isOutOfSpace: Bool) {
         self.init(
             currentRevision: numbers.currentRevision, compactRevision: numbers.compactRevision,
-            // Nothing is swept for a compaction below revision 2.
             isSwept: numbers.isSwept,
             historyBytes: numbers.historyBytes, usedBytes: numbers.liveBytes,
             freeBytes: quota.bytes < 0 ? .max : max(0, Int(quota.bytes) - numbers.liveBytes),

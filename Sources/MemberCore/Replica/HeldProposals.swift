@@ -19,7 +19,7 @@ struct HeldProposals {
     private var bytes = 0
     /// Membership changes have their own queue, so that a waiting change does not delay ordinary proposals.
     private(set) var changes: [Change] = []
-    /// `ReplicaTurn.Fault.keepsRefused`.
+    /// Enables the deliberate bug `ReplicaTurn.Fault.keepsRefused`.
     var keepsRefused = false
 
     var isEmpty: Bool { proposals.isEmpty && changes.isEmpty }

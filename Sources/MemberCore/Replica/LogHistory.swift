@@ -6,7 +6,7 @@ import RaftCore
 ///
 /// Owner: the replica's thread.
 final class LogHistory: LogStorage {
-    /// Reads for members wait in a queue, so that a member that is far behind does not delay the others for long.
+    /// The limit of queued reads. The queue keeps a member that is far behind from delaying the others for long.
     private static let wantedMax = 16
 
     /// The first entry of each term in the log on disk, ascending. Covers the entries that were applied when the

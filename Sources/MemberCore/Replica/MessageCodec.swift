@@ -19,7 +19,7 @@ package enum MessageCodec {
         }
     }
 
-    /// Indexes, terms and the like are below this, so that arithmetic on what a peer sends never overflows.
+    /// The exclusive limit of indexes and terms, so that arithmetic on a peer's numbers never overflows.
     private static let numberMax: UInt64 = 1 << 62
 
     // MARK: Encoding

@@ -1,7 +1,7 @@
 import Primitives
 import RaftCore
 
-/// Tells messages of members from forged ones, on connections that do not prove who the sender is.
+/// Distinguishes genuine messages from forged ones, on connections that do not prove who the sender is.
 ///
 /// Each process draws a random nonce. Each message carries the nonce of its sender and echoes the newest nonce that the
 /// sender has heard from the receiver. A forger that only writes to a peer port never sees a nonce, and has none to
@@ -43,7 +43,7 @@ struct PeerNonces {
     /// Returns whether a leader was confirmed within the last `leaderTicksMax` ticks.
     func hasLeader(tick: UInt64) -> Bool { leader.map { tick <= $0.tick + leaderTicksMax } ?? false }
 
-    /// Writes both nonces into a message that leaves.
+    /// Writes both nonces into an outgoing message.
     func stamp(_ message: inout Message) {
         message.nonce = own
         message.echo = own == 0 ? 0 : peers[message.to]?.nonce ?? 0
@@ -72,7 +72,8 @@ struct PeerNonces {
     /// Records this member as the confirmed leader.
     mutating func noteLeading(_ id: MemberID, tick: UInt64) { leader = (id, tick) }
 
-    /// The connection to a member broke or is new: its next process may be of an earlier version.
+    /// Resets a member's confirmation after its connection broke or was reopened. The member may now run an earlier
+    /// version.
     mutating func forget(_ member: MemberID) {
         peers[member]?.hasEchoed = false
         peers[member]?.isCurrent = false

@@ -5,8 +5,8 @@
 // 3. A follower pauses at a marked heartbeat. The leader pauses when all answers to that heartbeat are marked.
 // 4. The leader's pause ends first, and step 2 follows.
 //
-// Any work ends a pause. A follower then calls all members until it hears a leader, so all election timers start
-// together. A request therefore waits no longer than if the leader had failed at its arrival.
+// Any work ends a pause. A follower then sends wake-up messages ("calls") to all members until it hears a leader, so
+// all election timers start together. A request therefore waits no longer than if the leader had failed at its arrival.
 //
 // The mark is the last log index in `Message.index`. A call is a rejecting answer to a heartbeat. Raft reads neither
 // field, and a member of an earlier version prevents pauses. Safety is not affected, because it depends on no timer.
@@ -86,7 +86,7 @@ struct Quiescence {
 }
 
 extension ReplicaEvent {
-    /// False for events that an idle cluster has too.
+    /// False for events that also occur in an idle cluster.
     fileprivate var isWork: Bool {
         switch self {
         case .persisted, .logBegins: false

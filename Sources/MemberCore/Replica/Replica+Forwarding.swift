@@ -65,7 +65,7 @@ extension Replica {
         send(submitted.resendFirst(to: raft.leader, term: raft.term, sentThrough: tick - retry, tick: tick))
     }
 
-    /// The connection to a member is new: messages sent before may be lost.
+    /// Repeats proposals and reads after a reconnect to the leader, because earlier messages may be lost.
     func connected(to member: MemberID) {
         guard raft.role != .leader, raft.leader == member else { return }
         if !submitted.isEmpty { send(submitted.resendAll(to: member, term: raft.term, tick: tick)) }
@@ -87,8 +87,9 @@ extension Replica {
     /// Takes a message of forwarded proposals, or the answer to one.
     func receiveForwarded(_ message: Message, _ identity: ForwardIdentity) {
         if message.entries.isEmpty { return receiveAnswer(message, identity) }
-        // Proposals for another term are dropped: the first committed entry of a new leader tells the sender what was
-        // lost. A leader that transfers its leadership takes no new ones either; the sender repeats them.
+        // Proposals for another term are dropped: the first committed entry of a new leader tells the sender which
+        // proposals were lost. A leader that transfers its leadership takes no new ones either; the sender repeats
+        // them.
         guard raft.role == .leader, raft.term == message.logTerm, message.from != raft.id else { return }
         var isTaken = true
         switch taken.judge(identity, from: message.from, term: raft.term) {

@@ -112,7 +112,7 @@ extension Replica {
             try raft.step(message, isConfirmed: isConfirmed)
         } catch {
             if !isConfirmed, message.type.isFromLeader { askForEcho(message) }
-            // Another member sent the wrong message, so it is no error of this program.
+            // The sender caused this error, so it is not an invariant failure of this process.
             switch error {
             case .contradictsCommitted, .lostDurableEntries, .otherFounding, .implausible:
                 if faults.last != error, faults.count < 16 { faults.append(error) }
@@ -136,7 +136,7 @@ extension Replica {
 
     // MARK: Actions
 
-    /// Adds everything that is to be done now to `actions`.
+    /// Adds all pending work to `actions`.
     package func collect(into actions: inout ReplicaActions) {
         submitProposals()
         repeat {

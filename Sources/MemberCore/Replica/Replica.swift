@@ -51,7 +51,7 @@ package final class Replica {
     var logStart: LogIndex
     /// A new leader has all committed state once it has applied this index.
     var readyIndex: LogIndex?
-    /// Derived from the configuration, whenever it changes.
+    /// True if this member is the only voter. Updated whenever the configuration changes.
     package private(set) var isSoleVoter = false
     /// True if another member, voter or learner, is in the configuration and waits for this member's messages.
     package private(set) var hasPeers = false

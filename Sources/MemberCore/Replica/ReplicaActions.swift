@@ -9,7 +9,7 @@ package struct ReplicaView: Sendable {
     package var isCorrupt = false
     /// The disk of the log or of the store is full.
     package var isDiskFull = false
-    /// When the log's thread began its present work, in nanoseconds; 0 while it has none.
+    /// The time at which the log's thread began its current operation, in nanoseconds; 0 while it is idle.
     package var logBusySince: UInt64 = 0
     /// Bytes by which the last write that exceeded the quota would have grown the store.
     package var refusedGrowth = 0
@@ -35,7 +35,7 @@ package struct RaftView: Equatable, Sendable {
     package var lastIndex = LogIndex.zero
     /// `.none` while no leader is known.
     package var leader = MemberID.none
-    /// Since when no leader is known, in nanoseconds; 0 while one is.
+    /// The time at which the leader became unknown, in nanoseconds; 0 while a leader is known.
     package var leaderlessSince: UInt64 = 0
     package var isLeader = false
     /// This member leads alone and has applied everything from before its term: linearizable reads need no read index.
@@ -51,7 +51,7 @@ package struct RaftView: Equatable, Sendable {
     package init() {}
 }
 
-/// An event for the operator's log. The server has the texts.
+/// An event for the operator's log. The server formats the message.
 package enum ReplicaNote: Sendable {
     /// The leader or this member's role has changed.
     case roleChanged(SoftState, term: Term)
@@ -63,11 +63,11 @@ package enum ReplicaNote: Sendable {
     case handsOverCorrupt(to: MemberID)
     /// The leader gives up leadership because the log's disk has stalled for `nanoseconds`.
     case abdicatesStalled(nanoseconds: UInt64)
-    /// Another member sent a message that cannot be true.
+    /// Another member sent an implausible or contradictory message.
     case refusedMessage(RaftError)
     /// The leader's log and this member's cannot both be right. The process soon ends with `ReplicaActions.end`.
     case contradicted(RaftError)
-    /// History is compacted before its time, for space.
+    /// History is compacted ahead of schedule to free space.
     case compactsEarly(AutoCompactor.Compaction, HistorySpace)
 }
 
@@ -79,16 +79,17 @@ package struct ReplicaActions: Sendable {
     /// Set on a leader at each tick: the log index up to which each member's log is known to match this one's. Empty
     /// when this member ceases to lead.
     package var matchIndexes: [MemberID: LogIndex]?
-    /// To other members, at once. For a `.snapshot` message the owner sends an image of the backend at that index or a
-    /// later one, with the image's own metadata. However that ends, it reports `ReplicaEvent.snapshotSent`.
+    /// Messages to send to other members at once. For a `.snapshot` message the owner sends an image of the backend at
+    /// that index or a later one, with the image's own metadata. After success or failure, it reports
+    /// `ReplicaEvent.snapshotSent`.
     package var messages: [Message] = []
     /// Entries for the state machine, in log order, each once.
     package var committed: [Entry] = []
-    /// For the owner of the log, in order.
+    /// Work for the owner of the log, in order.
     package var logItems: [LogItem] = []
     /// Reads that may be answered once their index is applied.
     package var reads: [ReadState] = []
-    /// Reads that waited too long for a leader, or are too many.
+    /// Reads that are refused because they waited too long for a leader, or because the queue is full.
     package var refusedReads: [UInt64] = []
     /// Proposals that are not in the log, with the reason.
     package var dropped: [(id: UInt64, error: ProposalError)] = []
@@ -96,7 +97,7 @@ package struct ReplicaActions: Sendable {
     /// The process must end now, with this reason.
     package var end: RaftError?
 
-    /// Requests that the member made itself. The replica has them already; the simulator follows them.
+    /// Proposals that the member made itself. They are already submitted, and are listed for the simulator to track.
     package var ownProposals: [Proposal] = []
 
     package init() {}

@@ -7,7 +7,8 @@ import StateMachine
 import Synchronization
 import Wire
 
-/// A leader's periodic work: the ends and checkpoints of leases, and automatic compaction. All of it goes through the log.
+/// A leader's periodic work: the expiry and checkpoints of leases, and automatic compaction. All of it goes through the
+/// log.
 extension ReplicaTurn {
     mutating func lead(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         actions.matchIndexes = Dictionary(uniqueKeysWithValues: replica.progress.map { ($0.member, $0.progress.match) })
@@ -18,7 +19,7 @@ extension ReplicaTurn {
         if !autoCompactor.isOff { compact(now: now, view, into: &actions) }
     }
 
-    /// Proposes the end of leases that have run out. The lessor gives few at a time, so that they do not displace clients'
+    /// Proposes to revoke expired leases. The lessor returns a few at a time, so that they do not displace clients'
     /// requests.
     mutating func revokeExpired(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         guard isLeasePrimary, !view.isCorrupt else { return }

@@ -1,5 +1,5 @@
-// The replica thread's decisions: hands events to the replica, lets time pass, gives leadership up when this member should
-// not lead, does a leader's periodic work, and collects the actions that follow.
+// The replica thread's decisions: hands events to the replica, generates ticks, gives leadership up when this member
+// should not lead, does a leader's periodic work, and collects the actions that follow.
 //
 // Callers: `ReplicaThread` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `step`, and
 // carries out the actions.
@@ -15,15 +15,15 @@ package import StateMachine
 
 /// See the head of this file. Owner: the replica thread.
 package struct ReplicaTurn {
-    /// Deliberate mistakes, made by the simulator only: a seed must find each.
+    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
     package enum Fault: Sendable {
-        /// Votes leave before they are on disk.
+        /// Votes are sent before they are on disk.
         case votesBeforeSync
         /// A leader answers linearizable reads without a read index.
         case readsWithoutQuorum
         /// A follower answers linearizable reads from its own state.
         case readsAtFollower
-        /// Entries are applied when they are on their way to this member's disk.
+        /// Entries are applied as soon as they are handed to the log, before they are committed.
         case appliesUncommitted
         /// A new leader counts the TTL of leases from before its election.
         case shortensLeases
@@ -31,7 +31,7 @@ package struct ReplicaTurn {
         case keepsRefused
         /// A quiescent member ignores the calls of clients.
         case staysQuiescent
-        /// A leader stays in office when its disk stalls or its process stops.
+        /// A leader keeps its leadership when its disk stalls or its process stops.
         case keepsLeadership
     }
 
@@ -43,13 +43,13 @@ package struct ReplicaTurn {
         package var quiescenceTicks: UInt64? = 100
         package var quota = SpaceQuota(bytes: -1)
         package var autoCompaction = AutoCompactor.Policy.off
-        /// Requests that the member makes itself get identities from this one up.
+        /// The first ID for requests that the member makes itself.
         package var firstRequestID: UInt64 = 1
 
         package init() {}
     }
 
-    /// The time that a member that must end waits for its last messages to leave.
+    /// The delay before a contradicted member exits, so that its last messages can be sent.
     private static let partingNanoseconds: UInt64 = 300_000_000
     /// The longest time by which a resting member delays its tick.
     private static let restNanoseconds: UInt64 = 1_900_000_000
@@ -65,9 +65,9 @@ package struct ReplicaTurn {
     var published = RaftView()
     var autoCompactor: AutoCompactor
     private var quiescence: Quiescence
-    /// The lessor counts down.
+    /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
-    /// Set when this member must end: the reason, and the moment.
+    /// The reason and the time for this member's exit; nil unless it must exit.
     private var parting: (reason: RaftError, end: UInt64)?
     private var nextRequestID: UInt64
 
@@ -109,7 +109,7 @@ package struct ReplicaTurn {
     /// Lets the only voter campaign at once; others wait for their election timeout. Called once, before the first turn.
     package func start() { replica.start() }
 
-    /// Takes in the whole inbox. Called again after `wakeTime` at the latest, without events if there are none.
+    /// Processes the whole inbox. Called again after `wakeTime` at the latest, without events if there are none.
     ///
     /// - Parameter now: monotonic nanoseconds.
     package mutating func step(
@@ -160,7 +160,7 @@ package struct ReplicaTurn {
         nextTick = now + options.tickNanoseconds
     }
 
-    /// The lessor counts down on a leader that has applied everything from before its term, and nowhere else.
+    /// Promotes or demotes the lessor. Only a leader that has applied all entries of earlier terms counts down leases.
     private mutating func followLeadership(now: UInt64) {
         let leads = replica.isReadyLeader
         guard leads != isLeasePrimary else { return }
@@ -198,7 +198,7 @@ package struct ReplicaTurn {
         actions.published = published
     }
 
-    // MARK: Ends
+    // MARK: Exit
 
     /// Ends this member, because the leader's log and its own cannot both be right. The others are told first.
     private mutating func part(_ reason: RaftError, now: UInt64, into actions: inout ReplicaActions) {

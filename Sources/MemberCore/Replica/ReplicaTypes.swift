@@ -3,7 +3,7 @@ package import Primitives
 package import RaftCore
 import Wire
 
-/// One request for the log: the encoded `InternalRaftRequest` and the identity its answer is found by.
+/// One request for the log: the encoded `InternalRaftRequest` and the ID that matches it to its answer.
 package struct Proposal: Sendable {
     package let id: UInt64
     package let payload: Bytes
@@ -48,18 +48,17 @@ package enum ReplicaEvent: Sendable {
     case changeApplied(index: LogIndex, change: ConfigurationChange?)
     /// Everything up to this append number is on disk.
     case appendDurable(through: UInt64)
-    /// The state machine has learned which founding of the cluster the log belongs to: once, before the `.applied` that
-    /// covers it.
+    /// The state machine has learned the ID of the cluster's founding. Sent once, before the `.applied` of that entry.
     case founded(UInt64)
     /// The state machine has applied through this index.
     case applied(through: LogIndex)
-    /// The store has persisted through this index: the log before it may go.
+    /// The store has persisted through this index: the log before it may be deleted.
     case persisted(through: LogIndex)
     /// The log on disk begins at this entry now. Earlier ones are gone.
     case logBegins(at: LogIndex)
     /// The answer to `LogItem.read`: entries from `LogRead.from` on, without gaps, at least one.
     case logEntries([Entry])
-    /// The answer to `LogItem.read` when the entries are gone; `.logBegins` comes, or came, with it.
+    /// The answer to `LogItem.read` when the entries are gone. A `.logBegins` event reports the new start of the log.
     case logUnavailable
     /// A linearizable read asks for its index. Contexts do not repeat while one is waiting.
     case read(context: UInt64)
@@ -73,9 +72,9 @@ package enum ReplicaEvent: Sendable {
     /// A working connection to this member broke, so its process has probably ended. If the member was the leader, the
     /// election timeout is shortened.
     case disconnected(MemberID)
-    /// The connection to this member is open, and was not before: messages sent until now may be lost.
+    /// The connection to this member has just opened. Messages sent earlier may be lost.
     case connected(MemberID)
-    /// The answer to every `.snapshot` message in `ReplicaActions.messages`, however its sending ended.
+    /// Reports the success or failure of a `.snapshot` message. Required for each one in `ReplicaActions.messages`.
     case snapshotSent(to: MemberID, succeeded: Bool)
     /// Gives up leadership because the log's disk does not answer or the state is wrong. Transfers to the pending target,
     /// else to the most up-to-date voter; without one, steps down. No effect on a follower or a sole voter. May be repeated.
@@ -87,14 +86,14 @@ package struct AppendBatch: Sendable {
     package let number: UInt64
     package let hardState: HardState?
     package let entries: [Entry]
-    /// False when only the commit index moved: no sync is owed.
+    /// False if only the commit index changed, which needs no sync.
     package let mustSync: Bool
     /// To be sent once this batch is durable.
     package let messagesAfterAppend: [Message]
 }
 
-/// Entries to read back from the log on disk, for a member that lags: `from ..< to`, as many as have `bytesMax` bytes of
-/// payload, at least one.
+/// A request to read the entries `from ..< to` from disk for a lagging member. The read stops at `bytesMax` bytes of
+/// payload, but returns at least one entry.
 package struct LogRead: Sendable, Hashable {
     package let from: LogIndex
     package let to: LogIndex
@@ -111,15 +110,15 @@ package struct LogRead: Sendable, Hashable {
 package struct ReplicaOptions: Sendable {
     /// Bytes of applied entries kept in memory for members that are slightly behind; without other members none is kept.
     package var recentEntriesBytesMax = 32 << 20
-    /// Bytes of proposals that wait for a leader; more are dropped with `.noLeader`.
+    /// The byte limit for proposals that wait for a leader; more are dropped with `.noLeader`.
     package var heldBytesMax = 16 << 20
-    /// Bytes of proposals that are on their way to the leader; more are dropped with `.uncommittedBytesExceeded`.
+    /// The byte limit for unacknowledged forwarded proposals; more are dropped with `.uncommittedBytesExceeded`.
     package var forwardedBytesMax = 64 << 20
-    /// After this many ticks without an answer a follower sends its first proposals again.
+    /// After this many ticks without an answer a follower sends its oldest proposals again.
     package var forwardRetryTicks = 5
     /// After this many ticks proposals and reads that wait are dropped.
     package var heldTicksMax = 70
-    /// Reads that wait for their index; more are refused.
+    /// The limit of reads that wait for their index; more are refused.
     package var waitingReadsMax = 1 << 16
     /// After this many ticks without an answer a follower asks the leader for the read index again.
     package var readRetryTicks = 5
@@ -128,8 +127,7 @@ package struct ReplicaOptions: Sendable {
     /// The number of the first ReadIndex request. The value also identifies this process in forwarded proposals, so it
     /// must change with each restart. Production takes it from the wall clock.
     package var firstContext: UInt64 = 1
-    /// A random number that only members of the cluster get to know, another one for each process; 0 for none. See
-    /// `PeerNonces`.
+    /// A random number that each process draws and reveals only to cluster members; 0 for none. See `PeerNonces`.
     package var nonce: UInt64 = 0
 
     package init() {}

@@ -107,7 +107,7 @@ struct SubmittedProposals {
         forwardedBytes = forwards.reduce(0) { $0 + $1.bytes }
     }
 
-    // MARK: Ends
+    // MARK: Completion
 
     /// Forgets a proposal that is committed.
     mutating func committed(_ id: UInt64) { items[id] = nil }
@@ -121,8 +121,8 @@ struct SubmittedProposals {
         return lost.map(\.proposal)
     }
 
-    /// Forgets proposals that came at `tick` or before. Their clients have been told of the timeout, and not whether
-    /// the requests took effect.
+    /// Forgets proposals that came at `tick` or before. Their clients have received a timeout, which leaves the outcome
+    /// open.
     mutating func expire(through tick: UInt64) {
         guard items.values.contains(where: { $0.proposal.tick <= tick }) else { return }
         items = items.filter { $0.value.proposal.tick > tick }

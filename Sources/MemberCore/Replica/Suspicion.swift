@@ -1,7 +1,7 @@
 import RaftCore
 
-/// Notes that the leader's log and this member's cannot both be right. Only a confirmed message proves it, because anybody
-/// can write an unconfirmed one (`PeerNonces`).
+/// Tracks evidence that the leader's log contradicts this member's log. Only a confirmed message proves it, because
+/// anybody can write an unconfirmed one (`PeerNonces`).
 struct Suspicion {
     /// A contradiction in an unconfirmed message keeps the suspicion raised for this many ticks.
     private static let ticksMax: UInt64 = 20

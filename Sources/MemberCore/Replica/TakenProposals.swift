@@ -1,7 +1,7 @@
 import Primitives
 import RaftCore
 
-/// A leader's answers to other members' proposals in its term, so that a message that comes twice is proposed once.
+/// Remembers a leader's answers to forwarded proposals in its term, so that a duplicate message is not proposed again.
 struct TakenProposals {
     /// The number of messages of one member that are remembered. Further ones are ignored, and the member repeats them.
     private static let answersMax = 1 << 16
@@ -16,7 +16,7 @@ struct TakenProposals {
         let life: UInt64
         /// The sender waits for no answer below this number.
         var lowestNumber: UInt64 = 0
-        /// True if a message was taken, by number.
+        /// Whether each message was accepted, by message number.
         var answers: [UInt64: Bool] = [:]
 
         mutating func judge(_ identity: ForwardIdentity) -> Verdict {

@@ -22,7 +22,7 @@ package struct LeaderCall {
 
     /// The reason why an attempt has brought no answer.
     package enum Failure {
-        /// Nothing has left this member: no leader is known, or there is no connection to it.
+        /// The request was not sent: no leader is known, or there is no connection to it.
         case notSent
         /// The member that was asked does not lead, and has done nothing.
         case notLeader
@@ -31,13 +31,13 @@ package struct LeaderCall {
         /// The leader refused the request.
         case refused
 
-        /// The failure behind an error that the member answered.
+        /// Classifies an error that the asked member returned.
         package init(_ answered: RequestError) {
             self = answered == .notLeader || answered == .noLeader ? .notLeader : .refused
         }
     }
 
-    /// The time between two attempts, and between two looks at whether the member that was asked still leads.
+    /// The time between two attempts, and between two checks of whether the member that was asked still leads.
     package static let retryNanoseconds: UInt64 = 50_000_000
 
     package let request: LeaderRequest

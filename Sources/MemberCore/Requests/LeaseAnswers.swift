@@ -3,11 +3,11 @@ package import Primitives
 package import StateMachine
 package import Wire
 
-/// The answers of a leader to requests about leases, whose deadlines it alone knows.
+/// Answers requests about leases on the leader, which alone knows their deadlines.
 ///
-/// Each has two steps, with a linearizable read between them. The read proves that this member still leads, and brings
-/// everything that was acknowledged before the request: another member may have applied and acknowledged a grant or a
-/// revocation that this one, with a slow disk, has not applied.
+/// Each request has two steps, with a linearizable read between them. The read proves that this member still leads. It
+/// also waits until all acknowledged writes are applied here. With a slow disk, the leader may apply a grant or a
+/// revocation later than the member that acknowledged it.
 ///
 /// Run by the leader's event loop, and by the simulator.
 package struct LeaseAnswers {

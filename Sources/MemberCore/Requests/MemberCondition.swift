@@ -42,7 +42,7 @@ package struct MemberCondition {
         return !hasLeader && requiresLeader() ? .noLeader : nil
     }
 
-    /// The same for a stream.
+    /// Returns the reason not to serve a stream; nil if the stream is served.
     package func refusal(ofStream method: RPCMethod?, requiresLeader: Bool) -> RequestError? {
         if isLearner, method != .snapshot, method != .healthWatch { return .notSupportedForLearner }
         if isCorrupt, method == .watch || method == .rangeStream { return .corrupt }

@@ -3,7 +3,7 @@ import RaftCore
 package import StateMachine
 package import Wire
 
-/// A request to change the membership at the leader, from the linearizable read that confirms the leader to the proposal.
+/// Handles a membership request on the leader, between the linearizable read that confirms the leader and the proposal.
 ///
 /// The leader checks the request against the progress and the connections of the other members. The state machine
 /// checks it once more, because entries before it may not be applied yet.
@@ -55,7 +55,7 @@ package struct MembershipProposal {
         self.init(request, message, addresses: addresses)
     }
 
-    /// The step for the situation now.
+    /// Returns the next step for the cluster's current situation.
     ///
     /// - Parameter isLeader: false when another member has become the leader since the read.
     package mutating func next(isLeader: Bool, _ situation: MembershipChecks.Situation) -> Step {

@@ -2,8 +2,8 @@ import DequeModule
 import Primitives
 package import StateMachine
 
-/// The way from an event loop to the replica. The event loop implements it with the owners' inboxes, the simulator with
-/// its member's.
+/// The interface through which an event loop reaches the replica. The server and the simulator each implement it with
+/// their own inboxes.
 package protocol RequestPath {
     /// False while too many revisions wait to be persisted.
     var storeHasRoom: Bool { get }
@@ -32,13 +32,13 @@ package struct RequestLimits: Sendable {
 /// The requests of one event loop that wait for an answer from another thread, from the moment they are admitted.
 ///
 /// A write is proposed, or first waits for room (`ProposalBacklog`). A linearizable read asks for its read index. Each
-/// ends once: with the answer, with a refusal, or when its time is over. The outcome of a write whose time is over is
-/// unknown: it may still be committed.
+/// ends once: with the answer, with a refusal, or with a timeout. The outcome of a write that timed out is unknown: it
+/// may still be committed.
 ///
 /// Owner: the event loop. `Waiter` receives the answer.
 package struct PendingRequests<Waiter> {
     package enum ReadStart {
-        /// The published view holds everything acknowledged before: answer from it.
+        /// The published view contains all acknowledged writes, so the read can be answered at once.
         case now
         /// The waiter is answered when the state at the read index is applied.
         case waits
@@ -48,7 +48,7 @@ package struct PendingRequests<Waiter> {
     package let limits: RequestLimits
     private var identities: RequestIdentities
     private var waiters: [UInt64: Waiter] = [:]
-    /// In the order of their deadlines.
+    /// The timeouts of the requests, ordered by deadline.
     private var timeouts = Deque<Timeout>()
     private var backlog: ProposalBacklog
     /// Reads with an earlier deadline have been looked at by `newSlowReads`.
@@ -69,7 +69,7 @@ package struct PendingRequests<Waiter> {
 
     package mutating func makeID() -> UInt64 { identities.next() }
 
-    // MARK: Beginnings
+    // MARK: Starting requests
 
     /// Proposes a request, or keeps it until there is room. Returns an error when the request is refused at once;
     /// `waiter` is not called for it.
@@ -87,7 +87,7 @@ package struct PendingRequests<Waiter> {
         return nil
     }
 
-    /// Proposes those that waited for room, in their order. Returns the waiters of those that are refused.
+    /// Submits the proposals of the backlog in order, while there is room. Returns the waiters of refused proposals.
     package mutating func proposeWaiting(through path: some RequestPath) -> [(
         waiter: Waiter, error: RequestError
     )] {
@@ -126,16 +126,16 @@ package struct PendingRequests<Waiter> {
         path.isStopping ? .stopped : .tooManyRequests
     }
 
-    // MARK: Ends
+    // MARK: Ending requests
 
-    /// Ends a request that has its answer or was refused, and returns the waiter. Nil for a request whose time was
-    /// over, and for one from before a restart.
+    /// Ends a request that has its answer or was refused, and returns the waiter. Nil for a request that has timed out,
+    /// and for one from before a restart.
     package mutating func end(_ id: UInt64) -> Waiter? {
         backlog.answered(id)
         return waiters.removeValue(forKey: id)
     }
 
-    /// Ends the next request whose time is over. Nil when there is none.
+    /// Ends the next request that has timed out. Nil when there is none.
     package mutating func nextExpired(now: UInt64) -> (waiter: Waiter, error: RequestError)? {
         while let first = timeouts.first, first.deadline <= now || waiters[first.id] == nil {
             timeouts.removeFirst()
@@ -145,7 +145,7 @@ package struct PendingRequests<Waiter> {
         return nil
     }
 
-    /// Ends all requests, in their order: the member stops.
+    /// Ends all requests, in order. Called when the member stops.
     package mutating func endAll() -> [Waiter] { waiters.keys.sorted().compactMap { end($0) } }
 
     /// The number of reads that have waited for their index for `patience` nanoseconds. Counts each read once.

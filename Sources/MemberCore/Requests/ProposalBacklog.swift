@@ -35,7 +35,7 @@ package struct ProposalBacklog {
 
     package var isEmpty: Bool { waiting.isEmpty }
 
-    /// Returns whether a payload may be proposed now: no other waits before it, and not too much is under way.
+    /// Returns whether a payload may be proposed now: the backlog is empty, and the bytes in flight allow it.
     package func hasRoom(for bytes: Int) -> Bool { waiting.isEmpty && fits(bytes) }
 
     private func fits(_ bytes: Int) -> Bool {

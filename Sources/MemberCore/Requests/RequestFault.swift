@@ -1,6 +1,6 @@
 /// A deliberate mistake in the handling of requests. Only the simulator sets one, to prove that its checkers find it.
 package enum RequestFault: Sendable {
-    /// A request whose time is over is answered with an error that says that it has no effect.
+    /// A request that timed out gets an error that claims the request had no effect.
     case timeoutAsRefusal
     /// A linearizable read is answered from the published view, without a read index.
     case readWithoutIndex

@@ -3,8 +3,8 @@ package import Primitives
 /// The identity of a request in the log: the member and the event loop that wait for its answer, and a number that is
 /// never used again.
 ///
-/// 16 bits of the member's identity, 8 bits of loop index, 40 bits that count up from the wall clock's milliseconds
-/// times 256 at start, so that an entry replayed after a restart meets no new request.
+/// Layout: 16 bits of the member ID, 8 bits of loop index and a 40-bit counter. The counter starts at the wall clock's
+/// milliseconds times 256, so an entry replayed after a restart never has the ID of a new request.
 package enum RequestID {
     /// The loop index of requests without a waiting client.
     package static let noLoop = 255

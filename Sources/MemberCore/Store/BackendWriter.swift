@@ -1,14 +1,14 @@
 package import MVCC
 package import Primitives
 
-/// Carries the effects of applied entries from memory to the backend, behind the log: in few, large, synced commits,
-/// each with the applied index of the entries that it contains. `StoreTurn` decides when.
+/// Writes the effects of applied entries from memory to the backend, in a few large, synced commits. Each commit
+/// records the applied index of its last entry. `StoreTurn` decides when to commit.
 ///
 /// Owner: the backend thread (tests and simulator: their only thread).
 package final class BackendWriter {
-    /// Deliberate mistakes, made by the simulator only: a seed must find each.
+    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
     package enum Fault: Sendable {
-        /// A commit that found the disk full is taken for done.
+        /// A commit that failed on a full disk is treated as successful.
         case forgetsFailedCommits
     }
 
@@ -32,9 +32,9 @@ package final class BackendWriter {
     /// Makes the calling thread the owner.
     package func adoptByCurrentThread() { store.claimPersistingSide() }
 
-    /// Commits the next batch; nil when no batch waits. Even then, it commits a part of a catalog that is behind.
+    /// Commits the next batch. If no batch is pending, returns nil, but still commits part of an incomplete catalog.
     ///
-    /// - Parameter bytesMax: bytes of records, about; one entry's effects are not divided.
+    /// - Parameter bytesMax: the approximate limit of record bytes; one entry's effects are not divided.
     /// - Returns: the index of the last entry whose effects are now on disk.
     /// - Throws: the backend's error. After `.noSpace` the next call tries the same batch again. Any other failure
     ///   poisons the backend and is never tried again: the process must stop, and the log applies the entries again.
@@ -53,7 +53,7 @@ package final class BackendWriter {
         return batch.through.appliedIndex
     }
 
-    /// True if a batch is to be committed again. The store's numbers do not count it among what waits.
+    /// True if a failed batch must be committed again. The store's numbers no longer count that batch as pending.
     package var hasUnfinished: Bool { unfinished != nil }
 
     /// True if the next commit works on a catalog that is behind.

@@ -1,15 +1,14 @@
 /// Decides when the store's next commit begins.
 ///
 /// A commit and the log's sync share a disk: during a commit every write of a client waits. So commits are small, and
-/// after each commit the disk is left to the log for a few times as long as the commit took. The rest gets shorter with
-/// the bytes that wait. From half of the tail's limit on there is none, so that writes are not refused while the disk
-/// keeps up.
+/// each is followed by a pause (a "rest") of a few times its duration. The pause shrinks as unpersisted bytes grow. It
+/// reaches zero at half of the tail's limit, so that writes are not refused while the disk keeps up.
 ///
 /// Times are in nanoseconds. Owner: `StoreTurn`.
 struct CommitPacing {
-    /// Bytes that are worth a commit, and about the size of one. Fewer bytes wait for `delay`.
+    /// The pending bytes that trigger a commit, and the approximate size of a commit. Smaller amounts wait for `delay`.
     static let commitBytes = 2 << 20
-    /// Bytes that one removal counts for. The removals of one batch make a commit.
+    /// The bytes counted for one pending removal, chosen so that one batch of removals triggers a commit.
     static let removalBytes = 1024
     /// The longest rest after a commit, in multiples of the commit's duration.
     static let restFactor = 3.0
@@ -20,11 +19,11 @@ struct CommitPacing {
     /// From this many waiting bytes on there is no rest.
     static let urgentBytes = 32 << 20
 
-    /// The longest wait of few bytes, as far as the rests allow. With the tail's limit it bounds the replay after a
-    /// restart.
+    /// The longest time that fewer than `commitBytes` wait for a commit, unless a rest lasts longer. This delay and the
+    /// tail's limit bound the replay after a restart.
     let delay: UInt64
     private var waitingSince: UInt64?
-    /// Waiting bytes at the last look.
+    /// The unpersisted bytes at the last check.
     private var waitingBytes = 0
     private var restsUntil: UInt64 = 0
 
@@ -37,7 +36,7 @@ struct CommitPacing {
         return waitingBytes >= Self.commitBytes ? 0 : 20
     }
 
-    /// Notes that nothing waits.
+    /// Records that there is nothing to commit.
     mutating func nothingWaits() { waitingSince = nil }
 
     /// Returns whether a commit is to begin now.
@@ -57,7 +56,7 @@ struct CommitPacing {
     ///
     /// - Parameter bytes: bytes that wait after it.
     mutating func committed(from start: UInt64, to end: UInt64, bytes: Int) {
-        // The bytes that wait now came after the commit had begun, or have waited before.
+        // The remaining bytes are counted as waiting since the start of this commit.
         waitingSince = start
         waitingBytes = bytes
         let share = Double(Self.urgentBytes - bytes) / Double(Self.urgentBytes - Self.relaxedBytes)

@@ -2,9 +2,9 @@ package import Primitives
 
 /// Decides when the background check of stored records takes its next step, and where.
 ///
-/// The rate below bounds a pass over a large store. The next pass begins at once after it. A small store is not read
-/// over and over: passes begin at least `passPeriod` apart. If the store has not verified its records at opening,
-/// the first pass begins a second later and is ten times as fast. Otherwise it is due after one period.
+/// For a large store, the step limits below determine the length of a pass, and the next pass follows at once. A small
+/// store is not read over and over: passes begin at least `passPeriod` apart. If the store has not verified its records
+/// at opening, the first pass begins a second later and is ten times as fast. Otherwise it is due after one period.
 ///
 /// Times are in nanoseconds. Owner: the maintenance thread.
 package struct ScrubPacing {
@@ -12,7 +12,7 @@ package struct ScrubPacing {
     package static let passPeriod: UInt64 = 6 * 3600 * 1_000_000_000
     /// Records verified in one step, at most: about 1 % of a core at one step in `stepPause`.
     package static let stepRecordsMax = 1000
-    /// Bytes of records verified in one step, about: 10 MB a second, or 100 GB in three hours.
+    /// The approximate limit of bytes verified in one step: 10 MB a second, or 100 GB in three hours.
     package static let stepBytesMax = 1 << 20
     /// The pause after a step.
     package static let stepPause: UInt64 = 100_000_000

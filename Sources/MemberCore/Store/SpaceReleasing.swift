@@ -1,10 +1,10 @@
 import MVCC
 
-/// Decides when disk space of free pages goes back to the file system, and in which steps. A pass begins for a call,
-/// for a full disk, or when the store's file has been mostly free for a while.
+/// Decides when disk space of free pages goes back to the file system, and in which steps. A pass begins for a client's
+/// call, for a full disk, or when the store's file has been mostly free for a while.
 ///
 /// Removals of compacted history are persisted first, unless nobody waits for the space. The pass then runs in slices.
-/// After each slice the disk is left to others for as long as the slice took, or a few times as long when nobody waits.
+/// Each slice is followed by a pause of the same duration, or a few times longer if the pass is not urgent.
 ///
 /// Times are in nanoseconds. Owner: `StoreTurn`.
 struct SpaceReleasing {
@@ -15,16 +15,16 @@ struct SpaceReleasing {
     /// The longest rest between two slices.
     static let restMax: UInt64 = 100_000_000
 
-    /// Free pages that are worth a pass on a full disk, in bytes.
+    /// The bytes of free pages that trigger a pass on a full disk.
     static let ownBytesMin = 4 << 20
-    /// The shortest time from one pass without a call to the next.
+    /// The shortest time between two automatic passes.
     static let ownPeriod: UInt64 = 10_000_000_000
-    /// Free pages that are worth a pass although the disk has room, in bytes. They must be more than half of the file.
+    /// The bytes of free pages that trigger a pass although the disk has room. They must also exceed half of the file.
     static let excessBytesMin = 64 << 20
-    /// The time for which they must have been as many. A busy store uses free pages again, which costs less than new
-    /// space.
+    /// The time for which the excess of free pages must last before a pass begins. A busy store uses free pages again,
+    /// which costs less than new space.
     static let excessPatience: UInt64 = 20_000_000_000
-    /// The pause after such a pass that brought little: an old image may still hold the pages.
+    /// The pause after a non-urgent pass that released little space. An old image may still hold the pages.
     static let excessPeriod: UInt64 = 600_000_000_000
     /// The rest after a slice when nobody waits, in multiples of the slice's duration.
     static let relaxedRestFactor: UInt64 = 4
@@ -33,7 +33,7 @@ struct SpaceReleasing {
 
     private enum Phase {
         case idle
-        /// Removals are to be persisted first, but not after this time.
+        /// The pass waits until removals are persisted, or until this deadline.
         case waiting(until: UInt64)
         case releasing(SpaceRelease)
     }
@@ -70,7 +70,7 @@ struct SpaceReleasing {
     /// True if a pass can begin for calls that come now. Calls that come during an urgent pass wait for the next one.
     var takesCallers: Bool { isIdle || !isUrgent }
 
-    /// Starts a pass for calls, in place of a relaxed one.
+    /// Starts an urgent pass for clients' calls. It replaces a running non-urgent pass.
     mutating func startForCallers(now: UInt64) {
         guard takesCallers else { return }
         startPass(isUrgent: true, now: now)

@@ -26,16 +26,16 @@ package struct StoreView: Sendable {
 
 /// Room on the store's disk, in bytes.
 package struct StoreRoom: Sendable {
-    /// Records in one commit, about.
+    /// The approximate bytes of records in one commit.
     package var commitBytes = CommitPacing.commitBytes
-    /// Records in one commit while the disk is full, about.
+    /// The approximate bytes of records in one commit while the disk is full.
     package var fullCommitBytes = 256 << 10
-    /// The disk counts as full when it has less than this beyond twice the size of a commit.
+    /// The disk counts as full when its free space is below this reserve plus twice the size of a commit.
     package var reserveBytes = 8 << 20
     /// The part of the reserve that only removals may use.
     package var removalReserveBytes = 4 << 20
-    /// Room beyond the needed bytes that ends a full disk. Without it, room that comes back in small parts would be
-    /// refused and used by turns.
+    /// The extra free space that is needed before a full disk counts as having room. It keeps the state from flapping
+    /// when space comes back in small amounts.
     package var returnBytes = 1 << 20
 
     package init() {}
@@ -43,7 +43,7 @@ package struct StoreRoom: Sendable {
 
 /// One commit to make with `BackendWriter.persist`.
 package struct StoreCommit: Sendable {
-    /// Bytes of records, about.
+    /// The approximate limit of record bytes.
     package let bytesMax: Int
     /// The commit uses the part of the reserve that is meant for removals. Space is checked again after a pause.
     let usesLastReserve: Bool
@@ -52,7 +52,7 @@ package struct StoreCommit: Sendable {
 /// The result of returning disk space, for the calls that asked for it.
 package enum SpaceReturned: Equatable, Sendable {
     case done
-    /// The words of the file system.
+    /// Carries the file system's error message.
     case failed(String)
 }
 
@@ -68,9 +68,9 @@ package enum StoreNote: Equatable, Sendable {
 
 /// See the head of this file. Owner: the backend thread.
 package struct StoreTurn {
-    /// Deliberate mistakes, made by the simulator only: a seed must find each.
+    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
     package enum Fault: Sendable {
-        /// Room on the disk is not noticed once it was full.
+        /// A disk that was full once counts as full for ever.
         case staysFull
     }
 
@@ -115,7 +115,7 @@ package struct StoreTurn {
 
     // MARK: Commits
 
-    /// Has everything persisted that is applied by now, without rests: a caller waits for it.
+    /// Requests that everything applied so far is persisted without rests, because a caller is waiting.
     package mutating func hasten() { urgentThrough = urgentThrough ?? store.appliedIndex }
 
     /// The commit to make now; nil when none is due.
@@ -138,7 +138,7 @@ package struct StoreTurn {
     }
 
     /// Small commits go on while the disk is full. They let the log be cut, and removals make room. Below the reserve
-    /// for removals, only those and commits that a caller waits for are made.
+    /// for removals, only removals and commits that a caller waits for are made.
     private mutating func commitOnFullDisk(_ numbers: StoreNumbers, _ view: StoreView, now: UInt64) -> StoreCommit? {
         let isUrgent = urgentThrough != nil
         urgentThrough = nil
@@ -199,8 +199,8 @@ package struct StoreTurn {
         return free >= needed
     }
 
-    /// Ends a full disk once there is room. Does not depend on a due commit: nothing may wait, because the writes that
-    /// would wait are refused.
+    /// Clears `isFull` once the disk has room. This check cannot wait for the next commit: writes are refused, so there
+    /// may be nothing to commit.
     private mutating func lookForRoom(_ numbers: StoreNumbers, _ view: StoreView) {
         if isFull { _ = hasRoom(for: numbers.unpersistedBytes, view) }
     }
@@ -213,7 +213,7 @@ package struct StoreTurn {
 
     // MARK: Returning disk space
 
-    /// True if calls that ask for disk space to be returned can be taken in, by `startReturningSpace`.
+    /// True if `startReturningSpace` can accept new calls now.
     package var takesCallers: Bool { releasing.takesCallers }
 
     /// Begins to return disk space for calls. They are answered when `finishedSlice` returns a result.
@@ -222,7 +222,7 @@ package struct StoreTurn {
         hasten()
     }
 
-    /// The slice of returning disk space to do now, with `BackendWriter.releaseSpace`; nil when none is due.
+    /// Returns the pass whose next slice the owner must run with `BackendWriter.releaseSpace`; nil if no slice is due.
     package mutating func nextSlice(_ view: StoreView, now: UInt64) -> SpaceRelease? {
         if releasing.mustLook(now: now) { releasing.look(writer.sizes, isFull: isFull || view.isLogFull, now: now) }
         if releasing.isIdle { return nil }
@@ -240,7 +240,7 @@ package struct StoreTurn {
         }
     }
 
-    /// Notes that the commits before the slices found no room: the pass does what it can without them.
+    /// Records that the commits before the slices failed on a full disk. The pass continues without them.
     package mutating func sliceFoundNoRoom() { releasing.begin(hasRoom: false) }
 
     /// Notes the end of a slice.
