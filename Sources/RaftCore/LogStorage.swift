@@ -2,11 +2,11 @@ package import Primitives
 
 /// Why entries that are not in memory cannot be read.
 package enum LogStorageError: Error, Sendable, Hashable {
-    /// They stand before the first index kept; a member that needs them gets a snapshot.
+    /// The entries are before the log's first index. A member that needs them gets a snapshot.
     case compacted
-    /// They are beyond what is stored.
+    /// The entries are beyond the end of the stored log.
     case unavailable
-    /// They can be read, but not right now (a read was started, a snapshot is being prepared): ask again later.
+    /// The entries can be read, but not right now (a read was started, a snapshot is being prepared): ask again later.
     case temporarilyUnavailable
 }
 
@@ -18,8 +18,8 @@ package protocol LogStorage {
     func term(at index: LogIndex) throws(LogStorageError) -> Term
     /// Entries `from ..< to`, as many as fit in `bytesMax` (`Entry.sizeBytes` each), at least one; fewer are allowed.
     func entries(from: LogIndex, to: LogIndex, bytesMax: Int) throws(LogStorageError) -> [Entry]
-    /// A snapshot that could be sent now. One that stands before the log's compacted index is of no use and ignored;
-    /// none may stand beyond the commit index. Throws `.temporarilyUnavailable` when there is none yet.
+    /// A snapshot that could be sent now. Its index must not exceed the commit index. Raft ignores a snapshot that is
+    /// older than the log's compacted index. Throws `.temporarilyUnavailable` when there is none yet.
     func snapshot() throws(LogStorageError) -> SnapshotMetadata
 }
 

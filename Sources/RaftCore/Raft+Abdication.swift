@@ -1,6 +1,6 @@
 package import Primitives
 
-/// Leadership that the leader itself gives up, and the timer of the first election.
+/// Lets a leader give up leadership, and sets the timer of the first election.
 extension Raft {
     /// The best successor of this leader: the other voter that answers and has most of the log. `.none` without another
     /// voter, and on a member that does not lead.

@@ -10,7 +10,7 @@ extension Raft {
         case transfer
     }
 
-    /// True when this member may become leader: a voter, with its state machine in place.
+    /// True if this member may become leader: it is a voter and has no pending snapshot.
     var isPromotable: Bool {
         guard let own = tracker.progress[id] else { return false }
         return !own.isLearner && log.pendingSnapshot == nil
@@ -28,8 +28,8 @@ extension Raft {
         if role == .follower { leader = .none }
     }
 
-    /// The connection to `member` broke. If it is the leader, this follower forgets it and campaigns within a third of
-    /// an election timeout. The delay is random, so that followers rarely campaign at the same time.
+    /// Handles a broken connection to `member`. If that member is the leader, this follower forgets it and campaigns
+    /// within a third of an election timeout. The delay is random, so that followers rarely campaign at the same time.
     ///
     /// A leader that still runs loses nothing: members that hear it refuse the pre-vote.
     package mutating func leaderIsGone(_ member: MemberID) {
@@ -98,8 +98,8 @@ extension Raft {
         concludeCampaign()
     }
 
-    /// Returns whether the voter has committed an entry that is not in this log. Without a loss of data nobody votes
-    /// for such a candidate. After a majority of the disks was restored from old copies, a member with an intact disk
+    /// Returns whether the voter has committed an entry that is not in this log. Such a candidate can get votes only
+    /// after a loss of data. After a majority of the disks was restored from old copies, a member with an intact disk
     /// can have the greater last term: as a leader it would contradict everybody else.
     private func lacksCommitted(_ response: Message) -> Bool {
         guard response.logTerm > .zero else { return false }

@@ -4,7 +4,8 @@ extension Raft {
     /// The term of the entry at `index`, or nil when the log does not reach there or has forgotten it.
     package func logTerm(at index: LogIndex) -> Term? { try? log.term(at: index) }
 
-    /// Checks what must hold between any two calls. O(members + log terms + entries that are not applied).
+    /// Checks the invariants that must hold between any two calls. O(members + log terms + entries that are not
+    /// applied).
     package func checkInvariants() {
         let settled = log.pendingSnapshot == nil
         invariant(log.terms.isConsistent, "term runs are inconsistent")
@@ -48,8 +49,8 @@ extension Raft {
     }
 }
 
-/// Checks what must hold of the *change* between two looks at one member, across restarts too if `noteRestart` is
-/// called: LogCabin's idea. A test or simulator keeps one per member and calls `check` after every call of the core.
+/// Checks invariants between two successive states of one member, as LogCabin does. Call `noteRestart` after a restart.
+/// A test or simulator keeps one per member and calls `check` after every call of the core.
 package struct RaftWitness: Sendable {
     private struct Past {
         var term: Term
@@ -67,7 +68,7 @@ package struct RaftWitness: Sendable {
 
     package init() {}
 
-    /// Forgets what a restart may undo: the role, and what was not durable.
+    /// Forgets the previous state, because a restart may undo the role and all changes that were not durable.
     package mutating func noteRestart() { past = nil }
 
     package mutating func check(_ raft: borrowing Raft) {

@@ -63,12 +63,12 @@ extension Raft {
         return .appended(first: first, term: term)
     }
 
-    /// A proposal another member forwarded. A membership change that may not be made now is dropped with the rest.
+    /// Handles a forwarded proposal. Drops the whole message if it has a membership change that is not allowed now.
     mutating func handleForwardedProposal(_ message: Message) throws(RaftError) {
         if message.entries.isEmpty { throw .malformed(.propose) }
         let changes = message.entries.count { $0.kind.changesConfiguration }
         do throws(ProposalError) {
-            // Not back to the sender: two members that take each other for the leader would forward it for ever.
+            // Never forward back to the sender: two members that each think the other leads would loop for ever.
             if role != .leader, leader == message.from { throw .noLeader }
             if role == .leader, changes > 0, pendingChangeIndex > log.applied || changes > 1 {
                 throw .configurationChangePending

@@ -36,7 +36,7 @@ extension Raft {
         role == .leader && reads.canStartRound && log.matches(EntryID(term: term, index: log.commit))
     }
 
-    /// Starts a round for every read that has arrived, and asks every member.
+    /// Starts one round for all waiting reads, and sends heartbeats to confirm it.
     mutating func startReadRound() {
         openReadRound()
         if reads.hasRounds { sendHeartbeats() }

@@ -76,17 +76,17 @@ extension Raft {
         leaveJointIfDue()
     }
 
-    /// Frees the memory of entries through `index`, or of as many as may go: entries that are applied and durable.
-    /// `LogStorage` must be able to read them from now on.
+    /// Frees the memory of entries through `index`, as far as they are applied and durable. `LogStorage` must be able
+    /// to read them from now on.
     package mutating func evict(through index: LogIndex) {
         log.evict(through: min(index, log.applied, log.durable))
     }
 
-    /// As `evict(through:)`, from the front, until at most `bytesMax` bytes of entries are in memory or no more may go.
+    /// Evicts the oldest applied and durable entries until at most `bytesMax` bytes of entries remain in memory.
     package mutating func evict(keepingBytes bytesMax: Int) { log.evict(keepingBytes: bytesMax) }
 
-    /// Drops entries through `index`, or of as many as are applied, permanently: members that need them get a snapshot.
-    /// Returns false when nothing was dropped (also when log storage could not tell the term at `index`; try again).
+    /// Permanently drops the applied entries through `index`. Members that need them get a snapshot. Returns false when
+    /// nothing was dropped (also when log storage could not tell the term at `index`; try again).
     @discardableResult
     package mutating func compactLog(through index: LogIndex) -> Bool {
         log.compact(through: min(index, log.applied))

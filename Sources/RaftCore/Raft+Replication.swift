@@ -13,7 +13,7 @@ extension Raft {
         owesAppends = true
     }
 
-    /// Counts this leader's own log as far as it is durable.
+    /// Counts this leader's own durable entries towards the quorum.
     mutating func acknowledgeOwnLog() {
         guard let own = tracker.progress.position(of: id) else { return }
         if tracker.progress[at: own].acknowledge(log.durable) { advanceCommit() }
@@ -160,11 +160,11 @@ extension Raft {
         else { return }
         if !succeeded { tracker.progress[at: position].pendingSnapshot = .zero }
         tracker.progress[at: position].becomeProbe()
-        // After success wait for its answer, after failure for a heartbeat interval.
+        // Probing resumes with the member's answer after a success, or with the next heartbeat after a failure.
         tracker.progress[at: position].probesPaused = true
     }
 
-    /// Tries again to send to members that log storage could not serve: call it when it can.
+    /// Retries replication to members whose entries log storage could not read. Call it when the entries are available.
     package mutating func retryReplication() {
         if role == .leader { owesAppends = true }
     }
@@ -194,8 +194,8 @@ extension Raft {
     }
 
     /// Compares the terms of a leader's entries with those of the entries that are committed here. Every leader has all
-    /// committed entries (the paper, section 5.4). One that lacks some is found out at the latest by the first entry of
-    /// its own term.
+    /// committed entries (the paper, section 5.4). A leader that lacks some is detected at the latest by the first
+    /// entry of its own term.
     private func checkCommitted(_ message: Message) throws(RaftError) {
         var last = EntryID(term: message.logTerm, index: message.index)
         if log.contradicts(last) { throw .contradictsCommitted(last.index) }
@@ -223,7 +223,7 @@ extension Raft {
         let isNews = snapshot.index > log.commit
         if !isNews, log.contradicts(snapshot.entryID) { throw .contradictsCommitted(snapshot.index) }
         if isNews, log.matches(snapshot.entryID) {
-            // The log has it all: no need to replace anything.
+            // The log already contains the snapshot's last entry, so nothing is replaced.
             log.commit(through: snapshot.index)
         } else if isNews {
             log.restore(snapshot)

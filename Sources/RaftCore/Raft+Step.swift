@@ -1,7 +1,7 @@
 import Primitives
 
 extension Raft {
-    /// One tick of time.
+    /// Advances the election and heartbeat timers by one tick.
     package mutating func tick() {
         electionElapsedTicks += 1
         guard role == .leader else {
@@ -125,7 +125,7 @@ extension Raft {
             // A pre-vote only asks; it changes no term.
             if message.type == .vote { becomeFollower(term: message.term, leader: .none) }
         case .preVoteResponse where !message.reject:
-            // The term of the request, which this candidate has not reached yet.
+            // A granted pre-vote has the term of the request, which this candidate has not reached yet.
             break
         case .append, .heartbeat, .snapshot:
             becomeFollower(term: message.term, leader: message.from)

@@ -38,8 +38,8 @@ package struct Raft: ~Copyable {
     /// The member that this one voted for in `term`, or `.none`.
     package internal(set) var vote: MemberID
     var log: RaftLog
-    /// Tells one founding of a cluster from another with the same members; 0 until the caller knows it. Messages of
-    /// another founding are refused.
+    /// Distinguishes clusters that were founded separately with the same members; 0 until the caller knows it. Messages
+    /// of another founding are refused.
     package var founding: UInt64 = 0
 
     // Volatile on all members.
@@ -71,7 +71,7 @@ package struct Raft: ~Copyable {
     /// message.
     var owesAppends = false
 
-    // Output that waits for `ready()`, and what the last Readys said.
+    // Output that waits for `ready()`, and the state that earlier Readys reported.
     var outbox: [Message] = []
     var outboxAfterAppend: [Message] = []
     var readStates: [ReadState] = []
@@ -82,7 +82,7 @@ package struct Raft: ~Copyable {
     /// The hard state known to be on disk; lags behind `emittedHardState`.
     var durableHardState: HardState
 
-    /// Restores a member from what its disk holds.
+    /// Restores a member from its state on disk.
     ///
     /// - Parameters:
     ///   - restored: hard state, membership and log. An empty value makes a member that waits for a leader.
@@ -141,8 +141,8 @@ package struct RestoredState: Sendable {
     package var hardState: HardState
     /// The membership as of `applied`.
     package var configurationState: ConfigurationState
-    /// The last entry before the log: of the snapshot the log begins with, or the last one compacted; zero for a log
-    /// that begins at index 1. Its term is known though the entry is gone.
+    /// The entry before the log's start: the last entry of a snapshot, or the last compacted entry; zero for a log that
+    /// begins at index 1. Its term is known though the entry is gone.
     package var compacted: EntryID
     /// The last index the state machine has applied; at least `compacted.index`.
     package var applied: LogIndex

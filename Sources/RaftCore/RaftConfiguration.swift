@@ -2,38 +2,38 @@ package import Primitives
 
 /// The options of one member. Times are in ticks (calls of `Raft.tick()`), sizes in bytes.
 package struct RaftConfiguration: Sendable {
-    /// Not `.none`.
+    /// This member's ID. Must not be `.none`.
     package var id: MemberID
     /// A follower that hears nothing for this long, plus a random part in `0..<electionTicks`, campaigns. A leader's
     /// lease is as long. Greater than `heartbeatTicks`.
     package var electionTicks: Int
     package var heartbeatTicks: Int
-    /// Ask before disturbing: campaign in two phases. Source: Ongaro's thesis, section 9.6.
+    /// A candidate asks for pre-votes before it raises its term. Source: Ongaro's thesis, section 9.6.
     package var preVote: Bool
     /// A leader that has not heard from a quorum for `electionTicks` steps down, and members ignore candidates while
     /// they hear from a leader. Source: Ongaro's thesis, sections 4.2.3 and 6.2.
     package var checkQuorum: Bool
-    /// Most entry bytes of one `append` message (always at least one entry).
+    /// The limit of entry bytes in one `append` message (always at least one entry).
     package var messageBytesMax: Int
-    /// Most `append` messages in flight to one member.
+    /// The limit of `append` messages in flight to one member.
     package var inflightMessagesMax: Int
-    /// Most entry bytes in flight to one member (the message that passes the limit is still sent).
+    /// The limit of entry bytes in flight to one member (the message that passes the limit is still sent).
     package var inflightBytesMax: Int
-    /// Most payload bytes in the leader's uncommitted tail; when reached, proposals are refused. One proposal is
-    /// always admitted when the tail is empty.
+    /// The limit of payload bytes in the leader's uncommitted tail; when reached, proposals are refused. One proposal
+    /// is always admitted when the tail is empty.
     package var uncommittedBytesMax: Int
-    /// Most entry bytes in one Ready's `committed` (always at least one entry).
+    /// The limit of entry bytes in one Ready's `committed` (always at least one entry).
     package var applyBatchBytesMax: Int
     /// When this many bytes of committed entries are handed out and not reported as applied, no more are handed out.
     package var applyOutstandingBytesMax: Int
-    /// Most reads waiting for their index; more are refused.
+    /// The limit of reads waiting for their index; more are refused.
     package var pendingReadsMax: Int
     /// A leader that leaves the voters steps down when that change is applied. Source: thesis, section 4.2.2.
     package var stepDownOnRemoval: Bool
-    /// The step by which the first campaign raises the term; every later one raises it by 1. Random on a member
-    /// that starts on an existing log. Disks that were restored from old copies may have forgotten terms that others
-    /// remember. A leader that used such a term again would write other entries at the same index and term, which log
-    /// matching cannot tell apart.
+    /// The step by which the first campaign raises the term; every later one raises it by 1. The step is random on a
+    /// member that starts on an existing log. Disks that were restored from old copies may have forgotten terms that
+    /// others remember. A leader that used such a term again would write other entries at the same index and term,
+    /// which log matching cannot tell apart.
     package var firstTermStep: UInt64
 
     package init(

@@ -20,23 +20,24 @@ package enum ProposalError: Error, Sendable, Hashable {
     case superseded
 }
 
-/// Why a received message was not processed. At most, this member has taken over a newer term. Only the three errors
-/// that prove a loss of data are a reason to stop (`isContradiction`).
+/// Why a received message was not processed. Its only possible effect is that this member adopted a newer term. Only
+/// the three errors that prove a loss of data are a reason to stop (`isContradiction`).
 package enum RaftError: Error, Sendable, Hashable {
     /// A response from a member that is not in the configuration.
     case unknownSender(MemberID)
     /// The message is not addressed to this member, or claims to come from it.
     case misaddressed
-    /// Entries are not contiguous, a snapshot message has no snapshot, two leaders speak for one term, ...
+    /// The message is invalid: for example, it has gaps between entries, lacks its snapshot, or comes from a second
+    /// leader of the term.
     case malformed(MessageType)
     /// The leader's log has another entry at an index that is committed here: the members that elected it have lost
     /// durable state. This member must not follow.
     case contradictsCommitted(LogIndex)
-    /// The leader knows this member to have stored entries through `commit`, and it has not: durable state was lost
-    /// *here*. The member must be removed and added again.
+    /// This member acknowledged entries through `commit` but no longer has them, so its own durable state was lost. The
+    /// member must be removed and added again.
     case lostDurableEntries(commit: LogIndex, last: LogIndex)
-    /// The sender's state began with another founding of the cluster than this member's: one of the two was founded
-    /// again with the same members, after disks were lost.
+    /// The sender belongs to another founding of the cluster. This happens when a cluster is founded again with the
+    /// same members, after disks were lost.
     case otherFounding(MemberID, isLeader: Bool)
     /// The message's term or an index in it is beyond what a cluster can reach: the sender is broken or hostile.
     case implausible(MemberID, term: Term, index: LogIndex)
@@ -45,7 +46,7 @@ package enum RaftError: Error, Sendable, Hashable {
 }
 
 extension RaftError {
-    /// True if the message proves that this member and the leader cannot both be right, if it is not forged.
+    /// True if the message, unless it is forged, proves that this member's log contradicts the leader's.
     package var isContradiction: Bool {
         switch self {
         case .contradictsCommitted, .lostDurableEntries, .otherFounding(_, isLeader: true): true

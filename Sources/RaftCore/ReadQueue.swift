@@ -16,8 +16,8 @@ struct ReadQueue {
         var reads: [Origin]
     }
 
-    /// Rounds in flight at once. More than one, so that a read that just missed a round does not wait for its end
-    /// before its own starts; few, so that reads share rounds when the network is slow.
+    /// The limit of rounds in flight. A second round lets a new read start before the current round ends. The limit is
+    /// low, so that reads share rounds when the network is slow.
     static let roundsMax = 2
 
     private var gathered: [Origin] = []
@@ -53,7 +53,7 @@ struct ReadQueue {
         return confirmed
     }
 
-    /// Forgets everything; gives the contexts of the local reads.
+    /// Drops all reads, and returns the contexts of the local ones.
     mutating func abort() -> [UInt64] {
         var contexts: [UInt64] = []
         for read in rounds.flatMap(\.reads) + gathered {

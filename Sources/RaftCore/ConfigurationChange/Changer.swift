@@ -1,7 +1,7 @@
 package import Primitives
 
-/// Computes the membership and progress after a change, from those before it; nothing else. Source: the thesis,
-/// section 4.3, with learners.
+/// Computes the membership and progress after a change, without side effects. Source: the thesis, section 4.3, with
+/// learners.
 package struct Changer {
     /// Membership and progress before the change.
     package var tracker: ProgressTracker
@@ -13,7 +13,7 @@ package struct Changer {
         self.lastIndex = lastIndex
     }
 
-    /// `tracker` after `change`; votes are kept.
+    /// Returns `tracker` with `change` applied. Votes are kept.
     package func apply(_ change: ConfigurationChange) throws(ConfigurationChangeError) -> ProgressTracker {
         if change.leavesJoint { return try leaveJoint() }
         let enters = change.entersJoint
@@ -36,7 +36,7 @@ package struct Changer {
         return result
     }
 
-    /// Drops the outgoing half; members only in it are forgotten, future learners become learners.
+    /// Drops the outgoing voters, and forgets those that have no other role. Members of `learnersNext` become learners.
     package func leaveJoint() throws(ConfigurationChangeError) -> ProgressTracker {
         var result = tracker
         if !result.configuration.voters.isJoint { throw .notJoint }

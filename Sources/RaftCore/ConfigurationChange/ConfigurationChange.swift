@@ -24,7 +24,7 @@ package struct ConfigurationChange: Sendable, Hashable {
 
     package struct Single: Sendable, Hashable {
         package var step: Step
-        /// `.none` makes the step void.
+        /// The step has no effect if this is `.none`.
         package var member: MemberID
 
         package init(_ step: Step, _ member: MemberID) {

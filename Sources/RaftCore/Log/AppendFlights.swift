@@ -6,7 +6,7 @@ import Primitives
 struct AppendFlights {
     struct Flight {
         var number: UInt64
-        /// The last entry of the present log that is durable once this flight is; zero for none.
+        /// The last entry of the current log that becomes durable with this append; zero for none.
         var last: LogIndex
         var hardState: HardState?
         var snapshot: EntryID?
@@ -31,7 +31,7 @@ struct AppendFlights {
         for position in head..<flights.count { flights[position].last = .zero }
     }
 
-    /// Removes and gives the oldest flight if its number is at most `number`.
+    /// Removes and returns the oldest flight if its number is at most `number`.
     mutating func landFirst(through number: UInt64) -> Flight? {
         guard head < flights.count, flights[head].number <= number else { return nil }
         let flight = flights[head]

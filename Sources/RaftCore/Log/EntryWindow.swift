@@ -2,12 +2,12 @@ import Primitives
 
 /// Contiguous log entries in memory: grows and shrinks at the end, shrinks at the front. Amortised O(1) per entry.
 struct EntryWindow {
-    /// Entries before `head` are dead (without payload); they go when they outnumber the others.
+    /// Entries before `head` are dropped and have no payload. They are removed when they outnumber the live entries.
     private var storage: [Entry]
     private var head = 0
     /// The index of the first entry, or of the next one when empty.
     private(set) var first: LogIndex
-    /// `Entry.sizeBytes` in sum.
+    /// The sum of `Entry.sizeBytes` over all entries.
     private(set) var bytes = 0
 
     init(first: LogIndex, entries: [Entry] = []) {

@@ -85,7 +85,8 @@ extension RaftLog {
         if pendingSnapshot == nil { memory.dropFirst(through: index) }
     }
 
-    /// Drops the oldest applied and durable entries from memory until `bytesMax` bytes are left, or none that may go.
+    /// Drops the oldest applied and durable entries from memory until `bytesMax` bytes are left, or no such entry
+    /// remains.
     mutating func evict(keepingBytes bytesMax: Int) {
         guard pendingSnapshot == nil, memory.bytes > bytesMax else { return }
         let limit = min(applied, durable)

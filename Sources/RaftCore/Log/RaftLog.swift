@@ -1,14 +1,15 @@
 import Primitives
 
-/// The log: compacted entries, of which only the last one's term is known; entries that only `LogStorage` has; entries
-/// in memory, of which some are not durable yet; and the indexes that move along them.
+/// The Raft log and the indexes that track its progress. The log has three parts. Of the compacted entries, only the
+/// last term is known. The next entries exist only in `LogStorage`. The newest entries are in memory, and some of them
+/// may not be durable yet.
 struct RaftLog {
     let storage: any LogStorage
-    /// The last entry that is gone.
+    /// The last compacted entry.
     var compacted: EntryID
-    /// Everything after `applied`, and as much before as the caller has not evicted.
+    /// All entries after `applied`, and the earlier entries that the caller has not evicted.
     var memory: EntryWindow
-    /// At least everything in memory, and the entry before.
+    /// The terms of at least all entries in memory, and of the entry before them.
     var terms: TermRuns
     var commit: LogIndex
     /// The last entry handed out to be applied.
@@ -18,7 +19,7 @@ struct RaftLog {
     var appended: LogIndex
     /// The last entry known to be durable here.
     var durable: LogIndex
-    /// A snapshot that is to take, or is taking, the state machine's place.
+    /// A snapshot that will replace the state machine's state, and is not fully installed yet.
     var pendingSnapshot: SnapshotMetadata?
     var isSnapshotHandedOut = false
     var flights = AppendFlights()
@@ -57,8 +58,8 @@ struct RaftLog {
         durable = last
     }
 
-    /// The last membership change but one in the log, which is committed: a leader proposes a change only after it has
-    /// applied the one before.
+    /// Returns the index of the second-to-last membership change in the log. That change must be committed, because a
+    /// leader proposes a change only after it has applied the one before.
     ///
     /// The commit index on disk can be older, because a torn write can keep two changes and lose the hard state behind
     /// them. A member that campaigned with the configuration from before both could win a term that the newest quorum
@@ -98,8 +99,8 @@ struct RaftLog {
         return term != entry.term
     }
 
-    /// Returns whether a log that ends with `other` holds all that this one may have committed. Source: the paper,
-    /// 5.4.1.
+    /// Returns whether a log that ends with `other` holds all entries that this log may have committed. Source: the
+    /// paper, 5.4.1.
     func isUpToDate(_ other: EntryID) -> Bool {
         let last = last
         return other.term > last.term || (other.term == last.term && other.index >= last.index)
@@ -113,8 +114,8 @@ struct RaftLog {
         terms.append(index: entry.index, term: entry.term)
     }
 
-    /// Appends what a leader sent, if the log holds `previous`: entries it has already are skipped, entries that
-    /// contradict them are superseded. Returns false when it does not hold `previous`.
+    /// Appends a leader's entries. Skips entries that the log already has, and replaces conflicting ones. Returns false
+    /// if the log does not contain `previous`.
     mutating func append(after previous: EntryID, _ entries: [Entry]) throws(RaftError) -> Bool {
         guard matches(previous) else { return false }
         guard let position = entries.firstIndex(where: { !matches(EntryID(term: $0.term, index: $0.index)) }) else {
@@ -144,8 +145,8 @@ struct RaftLog {
         commit = max(commit, index)
     }
 
-    /// The last position at or before `index` whose term is at most `term`: where a log that has `term` at `index`
-    /// and this one may agree at best. Source: the paper, end of section 5.3.
+    /// The last position at or before `index` whose term is at most `term`. A log that has `term` at `index` cannot
+    /// match this log beyond that position. Source: the paper, end of section 5.3.
     func conflictHint(at index: LogIndex, term: Term) -> EntryID {
         if let found = terms.lastIndex(notAfter: min(index, lastIndex), termAtMost: term) {
             return EntryID(term: terms.term(at: found) ?? .zero, index: found)

@@ -82,7 +82,7 @@ struct TermRuns {
         return nil
     }
 
-    /// The number of entries covered and the sum over runs, for invariants.
+    /// True if the runs ascend and cover exactly `first ..< end`. Used by invariant checks.
     var isConsistent: Bool {
         guard let firstRun = runs.first else { return first == end }
         guard firstRun.start == first, first < end else { return false }

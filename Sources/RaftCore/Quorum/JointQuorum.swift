@@ -27,7 +27,7 @@ package struct JointQuorum: Sendable, Hashable {
         min(incoming.committed(acknowledged), outgoing.committed(acknowledged))
     }
 
-    /// Won when both sets have, lost as soon as one has.
+    /// The vote is won if it is won in both sets, and lost if it is lost in either set.
     package func result(_ vote: (MemberID) -> Bool?) -> VoteResult {
         switch (incoming.result(vote), outgoing.result(vote)) {
         case (.won, .won): .won

@@ -1,7 +1,7 @@
 package import Primitives
 
-/// The type of a message. Raw values are those of `raftpb.MessageType`; its types that only serve a process's
-/// talk with itself (hup, beat, check quorum, storage threads, ...) are methods here and have no case.
+/// The type of a message. Raw values are those of `raftpb.MessageType`; its process-internal types (hup, beat, check
+/// quorum, storage threads, ...) are methods here and have no case.
 package enum MessageType: UInt8, Sendable, Hashable, CaseIterable {
     case propose = 2
     case append = 3
@@ -20,7 +20,7 @@ package enum MessageType: UInt8, Sendable, Hashable, CaseIterable {
 }
 
 extension MessageType {
-    /// True if only a leader sends it.
+    /// True if only a leader sends this type.
     package var isFromLeader: Bool {
         switch self {
         case .append, .heartbeat, .snapshot: true
@@ -59,8 +59,8 @@ package struct Message: Sendable, Hashable {
     /// `heartbeat`, `heartbeatResponse`: the read round, echoed. `vote`, `preVote`: `Message.transferContext` when
     /// the election is forced by a leadership transfer.
     package var context: Bytes
-    /// The sender's process, and the receiver's as the sender has last heard it; 0 for unknown. Raft itself does not
-    /// look at them: they tell its caller whether the sender hears the receiver.
+    /// `nonce` identifies the sender's process. `echo` is the last nonce that the sender got from the receiver. 0 means
+    /// unknown. Raft ignores both; its caller uses them to detect forged messages.
     package var nonce: UInt64 = 0
     package var echo: UInt64 = 0
 

@@ -35,8 +35,8 @@ package struct ReadState: Sendable, Hashable {
 /// The work the core has for its caller, taken by `Raft.ready()`. The caller:
 ///
 /// 1. sends `messages` at once, in order (a leader's appends leave before its own disk has answered);
-/// 2. when `needsAppend`: makes `snapshot`, `appends` and `hardState` durable, in that order, after those of all
-///    Readys before (with a sync if `mustSync`), without waiting for it to take further Readys;
+/// 2. when `needsAppend`: makes `snapshot`, `appends` and `hardState` durable, in that order, after those of all Readys
+///    before (with a sync if `mustSync`); it may take further Readys meanwhile;
 /// 3. once *that and every Ready before* is durable, calls `Raft.appendDurable(through: number)` and sends
 ///    `messagesAfterAppend`. A Ready without `needsAppend` has no `messagesAfterAppend` unless one before it is still
 ///    in flight; calling `appendDurable` for it alone is then not required (a later number covers it);
@@ -45,17 +45,18 @@ package struct ReadState: Sendable, Hashable {
 package struct Ready: Sendable {
     /// Counts Readys of this `Raft` value, from 1.
     package var number: UInt64
-    /// Set when changed.
+    /// Set if the leader or the role has changed.
     package var softState: SoftState?
     /// Set when changed since the last Ready that carried one.
     package var hardState: HardState?
-    /// True when step 2 must not be answered before a sync: there are entries or a snapshot, or term or vote changed.
+    /// True if the caller must sync before it calls `appendDurable`: there are entries or a snapshot, or term or vote
+    /// changed.
     package var mustSync: Bool
     /// Entries to append, contiguous. When the first has an index that was appended before, everything stored from
     /// that index on is superseded.
     package var appends: [Entry]
     /// A snapshot (received in full before its message was stepped) to install in place of log and state machine.
-    /// `appendDurable` for this Ready means: installed, and the state machine stands at its index.
+    /// `appendDurable` for this Ready reports that the state machine is at the snapshot's index.
     package var snapshot: SnapshotMetadata?
     package var messages: [Message]
     /// Messages to other members that must wait until this Ready and those before it are durable.

@@ -28,8 +28,8 @@ package struct MemberConfiguration: Sendable, Hashable {
 }
 
 extension ConfigurationState {
-    /// The rules every stored or received membership obeys: no duplicates, no member 0, learners are no voters,
-    /// future learners leave the outgoing voters, and what belongs to a joint configuration appears in one only.
+    /// True if the membership is valid. It has no duplicates and no member 0, and no learner is a voter. Future
+    /// learners are outgoing voters only. `autoLeave` and `learnersNext` are set only in a joint configuration.
     package var isConsistent: Bool {
         func isSet(_ members: [MemberID]) -> Bool {
             !members.contains(.none) && zip(members, members.dropFirst()).allSatisfy { $0 < $1 }

@@ -1,7 +1,7 @@
 package import Primitives
 
-/// A leader's knowledge of one member's log, and its way to send to it. Source: the paper, section 5.3 (nextIndex,
-/// matchIndex); the thesis, section 10.2 (pipelining).
+/// A leader's knowledge of one member's log, and the state of replication to that member. Source: the paper, section
+/// 5.3 (nextIndex, matchIndex); the thesis, section 10.2 (pipelining).
 package struct Progress: Sendable, Hashable {
     package enum State: UInt8, Sendable, Hashable {
         /// The member's log end is not known: one append message per heartbeat interval, until one is answered.
@@ -16,7 +16,7 @@ package struct Progress: Sendable, Hashable {
     package internal(set) var match: LogIndex = .zero
     /// The next entry to send; after `match`.
     package internal(set) var next: LogIndex
-    /// The highest commit index sent to the member, as far as the entries sent reach; before `next`.
+    /// The highest commit index sent to the member, capped at the last entry sent. Always less than `next`.
     package internal(set) var sentCommit: LogIndex = .zero
     package internal(set) var state: State = .probe
     /// In state `snapshot`: the index of the snapshot sent.
@@ -46,7 +46,7 @@ package struct Progress: Sendable, Hashable {
     }
 
     mutating func becomeProbe() {
-        // After a snapshot the member is known (or hoped) to have all before it.
+        // After a snapshot, assume that the member has all entries through the snapshot's index.
         let snapshotEnd = state == .snapshot ? pendingSnapshot : .zero
         reset(.probe)
         next = max(match, snapshotEnd).advanced(by: 1)
@@ -97,7 +97,7 @@ package struct Progress: Sendable, Hashable {
         sentCommit = min(max(sentCommit, commit), lastSent)
     }
 
-    /// Notes an acknowledgement; returns true when it is news.
+    /// Records an acknowledgement. Returns true if it advances `match`.
     mutating func acknowledge(_ index: LogIndex) -> Bool {
         if index <= match { return false }
         match = index

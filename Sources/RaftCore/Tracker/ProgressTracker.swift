@@ -6,7 +6,7 @@ package struct ProgressTracker: Sendable {
     package let inflightBytesMax: Int
     package internal(set) var configuration = MemberConfiguration()
     package internal(set) var progress = ProgressMap()
-    /// Answers of this campaign, the first of each member; in order of arrival.
+    /// Each member's first answer in this campaign, in order of arrival.
     private var votes: [(member: MemberID, granted: Bool)] = []
 
     package init(inflightMessagesMax: Int, inflightBytesMax: Int) {
