@@ -27,8 +27,8 @@ package final class AnswerReading {
     /// The number of bytes that the measured marks add to the fields.
     private var added = 0
 
-    /// The next mark to return, the number of field bytes returned so far, and the `more` and `count` that belong after
-    /// the last returned rows.
+    /// The next mark to return. `offset` counts the field bytes returned so far. `ending` holds the encoded `more` and
+    /// `count` that follow the last returned rows.
     private var next = 0
     private var offset = 0
     private var ending: [UInt8] = []

@@ -43,7 +43,7 @@ package enum RequestError: Error, Sendable, Hashable {
     case downgradeInProgress
     /// A change of the membership was refused, with the reason.
     case membership(MembershipError)
-    /// The request's user, or a change of users and roles, with the reason.
+    /// Authentication, a permission check, or a change of users and roles has failed.
     case auth(AuthError)
     case tooManyRequests
     case timeout

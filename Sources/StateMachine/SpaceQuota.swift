@@ -58,8 +58,9 @@ package struct SpaceQuota: Sendable {
     /// The maximum length of the value, which is a revision in decimal digits.
     private static let compactionValueBytesMax = 20
 
-    /// Returns whether a put only announces a compaction. Such a put costs nothing and is accepted by a full store,
-    /// like the compaction itself. If it were refused, no API server would compact, and the store would stay full.
+    /// Returns whether a put writes the API server's compaction marker. Such a put is exempt from the quota check and
+    /// is accepted by a full store, like the compaction itself. If it were refused, no API server would compact, and
+    /// the store would stay full.
     package static func isCompactionMark(_ request: PutRequestView) -> Bool {
         let (key, value) = (request.key, request.value)
         let name = UnsafeRawBufferPointer(start: compactionKey.utf8Start, count: compactionKey.utf8CodeUnitCount)

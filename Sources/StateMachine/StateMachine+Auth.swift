@@ -97,7 +97,7 @@ extension StateMachine {
         }
     }
 
-    /// The member that was asked has hashed the password.
+    /// Adds a user or changes a password. The member that received the request has already hashed the password.
     private func changePassword(
         _ table: inout AuthTable, _ bytes: UnsafeRawBufferPointer, addsUser: Bool
     ) throws(ApplyFailure) {
@@ -117,14 +117,14 @@ extension StateMachine {
         }
     }
 
-    /// Gives a user a token. The member that was asked has checked the password.
+    /// Gives a user a token. The member that received the request has checked the password.
     private func authenticate(_ bytes: UnsafeRawBufferPointer, now: UInt64) throws(ApplyFailure) -> Bytes {
         let request = try decoding { () throws(WireError) in try AuthenticateRequest(decoding: bytes) }
         guard authorizer.table.isEnabled else { throw .refused(.auth(.notEnabled)) }
         guard let user = authorizer.table.user(request.name), !user.hasNoPassword, !request.simpleToken.isEmpty else {
             throw .refused(.auth(.authenticationFailed))
         }
-        // Other members wait until they have applied this entry before they call the token unknown.
+        // The token contains this entry's index. A member rejects it as unknown only after applying that index.
         let index = store.appliedIndex.rawValue + 1
         let token = Bytes(request.simpleToken.array + Array(".\(index)".utf8))
         auth.tokens.add(token, of: request.name, now: now)

@@ -66,7 +66,7 @@ extension StateMachine {
         }
     }
 
-    /// The end of a lease deletes its keys.
+    /// Checks that `caller` may write all keys of a lease, because revoking the lease deletes them.
     private func authorizeKeys(of lease: LeaseID, by caller: Caller) throws(ApplyFailure) {
         if (try? authorizer.checkRoot(caller)) != nil { return }
         for key in lessor.keys(of: lease) {

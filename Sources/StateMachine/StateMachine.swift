@@ -201,8 +201,8 @@ package final class StateMachine: Sendable {
             store.setMeta(MetaKeys.founding, Bytes(MetaKeys.bigEndian(result.requestID)))
             founding.store(result.requestID, ordering: .releasing)
         } else if awaitsFirstRequest, !payload.isEmpty {
-            // Entries from etcd's log have no request ID. Each member has applied another part of them, so hashes can
-            // only be compared from the first request of this cluster on.
+            // Entries from etcd's log have no request ID. Each member has applied a different part of them, so hashes
+            // can only be compared from the first request of this cluster on.
             store.restartStateHash()
         }
         // Skipped after an error, because an entry that was applied partly must not be persisted as applied.

@@ -2,10 +2,10 @@ package import Primitives
 
 /// The terms of the applied entries: the first entry of each term, oldest first.
 ///
-/// A member keeps it in its store, so it is part of every image of the store. A member that is offered an image can see in it
-/// whether the image continues its own log, also where the sender's log no longer reaches back.
+/// The history is kept in the store, so every image contains it. The receiver of an image uses it to check that the
+/// image continues its own log, even if the sender's log no longer reaches back that far.
 package struct TermHistory: Equatable, Sendable {
-    /// More terms are not remembered; the oldest are forgotten first.
+    /// The maximum number of remembered terms. The oldest are dropped first.
     package static let termsMax = 256
     private static let termBytes = 16
 
