@@ -44,7 +44,7 @@ struct EventBatch {
 /// them. Owner: the hub's event loop.
 package final class EncodedEvents {
     private var memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
-    /// The number of streams that still have to send a part of the events. The transport keeps it.
+    /// The number of streams that still have to send a part of the events. The transport updates the count.
     package var holderCount = 0
 
     /// Makes `count` bytes. `fill` writes all of them.
@@ -84,7 +84,7 @@ final class EventPayload {
     private(set) var shared: EncodedEvents?
     private var sharedPayloads = SharedPayloads()
 
-    /// - Parameter sharedBytesMin: the size in bytes from which on streams share a payload.
+    /// - Parameter sharedBytesMin: the minimum size in bytes of a payload that streams share.
     init(sharedBytesMin: Int) { memory = .allocate(byteCount: sharedBytesMin, alignment: 8) }
 
     deinit { memory.deallocate() }

@@ -13,7 +13,7 @@ struct RangeMatcher {
     private var recent: [WatcherGroup] = []
     private let interest: WatchInterest
 
-    /// - Parameter interest: follows the ranges of the matcher.
+    /// - Parameter interest: updated whenever the matcher adds or removes a range.
     init(interest: WatchInterest = WatchInterest()) { self.interest = interest }
 
     /// Returns the group of watchers of a range, and creates it if needed. Each call must be balanced by one of

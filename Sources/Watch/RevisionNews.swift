@@ -7,7 +7,7 @@ import Synchronization
 /// A hub that is not told stays behind the store. All hubs with watchers are told after `skippedBytesMax`, and at each
 /// compaction, so that the revisions after a hub's position can still be read. Owner: the thread that applies writes.
 package struct RevisionNews {
-    /// More events are not examined. All hubs are told, and the events share the cost of the wake-ups.
+    /// The most events that are examined in one update. With more, all hubs are woken, which costs little per event.
     private static let examinedEventsMax = 16
 
     private let store: Store
@@ -15,7 +15,7 @@ package struct RevisionNews {
     /// The newest revision at the last `update`.
     package private(set) var revision: Int64
     private var compactRevision: Int64
-    /// The revision before those of the last `update`; nil once they are examined.
+    /// The revision after which the revisions of the last `update` begin; nil once they are examined.
     private var unexaminedAfter: Int64?
     private var examined: [RevisionEvents] = []
     private var concernsAll = false

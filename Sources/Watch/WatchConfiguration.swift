@@ -7,9 +7,10 @@ package struct WatchConfiguration: Sendable {
     package var batchBytesMax = 256 << 10
     /// Events of one revision that one turn handles. The watchers of a larger revision lag while it is encoded in slices.
     package var revisionEventsMax = 16_384
-    /// Events in one such slice.
+    /// Events in one slice of a large revision.
     package var sliceEventsMax = 2048
-    /// Bytes of the unfinished responses for such a revision, without the largest one. Further watchers get another pass.
+    /// The byte limit for the unfinished responses of a large revision, not counting the largest response. Watchers
+    /// beyond the limit wait for another pass.
     package var unfinishedBytesMax = 16 << 20
     /// Revisions read from history at once.
     package var historyRevisionsMax = 1000
@@ -21,14 +22,14 @@ package struct WatchConfiguration: Sendable {
     package var turnResponsesMax = 1024
     /// Bytes sent in one turn. The response that exceeds the limit is still sent.
     package var turnBytesMax = 2 << 20
-    /// The size in bytes from which on a response is not copied for each stream. The streams share the encoded events.
+    /// A response of at least this many bytes is not copied for each stream. The streams share the encoded events.
     package var sharedBytesMin = 32 << 10
     /// The size in bytes at which a response is split for watchers that ask for fragments: the largest request plus 512
     /// KiB, as in etcd.
     package var fragmentBytesMax = (3 << 19) + (512 << 10)
     /// The time for which a watcher must be idle before it is sent a progress notification; at least 100 ms.
     package var progressIntervalNanoseconds: UInt64 = 600_000_000_000
-    /// Watchers of one stream. Further ones are reported as created and canceled at once, with the reason
+    /// The limit of watchers on one stream. Further ones are reported as created and canceled at once, with the reason
     /// `tooManyRequests`.
     package var streamWatchersMax = 65_536
     /// Bytes of memory for all watchers of the hub, mostly for their keys. Further watchers are refused as for

@@ -184,7 +184,8 @@ package final class WatchHub {
             let events = source.tailEvents(
                 after: position, through: target, maxBytes: configuration.batchBytesMax)
             guard var events, !events.prefix(1).contains(where: isLarge) else { return leaveTail() }
-            // Watchers lag from the large revision on. The revisions before it may be compacted already.
+            // Stop before the first large revision. Earlier revisions are sent from the tail, because the store may
+            // have compacted them.
             if let large = events.firstIndex(where: isLarge) { events.removeSubrange(large...) }
             guard let last = events.last else {
                 position = target

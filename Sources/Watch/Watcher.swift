@@ -53,7 +53,7 @@ final class Watcher {
     var wantsPrevious: Bool { variant.options.contains(.previous) }
 
     /// The lowest revision that a progress response may report to this watcher. A watcher with a start revision must
-    /// not be told of earlier ones (etcd#20221). One without already knows the revision of the reply to its request.
+    /// not be told of earlier ones (etcd#20221). Any other watcher already knows the revision in its `created` reply.
     var progressFloor: Int64 { startRevision > 0 ? startRevision : next - 1 }
 }
 
@@ -106,7 +106,7 @@ struct WatchRange: Hashable {
 
     /// The approximate memory of one watcher in bytes. Keys that several watchers share are counted for each.
     var watcherBytes: Int { key.count + (end?.count ?? 0) + Self.watcherBytesMin }
-    /// The objects of a watcher that is the only one with its range, as measured.
+    /// The measured memory of a watcher that shares its range with no other, without its keys.
     private static let watcherBytesMin = 750
 }
 
