@@ -80,7 +80,8 @@ package final class Lessor: Sendable {
         state.withLock { $0.detach(ascending: keys, revoked: nil) }
     }
 
-    /// Frees the memory of up to `detachedKeysMax` detached keys. No answer changes. Call it at every tick, on any thread.
+    /// Frees the memory of up to `detachedKeysMax` detached keys. This does not affect any query. Call it at every
+    /// tick, on any thread.
     package func sweep() {
         state.withLock { $0.sweep(keysMax: $0.configuration.detachedKeysMax) }
     }

@@ -12,7 +12,7 @@ struct Attachment {
 struct PendingDeletion {
     /// In ascending order; not empty.
     var keys: DeletedKeys
-    /// The value of `LessorState.deletionCount` after the deletion. It does not concern later attachments.
+    /// The value of `LessorState.deletionCount` after the deletion. Keys attached later are not affected.
     let number: UInt64
     /// The key set of the lease, if the deletion revokes one. The sweep empties it, because freeing it at once is slow.
     var revoked: Set<Bytes>?
@@ -23,7 +23,7 @@ struct PendingDeletion {
 extension LessorState {
     mutating func attach(key: Bytes, to id: LeaseID) throws(LeaseError) {
         guard leases[id] != nil else { throw .notFound }
-        // Deleted keys leave faster than new ones come, which bounds the memory.
+        // Sweep two deleted keys for each new key, which bounds the memory.
         sweep(keysMax: 2)
         let previous = attachments.updateValue(Attachment(lease: id, deletionCount: deletionCount), forKey: key)?.lease
         // A pending deletion may have left an attachment to a revoked lease with the same ID.

@@ -68,7 +68,7 @@ extension LessorState {
 
     var idleUntil: UInt64 {
         guard offered.isEmpty, deletions.isEmpty, !hasCancellations else { return 0 }
-        // The heaps keep the times of revoked leases.
+        // The heaps may still hold entries of revoked leases.
         if leases.isEmpty { return .max }
         return min(expiries.min?.time ?? .max, checkpoints.min?.time ?? .max)
     }
