@@ -21,7 +21,7 @@ package enum AuthError: Error, Sendable, Hashable, CaseIterable, CustomStringCon
     case invalidManagement
     /// Users or roles have changed since the request's token was made, or while the request was on its way.
     case oldRevision
-    /// A password came for a user that has none, or its hash cannot be read.
+    /// A password was given for a user that has none, or its hash cannot be read.
     case passwordNotExpected
 
     package var description: String {

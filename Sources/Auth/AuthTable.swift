@@ -2,7 +2,7 @@
 //
 // Purpose: `AuthTable` is the replicated part. It changes only by applied log entries and is equal on every member.
 // `Authorizer` answers whether a user may do something, at one state of the table. `SimpleTokens` are the tokens that
-// this member knows: they are given through the log and run out by the member's own clock.
+// this member knows: they are issued through the log and expire by the member's own clock.
 //
 // Owner: the apply thread changes the table and publishes copies (`PublishedAuth`). Every thread that checks permissions
 // has an `Authorizer` of its own.

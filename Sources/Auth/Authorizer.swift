@@ -20,8 +20,7 @@ package struct Caller: Sendable, Hashable {
 
 /// Checks permissions against one state of the table. Use it only while authentication is enabled.
 ///
-/// The permissions of a user are merged at the first question, and kept until the table changes.
-/// Owner: one thread.
+/// The permissions of a user are merged at the first check, and kept until the table changes. Owner: one thread.
 package struct Authorizer {
     /// The permissions of one user.
     private struct Access {
@@ -32,7 +31,7 @@ package struct Authorizer {
 
     package private(set) var table: AuthTable
     private var accesses: [Bytes: Access] = [:] { didSet { last = nil } }
-    /// The newest answer of `accesses`. Comparing a name is cheaper than hashing it.
+    /// The result of the last lookup in `accesses`. Comparing a name is cheaper than hashing it.
     private var last: (name: Bytes, access: Access)?
 
     package init(_ table: AuthTable) { self.table = table }

@@ -5,7 +5,7 @@ import Wire
 struct KeyRanges: Sendable, Equatable {
     private struct Range: Sendable, Equatable {
         var start: Bytes
-        /// The first key behind the range; nil when it has no end.
+        /// The exclusive end of the range; nil if the range is open.
         var end: Bytes?
     }
 

@@ -21,7 +21,7 @@ package final class SimpleTokens: Sendable {
 
     /// The shortest time between two removals of expired tokens.
     private static let sweepNanoseconds: UInt64 = 1_000_000_000
-    /// Beyond this many tokens, the half that would run out first is forgotten. Its clients authenticate again.
+    /// Beyond this many tokens, the half that expires first is dropped. The affected clients authenticate again.
     private static let countMax = 1 << 20
 
     /// `--auth-token-ttl`, in nanoseconds.
