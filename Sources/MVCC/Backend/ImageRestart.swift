@@ -18,7 +18,7 @@ package struct ImageRestart: Equatable, Sendable {
         self.compactRevision = compactRevision
     }
 
-    /// The other entries that a store needs, for an image that does not come from one.
+    /// The other meta entries that a store needs, for an image that was not taken from a Martlet store.
     package static let firstEntries = [
         MetaChange(key: MetaKey.format, value: Bytes([MetaKey.formatVersion])),
         MetaChange(key: MetaKey.stateHash, value: MetaKey.encode(0)),

@@ -11,9 +11,9 @@ import Glibc
 
 /// Returns the disk space of free pages to the file system.
 ///
-/// Which pages. LMDB keeps a table of the pages that each commit freed: the key is the commit's number T, the value is
-/// the count of pages and their numbers, descending. Images before T may contain these pages, images from T on do not.
-/// A page can be overwritten, or made a hole, when no image before T can be read any more:
+/// LMDB keeps a table of the pages that each commit freed: the key is the commit's number T, the value is the count of
+/// pages and their numbers, descending. Images before T may contain these pages, images from T on do not. A page can be
+/// overwritten, or made a hole, when no image before T can be read any more:
 /// - by a reader: no process has an image open that is older than T (LMDB's table of readers);
 /// - after a crash: the file has two roots, that of the newest commit N and that of N-1. LMDB itself overwrites pages
 ///   with T < N. Holes are made only for T < N - 2, so that an error of one commit in either place does no harm.

@@ -24,7 +24,7 @@ struct PageCheck {
     /// A branch page of the table of revisions and its leaves, whose check was deferred.
     struct Region {
         let page: UInt64
-        /// The offset of the page that names this one.
+        /// The file offset of the parent page.
         let parent: Int
         /// The region's revisions are below this one. The next region begins here.
         let end: Revision
@@ -174,7 +174,7 @@ struct PageCheck {
         regions.append(Region(page: page, parent: parent, end: end))
     }
 
-    /// Asks the disk for all pages that a page names, so that the check does not wait for one after another.
+    /// Prefetches all children of a page, so that the check does not wait for each disk read in turn.
     private func prefetchChildren(of page: UnsafeRawBufferPointer, count: Int, upper: Int, isLeaf: Bool) {
         var run = 0..<0
         for position in 0..<count {

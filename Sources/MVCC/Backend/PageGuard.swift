@@ -64,7 +64,8 @@ final class PageGuard: @unchecked Sendable {
     /// - Parameters:
     ///   - isScan: The reader may go on to the next record.
     ///   - listed: Counts the catalog's entries in a range. A lost write can leave a well-formed page that lacks
-    ///     records. So if a region has another number of records, the count of the whole table must decide.
+    ///     records. So if a region's record count differs from the catalog's, all regions are checked against the
+    ///     table's total count.
     func admit(
         _ revision: Revision, isScan: Bool, listed: (Range<Revision>) throws(StoreError) -> Int
     ) throws(StoreError) {
@@ -76,7 +77,8 @@ final class PageGuard: @unchecked Sendable {
             if let found = try checkRegion(index), found != expected { try checkAllRegions() }
             regions[index].isChecked.store(true, ordering: .releasing)
         }
-        // Only removals need the heads of large values. Scans work them off, so that `finish` has little left to do.
+        // Only removals need the heads of large values. Each scan step checks two of them, so that `finish` has little
+        // left to do.
         guard isScan else { return }
         _ = try lock.withLockIfAvailable { (_) throws(StoreError) in
             try run { (check) throws(PageCheck.Damage) in try check.checkLargeValues(2) }
@@ -123,7 +125,7 @@ final class PageGuard: @unchecked Sendable {
     }
 }
 
-/// A file that is mapped for reading, with the length that it had then.
+/// A read-only memory map of a file, covering the file's length at the time of mapping.
 final class MappedFile {
     let bytes: UnsafeRawBufferPointer
 

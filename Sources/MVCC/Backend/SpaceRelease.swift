@@ -13,7 +13,7 @@ package struct SpaceRelease: Sendable {
     package static let sliceRunsMax = 256
     /// The maximum number of bytes that one slice returns. The log's syncs wait for the file system meanwhile.
     package static let sliceBytesMax = 32 << 20
-    /// The lower limit of bytes for a pass that no caller waits for.
+    /// The smaller `sliceBytesMax` of a pass that no caller waits for.
     package static let relaxedSliceBytesMax = 4 << 20
     /// The number of empty commits after which the space of all pages that were free before can be returned
     /// (`LMDBBackend.releaseSpace`).

@@ -21,8 +21,8 @@ protocol CatalogTransaction {
 /// leave the table alone. So their new records are unlisted, and their removals leave more entries than records, which
 /// `Store.open` notices.
 ///
-/// The records are the truth. A catalog that is wrong is discarded and written again. Snapshots, hashes and the quota
-/// ignore it.
+/// The records are authoritative. A catalog that is wrong is discarded and written again. Snapshots, hashes and the
+/// quota ignore it.
 ///
 /// Owner: the thread that opens the store, then the backend thread.
 package final class Catalog: Sendable {
@@ -31,9 +31,11 @@ package final class Catalog: Sendable {
     /// The reason why the backend cannot keep a catalog; nil if it can.
     let obstacle: String?
 
-    /// The bytes of blocks that one commit adds, about. The records of a huge revision are listed by several commits.
+    /// The approximate limit of block bytes that one commit adds. The records of a huge revision are listed by several
+    /// commits.
     private static let writtenBytesMax = 4 << 20
-    /// The bytes of older records that one commit reads, about. Each record counts 256 bytes more than its size.
+    /// The approximate limit of bytes that one commit reads from older records. Each record counts 256 bytes more than
+    /// its size.
     private static let readBytesMax = 16 << 20
 
     init(obstacle: String? = nil) { self.obstacle = obstacle }

@@ -4,7 +4,7 @@ import Wire
 /// A stored record without its value: all that the key index and the lessor need of it.
 ///
 /// Format, in varints: the key's length, the key, main revision, sub revision, size of the record, version number. A
-/// put goes on with its distance from the create revision, and its lease.
+/// put also has its distance from the create revision, and its lease.
 struct CatalogEntry {
     let key: UnsafeRawBufferPointer
     let version: KeyVersion

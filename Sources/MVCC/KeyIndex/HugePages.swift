@@ -4,8 +4,8 @@ import Musl
 import Glibc
 #endif
 
-/// Memory straight from the system, in huge pages if it has them. One huge page saves 511 page faults, and a page walk
-/// at most accesses.
+/// Memory straight from the system, in huge pages if it has them. One huge page saves 511 page faults, and most
+/// page-table walks.
 enum HugePages {
     static let pageBytes = 2 << 20
 
@@ -14,7 +14,7 @@ enum HugePages {
         let bytes = count * pageBytes
         let map = mmap(nil, bytes + pageBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
         guard let map, map != MAP_FAILED else { fatalError("out of memory for the key index") }
-        // The highest aligned part stays. It borders on the previous allocation, so the kernel joins the two maps.
+        // Keep the highest aligned part. It borders on the previous allocation, so the kernel joins the two maps.
         let excess = Int(bitPattern: map) & (pageBytes - 1)
         let start = map + (pageBytes - excess)
         munmap(map, start - map)

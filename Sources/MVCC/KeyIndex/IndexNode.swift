@@ -225,7 +225,7 @@ extension UnsafeMutablePointer<IndexNode> {
 
     /// Computes the longest common prefix from the first and the last key, and then all heads.
     ///
-    /// - Parameter hasHeads: The heads are right for the current prefix. They stay if the prefix does.
+    /// - Parameter hasHeads: The heads are right for the current prefix. They are kept if the prefix does not change.
     func refreshPrefix(hasHeads: Bool = false) {
         let first = firstKey
         if first >= count {

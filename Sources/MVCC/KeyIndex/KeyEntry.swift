@@ -124,8 +124,9 @@ struct KeyEntry {
 
     // MARK: Folding
 
-    // The older version, from the highest bits down. In `bits`: its distance from the tombstone (27 bits), its age
-    // (23), its version number (10), its lease (1). In `recordBytes`: its size (22), its sub revision (10).
+    // True if a deleted key's older version is packed into the entry. Its fields follow, highest bits first. In `bits`:
+    // its distance from the tombstone (27 bits), its age (23), its version number (10), its lease (1). In
+    // `recordBytes`: its size (22), its sub revision (10).
 
     private var isFolded: Bool { isDeleted && bits & Self.annexFlag == 0 && bits >> Self.flagWidth != 0 }
 
@@ -164,7 +165,7 @@ struct KeyEntry {
         bits |= UInt(bitPattern: annex) | Self.annexFlag
     }
 
-    /// Asks for the annex, which is a cache miss, ahead of its use.
+    /// Prefetches the annex, to avoid a cache miss when it is used.
     @inline(__always)
     func prefetchAnnex() {
         if let annex {
@@ -173,7 +174,7 @@ struct KeyEntry {
         }
     }
 
-    /// Asks for the memory that `push` writes to.
+    /// Prefetches the memory that `push` writes to.
     @inline(__always)
     func prefetchForPush() {
         if let annex { martlet_prefetch(Self.versions(in: annex) + annex.pointee.count) }

@@ -16,8 +16,8 @@ struct Tombstones {
 }
 
 extension KeyIndex {
-    /// Deletes the next `countMax` existing keys from the end of `path` on, as far as they are in that leaf. The totals
-    /// along the path are updated once for all of them. The lock must be held.
+    /// Deletes up to `countMax` existing keys of one leaf, starting at the end of `path`. The totals along the path are
+    /// updated once for all of them. The lock must be held.
     mutating func addTombstones(_ countMax: Int, along path: borrowing IndexPath, _ tombstones: inout Tombstones) {
         let leaf = path.leaf
         let next = countMax > 1 ? leaf.pointee.next ?? leaf : leaf

@@ -21,8 +21,8 @@ extension KeyIndex {
         add(change, along: path)
     }
 
-    /// Moves entries from the full leaf at the end of `path` to its emptier neighbour, and returns whether that had room.
-    /// With splits alone, leaves would be 50 to 70 % full. The path is invalid after a move.
+    /// Moves entries from the full leaf at the end of `path` to its emptier neighbour, and returns whether the
+    /// neighbour had room. With splits alone, leaves would be 50 to 70 % full. The path is invalid after a move.
     private func shareWithNeighbour(_ path: borrowing IndexPath) -> Bool {
         guard path.depth > 1 else { return false }
         let (parent, index) = path[path.depth - 2]

@@ -8,7 +8,8 @@ import Primitives
 /// during the sort.
 struct KeyOrder: ~Copyable {
     private struct Item {
-        /// Seven bytes of the key, padded with zeros. The lowest byte is their number, or 8 if the key goes on.
+        /// Seven bytes of the key, padded with zeros. The lowest byte holds the count of key bytes, or 8 if more bytes
+        /// follow.
         var head: UInt64
         /// The key, as `FieldWriter.bytes` writes it.
         var field: UnsafeRawPointer
@@ -65,7 +66,8 @@ struct KeyOrder: ~Copyable {
         count += 1
     }
 
-    /// Sorts the keys, and passes a reader at each of them to `body`. Frees the array on the way, so call it only once.
+    /// Sorts the keys, and passes a reader positioned at each key to `body`. Frees the array on the way, so call it
+    /// only once.
     @inline(__always)
     mutating func drain(_ body: (inout FieldReader) -> Void) {
         sort()
@@ -82,7 +84,7 @@ struct KeyOrder: ~Copyable {
         }
     }
 
-    /// Few items get ordinary pages, because clearing a huge page takes longer than sorting them.
+    /// A small array uses ordinary pages, because clearing a huge page would take longer than the sort.
     private static func allocate(pages: Int) -> UnsafeMutablePointer<Item> {
         HugePages.allocate(pages, isHuge: pages > 1).bindMemory(to: Item.self, capacity: pages * itemsPerPage)
     }

@@ -32,7 +32,7 @@ struct KeyReference: Equatable, Sendable {
     var blockBytes: Int { Self.blockBytes(count) }
     var block: UnsafeMutableRawPointer { start + count - blockBytes }
 
-    /// Asks for the key's bytes, which are a cache miss, ahead of their use.
+    /// Prefetches the key's bytes, to avoid a cache miss when they are used.
     @inline(__always)
     func prefetch() {
         martlet_prefetch(start)

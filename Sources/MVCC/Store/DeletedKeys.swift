@@ -10,7 +10,7 @@ package struct DeletedKeys: RandomAccessCollection, Sendable {
     private var deletion: LargeDeletion?
     package private(set) var endIndex = 0
 
-    /// Fewer keys are sorted by comparisons.
+    /// The minimum number of keys for the radix sort. Smaller sets use a comparison sort.
     private static var radixSortMin: Int { 1000 }
     /// The number of keys by which prefetches run ahead.
     private static var lookAhead: Int { 16 }
@@ -18,7 +18,8 @@ package struct DeletedKeys: RandomAccessCollection, Sendable {
     package init() {}
 
     package init(sorting keys: Set<Bytes>) {
-        // The keys are spread over the heap. Borrowing them saves a reference count, which would wait for each miss.
+        // The keys are spread over the heap. Borrowing them avoids reference counting, which would cost a cache miss
+        // per key.
         defer { extendLifetime(keys) }
         var borrowed = keys.map { $0.withUnsafeBytes { $0 } }
         if keys.count < Self.radixSortMin { borrowed.sort { compareBytes($0, $1) < 0 } }
@@ -67,7 +68,7 @@ package struct DeletedKeys: RandomAccessCollection, Sendable {
         return self[endIndex]
     }
 
-    /// Asks for a key that a loop at `index` needs soon.
+    /// Prefetches a key that a loop at `index` needs soon.
     func prefetch(after index: Int) {
         guard index + Self.lookAhead < offsets.count else { return }
         fields.withUnsafeBytes { martlet_prefetch($0.baseAddress.unsafelyUnwrapped + offsets[index + Self.lookAhead]) }

@@ -168,8 +168,8 @@ extension StoreReader {
             try planSorted(query, &state, &summary)
         } else {
             state.mode = .natural
-            // The size that was counted is that of the first keys in ascending order. It applies if the rows are these
-            // keys, or if all keys are rows.
+            // The counted size covers the first keys in ascending order. It is valid if the answer has exactly these
+            // keys, or all keys of the range.
             if isPlain || !(query.hasFilters || query.keysOnly || summary.count > limit) {
                 summary.rowCount = min(summary.count, limit)
                 summary.more = summary.count > limit

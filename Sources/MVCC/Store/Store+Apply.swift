@@ -17,7 +17,7 @@ struct ApplierState: ~Copyable {
     let reader: any BackendReader
     var isReaderOpen = false
     var sweep: SweepPass?
-    /// In key order. Emptied by `forEachLeasedKey`.
+    /// The leases that the catalog lists, in key order. Emptied by `forEachLeasedKey`.
     var listedLeases: [ListedLease] = []
 
     init(meta: [Bytes: Bytes], stateHash: UInt32, reader: any BackendReader) {

@@ -164,8 +164,8 @@ private struct Recovery: ~Copyable {
 
     private static let mismatch = "it does not match the stored records"
 
-    /// Loads the index from the catalog, and returns the revision at which that ends. Returns nil and loads nothing if
-    /// the catalog is empty or wrong.
+    /// Loads the index from the catalog, and returns the revision at which the catalog ends. Returns nil and loads
+    /// nothing if the catalog is empty or wrong.
     private mutating func loadCatalog(_ reader: any BackendReader, recordCount: Int) throws(StoreError) -> Revision? {
         // `recordCount` has no checksum, so it must not decide the size of an allocation alone.
         var catalogBytes = 0

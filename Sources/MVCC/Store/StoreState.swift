@@ -16,7 +16,7 @@ package struct StoreOptions: Sendable {
     package var largeDeletionKeysMin = 4096
     /// True if a compaction waits for its hash (`StoreReader.hashCompactions`) before it removes records.
     package var hashesCompactions = false
-    /// A store with at most so many `liveBytes` verifies all records when it opens.
+    /// A store with at most this many `liveBytes` verifies all records when it opens.
     package var verifiedAtOpeningBytesMax = Int.max
 
     package init() {}
@@ -72,7 +72,7 @@ enum SweepItem {
 /// also lets a batch end anywhere: a tombstone goes after the older versions of its key, so no crash brings the key back.
 struct SortedRemovals {
     var revisions: ArraySlice<Revision> = []
-    /// The compaction that is swept when all of them are removed.
+    /// The compact revision whose sweep is complete once all of `revisions` are removed.
     var finished: Int64?
 }
 

@@ -3,7 +3,7 @@ import Primitives
 package struct DeleteResult {
     /// The number of deleted keys.
     package var deleted = 0
-    /// The deleted keys that were attached to a lease. If a large deletion has such a key, all its keys are here.
+    /// The deleted keys that were attached to a lease. For a large deletion with any leased key, all deleted keys.
     package var leased = DeletedKeys()
 }
 

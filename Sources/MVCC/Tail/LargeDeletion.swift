@@ -1,11 +1,11 @@
 import Primitives
 import Synchronization
 
-/// The keys of one operation that deleted many. All writes wait for such an operation, and making its events would take
-/// most of that time. So the threads that need events make them, a slice at a time. The events have no previous
+/// The keys of one delete operation with many keys. All writes wait for such an operation, and making its events would
+/// take most of that time. So the threads that need events make them, a slice at a time. The events have no previous
 /// records: watchers look those up.
 ///
-/// At first the keys are those of the index. The backend thread calls `copyKeys` before it persists the revision, and no
+/// At first the keys point into the index. The backend thread calls `copyKeys` before it persists the revision, and no
 /// sweep frees a key before that.
 final class LargeDeletion: @unchecked Sendable {
     // The mutex protects the references. Only `copyKeys` uses `copies`.

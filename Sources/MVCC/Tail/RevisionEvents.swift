@@ -5,7 +5,7 @@ package struct RevisionEvents: Sendable, Equatable {
     package var main: Int64
     /// The events, except those of `deletions`.
     var encoded: [Event]
-    /// In the order of their sub revisions; nil if there is none.
+    /// The large deletions, in the order of their sub revisions; nil if there is none.
     private(set) var deletions: [LargeDeletion]?
 
     package init(main: Int64, events: [Event]) {
