@@ -227,8 +227,8 @@ struct Recovery {
 
     // MARK: End of the log
 
-    /// Checks that the segment has its original length. A segment gets its length before its name, so a crash never
-    /// leaves a shorter one.
+    /// Checks that the segment has its original length. A segment is preallocated before it gets its final name, so a
+    /// crash never leaves a shorter one.
     private func checkLength(of segment: Segment) throws(WALError) {
         let made = segment.header.size
         // Early versions did not store the length. Their segments are all a multiple of 4096 bytes long.
@@ -313,7 +313,7 @@ struct Recovery {
     /// Writes a nonzero byte behind the torn tail, if the disk allows it. After a failed sync, only the page cache may
     /// have the zeros. The byte makes the next recovery write them again.
     private func markTorn(_ last: Segment, bytes: Int) {
-        // No header ends with a byte at a multiple of 8, so none looks whole because of this one.
+        // A header's last byte is never at a multiple of 8, so this byte cannot make a torn header look complete.
         let end = (offset + bytes + 7) & ~7
         guard bytes > 0, end < last.size else { return }
         Bytes([1]).withUnsafeBytes { try? last.file.write($0, at: end) }

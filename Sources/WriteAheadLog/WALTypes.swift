@@ -25,8 +25,8 @@ package struct WALOptions: Hashable, Sendable {
     package var indexStrideBytes: Int
     /// True if the file of a segment that is no longer needed is reused for the next one instead of deleted.
     package var recyclesSegments: Bool
-    /// The number of zeros that follow a small batch into a part of the segment that was never written. The syncs of the
-    /// next batches then write no metadata. A batch is small up to an eighth of this size.
+    /// The number of zero bytes written after a small batch that reaches an unwritten part of the segment. The syncs of
+    /// the next batches then write no metadata. A batch is small up to an eighth of this size.
     package var zeroedAheadBytes = 256 << 10
 
     package init(

@@ -10,7 +10,7 @@ struct Segment {
     var size: Int
     /// The seed for the checksums of the segment's records.
     var salt: UInt32
-    /// The offset up to which the file is known to have been written, with zeros at least.
+    /// The offset up to which the file is known to have been written, with records or with zeros.
     var writtenBytes = 0
 
     init(header: SegmentHeader, path: String, file: any File, size: Int) {
@@ -141,7 +141,7 @@ extension WriteAheadLog {
         guard offset > segments[last].writtenBytes, batchBytes <= count / 8, offset + count <= segments[last].size
         else { return }
         do throws(IOError) { try segments[last].file.writeZeros(count, at: offset) } catch {
-            // The zeros only save time.
+            // A full disk is ignored, because the zeros are only an optimization.
             guard error.isNoSpace else { throw fail(error) }
         }
         segments[last].writtenBytes = offset + count
