@@ -27,7 +27,7 @@ package enum Base64: Sendable {
         return output
     }
 
-    /// The bytes behind a text; nil when it is not what `encode` makes.
+    /// Decodes a text. Returns nil if it is not valid in this variant of Base64.
     package func decode(_ text: some Collection<UInt8>) -> [UInt8]? {
         var digits = Array(text)
         if self == .standard {
@@ -50,7 +50,7 @@ package enum Base64: Sendable {
         return output
     }
 
-    /// The bytes behind a text in either alphabet, padded or not; nil for any other text.
+    /// Decodes a text in either alphabet, padded or not. Returns nil for invalid text.
     package static func decode(_ text: some Collection<UInt8>) -> [UInt8]? {
         var digits = Array(text)
         let isWhole = digits.count % 4 == 0

@@ -1,4 +1,4 @@
-/// The reason why a text is not the JSON that was expected, with its place.
+/// A JSON syntax or type error, with its position in the text.
 package struct JSONError: Error, Sendable, Equatable, CustomStringConvertible {
     package let description: String
 }
@@ -14,7 +14,7 @@ package struct JSONScanner: Sendable {
 
     package init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-    /// The first byte of the next value or sign, not consumed; nil at the end of the text.
+    /// The first byte of the next token, not consumed; nil at the end of the text.
     package mutating func peek() -> UInt8? {
         while position < bytes.count {
             switch bytes[position] {
@@ -161,7 +161,7 @@ package struct JSONScanner: Sendable {
         position += word.utf8.count
     }
 
-    /// Reads any value.
+    /// Skips one value of any type.
     package mutating func skip() throws(JSONError) {
         switch peek() {
         case UInt8(ascii: "{"): try object { (json, _) throws(JSONError) in try json.skip() }
