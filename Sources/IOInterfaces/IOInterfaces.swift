@@ -70,7 +70,7 @@ package protocol File: AnyObject {
     func syncData() throws(IOError)
     /// The length in bytes.
     func size() throws(IOError) -> Int
-    /// An offset from which on the file was never written, and reads as zeros; `Int.max` if none is known.
+    /// The start of the never-written end of the file, which reads as zeros; `Int.max` if none is known.
     var writtenEnd: Int { get }
     func close() throws(IOError)
 }

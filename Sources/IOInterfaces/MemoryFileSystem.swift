@@ -33,10 +33,10 @@ package struct MemoryFault: Sendable {
 /// are reproducible only if the calls come in a fixed order.
 ///
 /// After a crash:
-/// - Bytes written since the last `syncData` of a file: each 512-byte sector has the writes up to a random one. So an
+/// - Bytes written since the last `syncData` of a file: each 512-byte sector keeps a random prefix of its writes. So an
 ///   append can lose any of its sectors. A sector is never half written; real disks promise the same.
-/// - Names changed since the last `syncDirectory` of a directory: the changes up to a random one remain, in order, as
-///   with a journal. Files in a directory that is lost are lost, too.
+/// - Names changed since the last `syncDirectory` of a directory: a random prefix of the changes remains, as with a
+///   journal. Files in a directory that is lost are lost, too.
 /// - No file is open and no lock is held. A file object from before the crash fails with EBADF.
 ///
 /// A failed write leaves a random first part of its bytes. A failed sync writes some of the sectors to the disk and
