@@ -160,8 +160,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         }
     }
 
-    /// The generation of faults when the bug was added. Its seeds keep their meaning with it
-    /// (`SimulationOptions.generation`).
+    /// The generation of faults in which the bug was added (`SimulationOptions.generation`). The bug's seeds are
+    /// reproducible in that generation.
     var generation: Int {
         switch self {
         case .cutDamage, .trustRecords, .ignoreDifferences, .serveCorrupt, .keepNoSpace: 2
@@ -188,7 +188,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         }
     }
 
-    /// The number of seeds, from 1 on, that find the bug. The tests require it.
+    /// The tests require that one of the seeds from 1 to this number finds the bug.
     package var seedsMax: UInt64 {
         switch self {
         case .readWithoutQuorum, .voteBeforeSync: 40

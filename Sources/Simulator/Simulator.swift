@@ -86,7 +86,7 @@ package struct SimulationCounters: Sendable, Equatable {
     package var readsDenied = 0
     package var writesPermitted = 0
     package var writesDenied = 0
-    /// Writes that a change of users or roles has passed on their way to the log.
+    /// Writes that were refused because users or roles changed before the write was applied.
     package var writesOvertaken = 0
 
     package init() {}

@@ -1,13 +1,13 @@
 package import Primitives
 
-/// No two members serve different data at the same revision. The other checkers follow one history; this one also holds
-/// when members have lost theirs.
+/// Checks that no two members serve different data at the same revision. The other checkers assume a single history.
+/// This check also applies after members have lost entries.
 package enum DivergenceChecker {
     /// The data that a member serves.
     package struct View {
         package var member: MemberID
         package var revision: Int64
-        /// Over every record through `revision`.
+        /// The hash of all records through `revision`.
         package var hash: UInt32
 
         package init(member: MemberID, revision: Int64, hash: UInt32) {

@@ -1,6 +1,6 @@
 /// A machine's monotonic clock. It may run too fast or too slow, and it may jump ahead, as after a suspension.
 struct MachineClock {
-    /// The speed; 1000 is exact.
+    /// The clock's speed in thousandths; 1000 is exact.
     let ratePermille: UInt64
     private var anchor: UInt64 = 0
     private var shown: UInt64

@@ -66,7 +66,7 @@ extension MemberDriver {
         }
     }
 
-    /// Replaces the payload of the first entry for which `alter` has another one.
+    /// Replaces the payload of the first entry for which `alter` returns a replacement.
     private func altered(_ item: ApplyItem) -> ApplyItem {
         guard let alter, case .entries(var entries) = item else { return item }
         for (place, entry) in entries.enumerated() {

@@ -68,7 +68,7 @@ package final class MemberDriver {
         var commitNanosecondsMax = 0
         /// The time between two checks of all stored records, nanoseconds.
         var scrubPeriod = ScrubPacing.passPeriod
-        /// True to leave out the turns that production leaves out while an owner rests.
+        /// True to skip the turns of an idle owner, as production does.
         package var rests = false
         /// True if the replica sleeps on unless `ApplyActions` or `LeaseAnswers` ask to wake it.
         var honoursWakeUps = false

@@ -43,7 +43,7 @@ struct RequestFront {
     }
 }
 
-/// The way from the event loop to the owners' inboxes.
+/// Connects the event loop to the owners' inboxes.
 struct OwnerPath: RequestPath {
     let driver: MemberDriver
 

@@ -13,8 +13,8 @@ struct WatchDelivery {
     var events: [WatchedEvent]
 }
 
-/// The way of a watch stream to its client. It holds responses until the client reads them, and is writable while it
-/// holds less than `highMark` bytes.
+/// The simulated connection from a watch stream to its client. It holds responses until the client reads them, and is
+/// writable while it holds less than `highMark` bytes.
 final class SimulatedSink: WatchStreamSink {
     var highMark = Int.max
     private let bug: PlantedBug?

@@ -155,7 +155,7 @@ struct AccessModel: Sendable {
         for role in users[user] ?? [] {
             for (range, given) in roles[role] ?? [:] where given == right || given == .both { granted.append(range) }
         }
-        // A gap begins at the start of the range, or at the end of a permission.
+        // A gap in the permissions can begin only at the start of the range or at the end of a permission.
         let ends = granted.map { $0.end.isEmpty ? Bytes($0.key.array + [0]) : $0.end }
         return ([range.key] + ends.filter(range.contains)).allSatisfy { key in granted.contains { $0.contains(key) } }
     }

@@ -45,7 +45,7 @@ enum SimulationEvent {
 }
 
 extension SimulationEvent {
-    /// True if it concerns processes and the messages between them, and not clients or operators.
+    /// True if the event concerns processes and the messages between them, and not clients or operators.
     var isOfMembers: Bool {
         switch self {
         case .turn, .deliver, .unreachable, .disconnected, .connected, .snapshotChunk, .start, .resume: true

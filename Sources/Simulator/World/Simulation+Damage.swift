@@ -124,7 +124,8 @@ extension Simulation {
         driver.alter = { [unowned self] entry in self.altered(entry) }
     }
 
-    /// Another value for a put that other members have already applied, so that the right result is known.
+    /// Returns the payload of a put with a changed value. Another member must have applied the put already, so that the
+    /// right result is known.
     private func altered(_ entry: Entry) -> Bytes? {
         guard entry.index <= history.lastIndex, entry.kind == .normal else { return nil }
         return entry.payload.withUnsafeBytes { bytes -> Bytes? in

@@ -2,7 +2,8 @@ import MemberCore
 import Primitives
 import RaftCore
 
-/// A phase of some runs. The idle cluster must become quiescent. Then its leader fails, and must be given up in time.
+/// A phase of some runs. The idle cluster must become quiescent. Then its leader fails, and the members must stop
+/// following it within a time limit.
 extension Simulation {
     enum LeaderFailure: CaseIterable { case silence, stalledDisk, stop }
 

@@ -49,7 +49,7 @@ extension Simulation {
             durability.installed(machine.id, through: core.store.appliedIndex)
         }
         revisions.noteRestart(machine.id)
-        // Entries that were not persisted are applied again, this time rightly.
+        // Entries that were not persisted are applied again, this time correctly.
         if let wrong = machine.wrongSince, core.store.appliedIndex < wrong { machine.wrongSince = nil }
         try core.replica.inspect { (raft) throws(Violation) in
             try durability.restarted(
@@ -91,7 +91,8 @@ extension Simulation {
         }
         machine.isHarmed = false
         counters.diskStops += 1
-        // A large store finds its damage only after each start. The operator reads the reason after some of them.
+        // A large store detects its damage only after it has started. Sometimes the operator then notices the error and
+        // replaces the member.
         if options.actsLarge, isRefusal(of: machine, reason), damageRandom.chance(oneIn: 2) {
             return breakDown(machine)
         }
@@ -226,7 +227,7 @@ extension Simulation {
         if machine.isRemoved { retire(machine) }
     }
 
-    /// Takes from a process that ended within a turn what already reached its disk and the other members. Its unsent
+    /// Records the effects that a process had on its disk and on other members before it died within a turn. Its unsent
     /// answers and messages are lost.
     private func absorbDying(_ machine: Machine, _ driver: MemberDriver) throws(Violation) {
         for index in driver.output.attempted { durability.attempted(machine.id, from: index) }

@@ -49,7 +49,7 @@ extension Simulation {
         driver.now = machine.clock.now(at: now)
         let (step, path) = (startup.step + 1, OwnerPath(driver: driver))
         machine.front?.startup?.step = step
-        // `expireRequests` ends with the faults, so reads and proposals get a time limit here.
+        // `expireRequests` does nothing once the faults have ended, so reads and proposals get a time limit here.
         var patience = RequestFront.timeoutNanoseconds + Duration.second
         switch next {
         case .read:

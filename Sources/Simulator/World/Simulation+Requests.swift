@@ -137,9 +137,9 @@ extension Simulation {
         }
     }
 
-    // MARK: Ends
+    // MARK: Ending requests
 
-    /// The end of a request within the member.
+    /// The outcome of a request within the member.
     enum RequestEnd {
         case applied(ApplyOutcome)
         /// The state at the read index is applied.
@@ -147,8 +147,7 @@ extension Simulation {
         case failed(RequestError)
     }
 
-    /// Ends a request at the member's event loop. The event loop knows the receiver unless the time of the request is
-    /// over.
+    /// Ends a request at the member's event loop. Does nothing if the request has already timed out.
     func end(_ id: UInt64, _ end: RequestEnd, at machine: Machine) throws(Violation) {
         if let waiter = machine.front?.pending.end(id) { try self.end(waiter, end, at: machine) }
     }

@@ -35,20 +35,20 @@ extension Simulation {
             try bringBack(machine)
         }
         let term = try write(count: restorationRandom.next(in: 1..<40))
-        // Random terms are rarely the same, yet not never.
+        // The random term can equal the lost term by chance. The check is skipped in that rare case.
         if term == lostTerm, options.bug == nil { return }
         let intact = members.filter(\.isLeftOut)
         for machine in intact { try bringBack(machine) }
         try meet(restored, intact, after: common)
     }
 
-    /// Lets both histories meet. Either side can win an election. The members that have committed other entries than the
-    /// winner must stop, even if no quorum is left then.
+    /// Runs the restored and the intact members together. Either side can win an election. The members that have
+    /// committed other entries than the winner must stop, even if no quorum is left then.
     private func meet(_ restored: [Machine], _ intact: [Machine], after common: LogIndex) throws(Violation) {
-        // A member's disk need not say that its last entries are committed.
+        // The commit index on a member's disk may not cover its last entries.
         let sides = [restored, intact].map { $0.filter { $0.driver?.core.replica.commit ?? .zero > common } }
         do {
-            // The winner's log grows longer than that of a member which does not notice anything.
+            // Grow the winner's log beyond the log of any member that has not noticed the contradiction.
             _ = try write(count: 45)
             try settle()
         } catch {
@@ -88,7 +88,7 @@ extension Simulation {
         try start(machine)
     }
 
-    /// Writes so often, each time when the write before is acknowledged. Returns the last leader's term.
+    /// Makes `count` writes, one after the other. Returns the last leader's term.
     private func write(count: Int) throws(Violation) -> Term {
         var term = Term.zero
         for _ in 0..<count {
@@ -111,7 +111,7 @@ extension Simulation {
         return term
     }
 
-    /// Waits until all members that go on have applied the leader's log.
+    /// Waits until all remaining members have applied the leader's log.
     private func settle() throws(Violation) {
         try wait("equal logs") {
             guard let leader = running.first(where: { $0.1.core.replica.isReadyLeader })?.1.core.replica else {
@@ -134,7 +134,7 @@ extension Simulation {
         }
     }
 
-    /// Carries out what leaves a member in this phase. A member that contradicts the leader ends, as in production.
+    /// Sends a member's messages in this phase. A member that contradicts the leader exits, as in production.
     func absorbRestored(_ machine: Machine, _ driver: MemberDriver, _ output: MemberDriver.Output) {
         for message in output.messages { send(message, from: machine) }
         driver.core.replica.inspect { machine.witness.check($0) }

@@ -46,7 +46,7 @@ extension Simulation {
 extension Client {
     private static let users: [Bytes] = ["ann", "bob"]
     private static let roles: [Bytes] = ["red", "blue"]
-    /// Two of these cover the pods only together.
+    /// The ranges for permissions. Two of them each cover a part of the pods, and together cover all.
     private static let ranges = [
         KeyRange(prefix: "/registry/"), pods, events, KeyRange(key: pods.key, end: key(1)),
         KeyRange(key: key(1), end: pods.end), KeyRange(key: key(0)),
@@ -55,13 +55,14 @@ extension Client {
     /// Draws the user of the next request. Returns the request if it is a change of users and roles.
     mutating func planAccess(_ access: AccessModel) -> Plan? {
         let isChange = revoked == nil && random.chance(oneIn: access.isEnabled ? 4 : 2)
-        // Now and then another user than root tries a change.
+        // Sometimes a user other than root tries a change.
         let isRoot = random.next(in: 0..<8) < (isChange ? 7 : 2)
         user = isRoot ? AccessModel.root : pick(Self.users)
         return isChange ? .write(.access(change(access)), key: nil) : nil
     }
 
-    /// Mostly adds what is missing, so that most of a run has authentication and users with some rights.
+    /// Draws a change. Prefers missing users, roles and permissions, so that most of a run has authentication and users
+    /// with some rights.
     private mutating func change(_ access: AccessModel) -> AccessChange {
         guard let rootRoles = access.users[AccessModel.root] else { return .addUser(AccessModel.root) }
         if rootRoles.isEmpty { return .grantRole(user: AccessModel.root, role: AccessModel.root) }

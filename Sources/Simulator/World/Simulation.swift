@@ -44,7 +44,7 @@ package final class Simulation {
     var damageRandom: PRNG
     /// Draws the faults of generations 3 and 4.
     var linkRandom: PRNG
-    /// The same for generation 5.
+    /// Draws the faults of generation 5.
     var restorationRandom: PRNG
 
     // Checkers.
