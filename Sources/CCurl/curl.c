@@ -17,7 +17,7 @@ enum {
 
 /// Earlier versions do not sign the hash of the body as S3 requires.
 static const unsigned version_min = 0x075700;
-/// A request fails when it cannot connect, or moves fewer bytes per second, for this time.
+/// A request fails after `stall_seconds` without a connection, or below `bytes_per_second_min`.
 static const long stall_seconds = 30, bytes_per_second_min = 1024;
 
 static struct {

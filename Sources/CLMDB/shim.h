@@ -1,4 +1,4 @@
-// LMDB, and the two file calls beside it that C libraries declare for some only of those who include their headers.
+// LMDB, and a wrapper for fallocate, which the C library declares only with _GNU_SOURCE.
 #ifndef MARTLET_CLMDB_H
 #define MARTLET_CLMDB_H
 
@@ -9,7 +9,7 @@
 #include <sys/types.h>
 #include <unistd.h>
 
-// As <fcntl.h> has it with _GNU_SOURCE, which a header within a module cannot define in time.
+// Copied from <fcntl.h>, because a header in a module cannot define _GNU_SOURCE early enough.
 int fallocate(int fd, int mode, off_t offset, off_t length);
 
 /// Gives the space of whole blocks of the file back to the file system; they read as zeros, and the file keeps its

@@ -22,7 +22,7 @@
 // ---- A BIO over memory lent for one call -------------------------------------------------------------------------
 // OpenSSL's own memory BIO copies every byte once more and keeps its own growing buffer. This one reads ciphertext
 // straight from, and writes it straight into, memory that the caller lends for the duration of one SSL_* call (a
-// ByteBuffer's). When the input is used up, or the output is full, it asks OpenSSL to come again; it never fails.
+// ByteBuffer's). When the input is used up, or the output is full, it asks OpenSSL to retry; it never fails.
 
 struct martlet_tls_io {
     const unsigned char *input;
@@ -124,9 +124,9 @@ static inline int martlet_ctx_set_versions(SSL_CTX *context, int minimum, int ma
            SSL_CTX_set_max_proto_version(context, maximum) == 1;
 }
 
-/// Everything that is the same for each of our contexts: no renegotiation, no compression, no resumption (so that
-/// every connection's certificate is checked against the present CA, names and CRL), our order of ciphers unless the
-/// client has no fast AES, and writes that may be repeated from other memory after the output was full.
+/// Sets the options that all contexts share. Renegotiation and compression are off. Resumption is off too, so that each
+/// connection is checked against the current CA, names and CRL. The server's cipher order applies, unless the client
+/// has no fast AES. A write may be retried from a different buffer.
 static inline void martlet_ctx_set_defaults(SSL_CTX *context) {
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
                                      SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
@@ -157,9 +157,9 @@ static inline SSL *martlet_store_ctx_ssl(X509_STORE_CTX *store) {
     return (SSL *)X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
 }
 
-/// Returns whether a trusted CA signed the certificate that verification stopped at: one that bears the issuer's name,
-/// is valid now, and may sign for the peer's side of a TLS connection. OpenSSL picks an issuer by names and key
-/// identifiers before it looks at signatures, and then gives up; Go, and so etcd, tries every CA of the name.
+/// Returns whether a trusted CA signed the certificate at which verification stopped. The CA must have the issuer's
+/// name, be valid now, and be allowed to sign for the peer's TLS role. OpenSSL tries only one issuer, chosen by name
+/// and key identifier. Go, and therefore etcd, tries every CA with that name.
 static inline int martlet_store_ctx_is_vouched_for(X509_STORE_CTX *store, X509 *certificate) {
     STACK_OF(X509) *authorities = X509_STORE_CTX_get1_certs(store, X509_get_issuer_name(certificate));
     SSL *ssl = martlet_store_ctx_ssl(store);
@@ -169,7 +169,7 @@ static inline int martlet_store_ctx_is_vouched_for(X509_STORE_CTX *store, X509 *
     for (int index = 0; !found && index < sk_X509_num(authorities); index++) {
         X509 *authority = sk_X509_value(authorities, index);
         long path = X509_get_pathlen(authority);
-        // Constraints on names are OpenSSL's to check, which it does only for the issuer that it picked.
+        // Reject CAs with name constraints: OpenSSL checks those only for the issuer that it picked.
         found = X509_check_purpose(authority, purpose, 1) > 0 && (path < 0 || path >= depth) &&
                 X509_get_ext_by_NID(authority, NID_name_constraints, -1) < 0 &&
                 X509_cmp_current_time(X509_get0_notBefore(authority)) < 0 &&
@@ -181,7 +181,7 @@ static inline int martlet_store_ctx_is_vouched_for(X509_STORE_CTX *store, X509 *
     return found;
 }
 
-/// The reason code of an error, and whether it stands for an alert that the other side sent (0 if it does not).
+/// The parts of an error code. `martlet_error_alert` returns the alert that the peer sent, or 0 for other errors.
 static inline int martlet_error_reason(unsigned long error) { return ERR_GET_REASON(error); }
 static inline int martlet_error_library(unsigned long error) { return ERR_GET_LIB(error); }
 static inline int martlet_error_alert(unsigned long error) {
@@ -195,7 +195,7 @@ static inline BIO *martlet_bio_memory(const void *bytes, size_t count) {
     return count > 0x7fffffff ? NULL : BIO_new_mem_buf(bytes, (int)count);
 }
 
-/// The bytes written to a BIO of BIO_s_mem; they belong to it.
+/// Returns the bytes written to a BIO_s_mem BIO. The BIO keeps ownership.
 static inline size_t martlet_bio_contents(BIO *bio, const void **bytes) {
     char *start = NULL;
     long count = BIO_get_mem_data(bio, &start);

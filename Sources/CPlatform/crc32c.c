@@ -1,13 +1,13 @@
-// CRC-32C. On x86-64 with SSE4.2 the crc32 instruction takes 8 bytes, and gives its result 3 cycles later: three runs of
-// bytes are under way at a time, and their checksums are put together with a table (a checksum is linear: that of bytes
-// with `n` zeros behind them follows from theirs alone). Elsewhere a table of 256 entries.
+// CRC-32C. On x86-64 with SSE4.2, the crc32 instruction processes 8 bytes with a latency of 3 cycles. So three runs of
+// bytes are processed in parallel, and a table combines their checksums. This works because a CRC is linear: the effect
+// of appending `n` zeros depends only on the checksum so far. Other processors use a table of 256 entries.
 #include "CPlatform.h"
 
 #include <string.h>
 
 #define POLYNOMIAL 0x82f63b78u  // reflected 0x1EDC6F41
 
-// Lengths of a run of bytes, of which three are taken at a time.
+// The lengths of a run in bytes. Three runs are processed in parallel.
 #define LONG_RUN 4096
 #define SHORT_RUN 256
 
@@ -54,7 +54,7 @@ static uint32_t after_zeros(uint32_t zeros[4][256], uint32_t c) {
     return zeros[0][c & 0xff] ^ zeros[1][c >> 8 & 0xff] ^ zeros[2][c >> 16 & 0xff] ^ zeros[3][c >> 24];
 }
 
-// Takes three runs of `run` bytes each, a multiple of 8.
+// Continues the checksum over three runs of `run` bytes each. `run` must be a multiple of 8.
 __attribute__((target("sse4.2"))) static inline uint64_t three_runs(
     uint64_t c, const uint8_t *p, size_t run, uint32_t zeros[4][256]) {
     uint64_t second = 0, third = 0;

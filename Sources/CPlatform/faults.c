@@ -1,5 +1,5 @@
-// A file that is mapped into memory and cut off, or whose disk fails, ends the process by SIGBUS at the next look at a
-// missing page. The handler says which file that was. It uses only what is allowed in a signal handler: signal-safety(7).
+// Access to a memory-mapped file raises SIGBUS if the file was truncated or its disk fails. This handler reports the
+// file's name. It calls only functions that are safe in a signal handler: see signal-safety(7).
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
@@ -80,7 +80,7 @@ static void name_file(uintptr_t address) {
 
 static void handle_bus_error(int number, siginfo_t *info, void *context) {
     (void)context;
-    // The first thread speaks; the others wait for the end of the process.
+    // Only the first thread reports the fault. The others wait for the process to end.
     static int is_taken = 0;
     if (__atomic_exchange_n(&is_taken, 1, __ATOMIC_ACQ_REL)) {
         for (;;) pause();

@@ -1,5 +1,5 @@
-// File calls as Swift wants them: no errno in a thread-local variable (a negative result is the negated error number),
-// interrupted calls repeated, and the names that differ between C libraries settled here.
+// File system calls for Swift. They return the negated error number instead of setting errno, retry after an interrupt,
+// and hide the differences between C libraries.
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
@@ -100,7 +100,7 @@ int martlet_begin_writeback(int fd) {
     int result;
     do result = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
     while (result != 0 && errno == EINTR);
-    // File systems that cannot do it are synced later all the same.
+    // Ignore file systems that do not support the call. The later sync still writes the data.
     if (result != 0 && errno != ENOSYS && errno != EINVAL && errno != ESPIPE) return -errno;
 #else
     (void)fd;
@@ -108,7 +108,7 @@ int martlet_begin_writeback(int fd) {
     return 0;
 }
 
-// posix_fallocate writes a byte per block where the file system has no such call: slow, but the room is there.
+// If the file system has no fallocate, posix_fallocate writes a byte per block. That is slow, but reserves the space.
 int martlet_preallocate(int fd, int64_t size) {
     int error;
     do error = posix_fallocate(fd, 0, (off_t)size);

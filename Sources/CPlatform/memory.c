@@ -1,4 +1,4 @@
-// The C library's allocator, as far as it can be asked: glibc keeps freed memory and gives it back only when told.
+// Heap statistics and trimming, where the C library supports them. glibc keeps freed memory until it is trimmed.
 #include "CPlatform.h"
 #include <features.h>
 #include <malloc.h>

@@ -1,4 +1,4 @@
-// Requests to the member that serves the page. Keys travel as the server writes them: ASCII with %XX for other bytes.
+// Requests to the member that serves the page. Keys use the server's encoding: ASCII with %XX for other bytes.
 
 export const hasToken = () => sessionStorage.getItem("token") !== null;
 
@@ -22,7 +22,7 @@ export async function signIn(name, password) {
 
 export const signOut = () => sessionStorage.removeItem("token");
 
-/** Repeats a task until `signal` aborts. `pause` turns its duration into milliseconds of rest. A hidden tab rests. */
+/** Repeats a task until `signal` aborts. `pause` maps its duration to a delay in ms. Hidden tabs skip the task. */
 export async function repeat(task, pause, signal) {
     while (!signal?.aborted) {
         const start = performance.now();

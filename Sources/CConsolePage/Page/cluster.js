@@ -1,4 +1,4 @@
-// The page "Cluster": findings, members and plots. The server judges; this page only shows.
+// The page "Cluster": findings, members and plots. The server computes the findings.
 import {badge, box, button, element, small, span, table, tile, update} from "./dom.js";
 import {bytes, count, diskTime, duration, rate} from "./format.js";
 import {showPlots} from "./plots.js";

@@ -1,6 +1,6 @@
 // The difference of two lists of lines, by their longest common subsequence.
 
-// A larger changed part is shown as replaced.
+// The size limit of the comparison table. A larger change is shown as one replaced block.
 const CELLS_MAX = 4_000_000;
 const CONTEXT = 4;
 
@@ -20,7 +20,7 @@ function changes(before, after) {
     const lines = [];
     let [b, a] = [0, 0];
     if (before.length * after.length <= CELLS_MAX) {
-        // Each cell has the number of common lines from its row of `before` and its column of `after` on.
+        // Each cell holds the number of common lines in `before` from `row` on and `after` from `column` on.
         const width = after.length + 1;
         const common = new Uint16Array((before.length + 1) * width);
         for (let row = before.length - 1; row >= 0; row--) {

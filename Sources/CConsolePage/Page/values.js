@@ -51,7 +51,7 @@ function jsonValue(text) {
     return {format: "JSON", title, lines: indented.split("\n")};
 }
 
-/** Reads a protobuf message as a map from field numbers to lists of integers or bytes. Throws if it is none. */
+/** Reads a protobuf message as a map from field numbers to lists of integers or bytes. Throws if malformed. */
 function fields(bytes) {
     const found = new Map();
     let position = 0;
@@ -101,7 +101,7 @@ function messageLines(bytes, messageType, depth) {
             const item = value => [show(value)].flat().map((line, index) => (index ? "  " : "- ") + line);
             return entry(name, values.flatMap(item));
         }
-        // Kubernetes also writes the texts and messages that are not set.
+        // Kubernetes also encodes unset strings and messages. They are empty, and are not shown.
         return values[0].length === 0 ? [] : entry(name, show(values[0]));
     });
 }

@@ -17,15 +17,15 @@ typedef struct {
     const char *signing;
     const char *key_id;
     const char *secret;
-    /// Empty for the system's authorities.
+    /// Empty to use the system's certificate authorities.
     const char *ca_file;
     const void *body;
     size_t body_bytes;
     void *context;
-    /// These receive a line of the answer's head and a part of its body. They return `count`, or 0 to fail.
+    /// Callbacks for each header line and each part of the response body. They return `count`, or 0 to fail.
     size_t (*on_header)(const char *bytes, size_t one, size_t count, void *context);
     size_t (*on_body)(const char *bytes, size_t one, size_t count, void *context);
-    /// Asked about once a second.
+    /// Polled about once a second.
     bool (*is_cancelled)(void *context);
 } martlet_curl_request;
 

@@ -9,7 +9,7 @@
 /// CRC-32C (Castagnoli, RFC 3720 appendix B.4) of `count` bytes, continuing from `crc` (0 to start).
 uint32_t martlet_crc32c(uint32_t crc, const void *bytes, size_t count);
 
-/// Asks for the cache line at an address that is soon going to be read.
+/// Prefetches the cache line at an address.
 static inline void martlet_prefetch(const void *address) { __builtin_prefetch(address); }
 
 // Files (files.c). A negative result is the negated error number; interrupted calls are repeated.
@@ -28,20 +28,20 @@ int martlet_eexist(void);
 int martlet_eio(void);
 int martlet_ebadf(void);
 int martlet_ewouldblock(void);
-/// The words for an error number, cut to `capacity` with the closing zero.
+/// Writes the message for an error number, cut to `capacity` bytes including the terminating zero.
 void martlet_error_text(int error, char *text, size_t capacity);
 /// Opens with one of the modes above; new files get mode 0600.
 int martlet_open(const char *path, int mode);
 int martlet_close(int fd);
-/// Reads until `count` bytes or the end of the file; how many were read.
+/// Reads `count` bytes, or fewer at the end of the file. Returns the number of bytes read.
 int64_t martlet_read(int fd, void *bytes, size_t count, int64_t offset);
 /// Writes all of the bytes.
 int martlet_write(int fd, const void *bytes, size_t count, int64_t offset);
 int martlet_sync_data(int fd);
 int martlet_sync_directory(const char *path);
-/// Begins to write out what is dirty of a file, after what was begun before has come to its end, and makes nothing
-/// durable: so that the sync that comes later has little to do, and others' syncs never wait for more than one such
-/// piece. Does nothing where the system has no such call.
+/// Waits for the file's previous writeback, then starts writing its dirty pages. This makes nothing durable. It
+/// shortens the later sync, and other files' syncs wait for at most one such writeback. Does nothing if the system has
+/// no such call.
 int martlet_begin_writeback(int fd);
 /// Makes the file at least `size` bytes long, with room for all of them.
 int martlet_preallocate(int fd, int64_t size);
@@ -53,7 +53,7 @@ int64_t martlet_next_data(int fd, int64_t offset);
 /// The first offset from `offset` on that is in a hole; INT64_MAX if the file system cannot tell. Moves the position too.
 int64_t martlet_next_hole(int fd, int64_t offset);
 int64_t martlet_path_size(const char *path);
-/// Mode 0700; a directory that exists is no error.
+/// Creates a directory with mode 0700. Succeeds if it already exists.
 int martlet_create_directory(const char *path);
 int martlet_rename(const char *from, const char *to);
 /// Swaps two names in one step: -EINVAL or -ENOSYS where the system cannot.
@@ -61,16 +61,16 @@ int martlet_exchange(const char *first, const char *second);
 int martlet_remove(const char *path);
 /// Calls `name` for each name in the directory, in no order.
 int martlet_list(const char *path, void (*name)(void *context, const char *name), void *context);
-/// Exclusive, without waiting: -EWOULDBLOCK when another holds it.
+/// Takes an exclusive lock without waiting. Returns -EWOULDBLOCK if the lock is already held.
 int martlet_lock(int fd);
 int martlet_free_bytes(const char *path, uint64_t *bytes);
 int martlet_process_id(void);
-/// Tells the running threads of this process apart.
+/// Returns an ID of the calling thread that is unique among the running threads of this process.
 uintptr_t martlet_thread(void);
 uint64_t martlet_monotonic_nanoseconds(void);
 
-/// When a mapped file turns out to be cut off or unreadable, from now on the process ends with exit code 1 and a line on
-/// standard error that names the file, instead of a bare SIGBUS (faults.c). It creates the file `marker` first.
+/// Installs a SIGBUS handler (faults.c). If a mapped file is truncated or unreadable, the handler creates the file
+/// `marker`, names the mapped file on standard error, and exits with code 1.
 void martlet_name_files_in_faults(const char *marker);
 
 /// The process's arguments as the kernel passed them, the program's name first (arguments.c).
@@ -80,7 +80,7 @@ const char *martlet_argument(int index);
 
 /// Heap memory in use, bytes; -1 where the C library does not tell (memory.c).
 int64_t martlet_heap_bytes_in_use(void);
-/// Gives freed heap memory back to the system. 1 when there was any.
+/// Returns freed heap memory to the system. The result is 1 if any memory was released.
 int martlet_heap_trim(void);
 
 /// Names the calling thread (at most 15 bytes count), for `top -H` and `perf`.
@@ -90,17 +90,17 @@ void martlet_set_thread_name(const char *name);
 void martlet_futex_wait(uint32_t *word, uint32_t expected, uint64_t nanoseconds);
 /// Wakes one thread that sleeps on `word`.
 void martlet_futex_wake(uint32_t *word);
-/// Stores and loads that order what stands before and after them.
+/// An atomic store with release ordering, and an atomic load with acquire ordering.
 void martlet_store_release(uint32_t *word, uint32_t value);
 uint32_t martlet_load_acquire(const uint32_t *word);
 
-/// From now on `function` receives every task of Swift that is due, instead of libdispatch. The function lets any thread
-/// call `martlet_run_task`. Call this before the first task.
+/// Sends every runnable Swift task to `function` instead of libdispatch. `function` must have some thread call
+/// `martlet_run_task`. Call this before the first task.
 void martlet_take_over_tasks(void (*function)(void *task));
 void martlet_run_task(void *task);
 
 // Passwords (passwords.c). Both return 0, or -1 when the system's libcrypt refuses.
-/// Room for a setting or a hash with its closing zero.
+/// The buffer size in bytes for a setting or a hash, including the terminating zero.
 enum { MARTLET_BCRYPT_CAPACITY = 64 };
 /// Hashes a password. `setting` is what `martlet_bcrypt_setting` made, or a hash, whose salt and cost are used again.
 int martlet_bcrypt(const char *password, const char *setting, char hash[MARTLET_BCRYPT_CAPACITY]);
