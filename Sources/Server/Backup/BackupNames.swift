@@ -7,7 +7,7 @@ struct BackupNames {
 
     init(member: MemberID) { prefix = "martlet-\(member)-" }
 
-    /// - Parameter seconds: Since 1970.
+    /// - Parameter seconds: The time of the backup, in seconds since 1970.
     func name(at seconds: Int) -> String {
         var (seconds, parts) = (seconds, tm())
         gmtime_r(&seconds, &parts)
@@ -16,7 +16,7 @@ struct BackupNames {
         return prefix + String(decoding: text[..<count], as: UTF8.self)
     }
 
-    /// The time of a backup; nil for every other name.
+    /// Returns the time in a backup's name, in seconds since 1970; nil if the name is not that of a backup.
     func time(of name: String) -> Int? {
         let stamp = name.dropFirst(prefix.count)
         guard let date = Int32(stamp.prefix(8)), let time = Int32(stamp.dropFirst(9).prefix(6)) else { return nil }

@@ -20,7 +20,7 @@ package struct BackupSettings: Sendable {
         .text("backup-s3-ca-file", "FILE", "CA of the S3 server", default: "the system's", \.backup.s3CAFile),
     ]
 
-    /// Checks the settings without reaching the destination, whose failure must not keep a member from starting.
+    /// Checks the settings, but does not contact the destination: an outage there must not keep a member from starting.
     func makeDestination(stop: Latch) throws(ConfigurationError) -> any BackupDestination {
         guard intervalSeconds >= 1 else { throw ConfigurationError("--backup-interval must be at least 1s") }
         if destination.hasPrefix(S3Bucket.scheme) { return try S3Bucket(self, stop: stop) }

@@ -12,7 +12,7 @@ import Synchronization
 /// The newest name at the destination decides when the next backup is due, so restarts neither delay backups nor
 /// displace old ones.
 final class BackupThread: @unchecked Sendable {
-    // Only the thread uses `destination` and `unverified`.
+    // Only the backup thread uses `destination` and `unverified`.
     private static let retrySecondsMax = 60
     private static let persistPollMilliseconds = 10
     private static let persistPollsMax = 3000
@@ -45,7 +45,7 @@ final class BackupThread: @unchecked Sendable {
         thread.withLock { $0 = WorkerThread.start("martlet-backup") { self.run(state, inboxes, metrics) } }
     }
 
-    /// Gives up a running backup, and waits for the thread.
+    /// Cancels a running backup, and waits for the thread to end.
     func stop() {
         isStopped.open()
         thread.withLock { $0.take() }?.join()
@@ -65,7 +65,7 @@ final class BackupThread: @unchecked Sendable {
         }
     }
 
-    /// Returns the time of the newest backup.
+    /// Makes a backup if one is due. Returns the time of the newest backup, in seconds since 1970.
     private func backUpIfDue(_ state: StateMachine, _ inboxes: Inboxes, _ metrics: BackupMetrics) throws -> Int {
         let names = BackupNames(member: state.identity.memberID)
         var found: [String] = []
@@ -74,7 +74,7 @@ final class BackupThread: @unchecked Sendable {
             if isLeftover { try destination.remove(name) } else { found.append(name) }
         }
         let time = now
-        // Backups with a time in the future come from a wrong clock. They neither count nor are removed.
+        // Backups with a time in the future come from a wrong clock. They are ignored and kept.
         let earlier = found.compactMap(names.time).filter { $0 <= time }.sorted()
         if let newest = earlier.last {
             metrics.lastSuccessSeconds.store(newest, ordering: .relaxed)
@@ -93,7 +93,7 @@ final class BackupThread: @unchecked Sendable {
         return time
     }
 
-    /// An image has only what is persisted.
+    /// Waits until all applied entries are persisted, because an image of the store contains only persisted data.
     private func waitForPersistence(_ store: Store, _ inboxes: Inboxes) throws {
         let applied = store.numbers().appliedIndex
         for _ in 0..<Self.persistPollsMax {

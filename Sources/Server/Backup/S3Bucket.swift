@@ -4,12 +4,12 @@ import Primitives
 /// Backups in a bucket of an S3 server. A backup is uploaded in parts while it is made, so it needs no local disk.
 struct S3Bucket: BackupDestination {
     static let scheme = "s3://"
-    /// S3 takes 10,000 parts of at least 5 MiB. Some servers require parts of equal size.
+    /// S3 accepts up to 10,000 parts of at least 5 MiB. Some servers require parts of equal size.
     private static let partBytes = 8 << 20
 
     private let session: S3Session
     private let bucketURL: String
-    /// Empty, or with a slash at its end.
+    /// The prefix of the objects' names. It is empty or ends with a slash.
     private let folder: String
 
     init(_ settings: BackupSettings, stop: Latch) throws(ConfigurationError) {

@@ -58,7 +58,8 @@ final class S3Session {
 
     /// Sends a request, and repeats it after a failure of the network or the server. Throws unless it succeeds.
     ///
-    /// - Parameter url: With sorted and escaped parameters, each with `=`. Older versions of libcurl sign it as it is.
+    /// - Parameter url: Its query parameters must be sorted and escaped, and each must have `=`. Older versions of
+    ///   libcurl sign the URL without normalizing it.
     @discardableResult
     func send(_ method: String, _ url: String, headers: [String] = [], body: [UInt8] = []) throws -> Answer {
         var headers = headers + ["x-amz-content-sha256: " + body.withUnsafeBytes(Digest.sha256).hex()]
@@ -88,7 +89,7 @@ final class S3Session {
             return UnsafePointer(strings[strings.count - 1])
         }
         let answer = Answer()
-        // A stopping member gives each request a moment, so that it can withdraw an unfinished upload.
+        // While the member stops, each request still gets one second, so that an unfinished upload can be aborted.
         let grace = ContinuousClock.now + .seconds(1)
         answer.isCancelled = { [stop] in stop.wait(milliseconds: 0) && ContinuousClock.now > grace }
         var request = martlet_curl_request()

@@ -1,7 +1,7 @@
 package import MemberCore
 import Primitives
 
-/// When the server compacts by itself. Source: etcd's `--auto-compaction-mode` and `--auto-compaction-retention`.
+/// The schedule of automatic compactions. Source: etcd's `--auto-compaction-mode` and `--auto-compaction-retention`.
 package struct AutoCompaction: Sendable, Equatable {
     package let policy: AutoCompactor.Policy
 

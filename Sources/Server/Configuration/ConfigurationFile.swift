@@ -20,7 +20,7 @@ enum ConfigurationFile {
             "allowed-cn": "peer-cert-allowed-cn", "allowed-hostname": "peer-cert-allowed-hostname",
             "skip-client-san-verification": "peer-skip-client-san-verification", "ca-file": "peer-trusted-ca-file",
         ],
-        // The second name is the one from before etcd 3.5.10.
+        // The keys without a hyphen are those from before etcd 3.5.10.
         "socket-options": [
             "reuse-port": "socket-reuse-port", "reuseport": "socket-reuse-port",
             "reuse-address": "socket-reuse-address", "reuseaddress": "socket-reuse-address",

@@ -2,11 +2,11 @@ import Transport
 
 /// The settings of the `--discovery-*` flags, by which a new member finds the others.
 package struct DiscoveryFlags: Sendable {
-    // DNS.
+    // Discovery by DNS.
     package var domain = ""
     package var serviceName = ""
 
-    // Another cluster as the discovery service.
+    // Discovery through another cluster.
     package var token = ""
     package var endpoints: [String] = []
     package var dialSeconds = 2.0
@@ -19,7 +19,7 @@ package struct DiscoveryFlags: Sendable {
     package var user = ""
     package var password = ""
 
-    /// The endpoints. One without a scheme uses TLS if any TLS flag is given.
+    /// Parses the endpoints. An endpoint without a scheme uses TLS if any TLS flag is given.
     func urls() throws(ConfigurationError) -> [ServerURL] {
         let isSecure = !allowsPlaintext || skipsVerification || !certificateFile.isEmpty || !trustedCAFile.isEmpty
         return try endpoints.map { (text) throws(ConfigurationError) in

@@ -31,7 +31,7 @@ enum FeatureGate: String, CaseIterable, Sendable {
     }
 }
 
-/// The values of the feature gates. A gate's own setting beats `AllAlpha` and `AllBeta`, in any order.
+/// The values of the feature gates. A gate's own setting overrides `AllAlpha` and `AllBeta`, in any order.
 struct FeatureGates: Sendable {
     private var given: [FeatureGate: Bool] = [:]
 
@@ -40,7 +40,7 @@ struct FeatureGates: Sendable {
         set { given[gate] = newValue }
     }
 
-    /// Takes the settings of a list `GATE=BOOL,...`, and returns the gates in it.
+    /// Applies a list of the form `GATE=BOOL,...`. Returns the gates that the list names.
     mutating func set(_ list: String) throws(ConfigurationError) -> [FeatureGate] {
         var gates: [FeatureGate] = []
         for part in list.split(separator: ",") {

@@ -6,16 +6,17 @@ import Transport
 /// The command line, the environment and the configuration file share these definitions. The environment variable of a
 /// flag is `ETCD_` and the name in capitals with `-` as `_`. Source: etcd's flags.
 struct Flag: Sendable {
-    /// Parses the text into the configuration. Errors say what is right; the caller adds the name and the value.
+    /// Parses the text into the configuration. An error describes the valid values, and the caller adds the flag's name
+    /// and value.
     typealias Setter = @Sendable (inout ServerConfiguration, String) throws(ConfigurationError) -> Void
     typealias Path<Value> = any WritableKeyPath<ServerConfiguration, Value> & Sendable
 
     /// The form of a flag's value.
     enum Form: Sendable {
-        /// A flag that can have no value on the command line. A value needs `=`.
+        /// The value is optional on the command line. If given, it must follow `=`.
         case boolean
         case text
-        /// `5s`, or in the configuration file also nanoseconds.
+        /// A duration such as `5s`. The configuration file may also give a number of nanoseconds.
         case duration
     }
 
@@ -24,7 +25,7 @@ struct Flag: Sendable {
         case set(Setter)
         /// Accepted because manifests contain it, but without effect. The text is the reason.
         case ignored(String)
-        /// Refused with other values than these, because Martlet cannot do what they ask for.
+        /// Only these values are accepted, because Martlet does not support the others.
         case only([String], instead: String)
         /// An older name of another flag.
         case renamed(String)
@@ -33,7 +34,7 @@ struct Flag: Sendable {
     let name: String
     var placeholder = ""
     var help = ""
-    /// As `--help` shows it; empty when there is none.
+    /// The default value as `--help` shows it; empty if there is none.
     var defaultText = ""
     var form = Form.text
     let effect: Effect
@@ -44,7 +45,7 @@ struct Flag: Sendable {
     var currentName: String { if case .renamed(let current) = effect { current } else { name } }
 }
 
-/// One way to define each kind of flag.
+/// Factory methods for each kind of flag.
 extension Flag {
     private static let defaults = ServerConfiguration()
 
@@ -81,7 +82,7 @@ extension Flag {
         }
     }
 
-    /// A set of names, which is replaced as a whole.
+    /// A flag with a comma-separated set of names. The given set replaces the default.
     static func names(_ name: String, _ placeholder: String, _ help: String, _ path: Path<Set<String>>) -> Flag {
         custom(name, placeholder, help, default: defaults[keyPath: path].sorted().joined(separator: ",")) {
             (configuration, text) throws(ConfigurationError) in
@@ -138,7 +139,7 @@ extension Flag {
         }
     }
 
-    /// Flags that are accepted for one reason. `switches`: those that stand alone on the command line.
+    /// Flags that have no effect, all for the same reason. `switches` are the boolean flags among them.
     static func ignored(_ reason: String, _ names: [String] = [], switches: [String] = []) -> [Flag] {
         names.map { Flag(name: $0, effect: .ignored(reason)) }
             + switches.map { Flag(name: $0, form: .boolean, effect: .ignored(reason)) }
@@ -156,7 +157,7 @@ extension Flag {
         return value
     }
 
-    /// Seconds.
+    /// Parses a duration such as `30s`, and returns it in seconds.
     static func duration(_ text: String) throws(ConfigurationError) -> Double {
         guard let span = GoDuration(text), span.nanoseconds >= 0 else {
             throw ConfigurationError("must be a duration such as 30s or 5m")
@@ -164,7 +165,7 @@ extension Flag {
         return span.seconds
     }
 
-    /// The forms of a boolean that Go's `strconv.ParseBool` takes; nil for others.
+    /// Parses a boolean like Go's `strconv.ParseBool`. Returns nil for invalid text.
     static func truth(of text: String) -> Bool? {
         switch text {
         case "true", "1", "t", "T", "TRUE", "True": true

@@ -1,6 +1,6 @@
 /// Settings of etcd that have no effect in Martlet. They are accepted because manifests contain them.
 extension FlagTable {
-    /// Accepted with these values only, because Martlet cannot do what other values ask for.
+    /// Flags that accept only the listed values, because Martlet does not support the others.
     static let restricted: [Flag] =
         [.only("proxy", ["off"], "there is no proxy")]
         + ["discovery", "discovery-proxy"].map { .only($0, [""], "use --discovery-token and --discovery-endpoints") }

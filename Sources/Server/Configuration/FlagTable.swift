@@ -20,7 +20,7 @@ enum FlagTable {
 
     static func flag(environmentName: String) -> Flag? { byEnvironmentName[environmentName] }
 
-    /// The known name that is most similar to a wrong one, with at most three differences.
+    /// Returns the flag name that is closest to a misspelled `name`, within an edit distance of three.
     static func suggestion(for name: String, among flags: [Flag] = all) -> String? {
         let candidates = flags.map { ($0.name, editDistance($0.name, name)) }
         return candidates.min { $0.1 < $1.1 }.flatMap { $0.1 <= min(3, name.utf8.count / 2) ? $0.0 : nil }

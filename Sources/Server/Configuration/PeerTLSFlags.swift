@@ -16,7 +16,7 @@ package struct PeerTLSFlags: Sendable {
 
     package init() {}
 
-    /// - Parameter isNeeded: a peer URL is https.
+    /// - Parameter isNeeded: true if any peer URL uses https.
     func validate(isNeeded: Bool) throws(ConfigurationError) {
         if certificateFile.isEmpty != keyFile.isEmpty {
             throw ConfigurationError("--peer-cert-file and --peer-key-file go together: one of them is missing")

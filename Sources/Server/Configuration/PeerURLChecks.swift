@@ -19,8 +19,8 @@ extension ServerConfiguration {
         }
     }
 
-    /// Checks the flags by which a member founds or joins a cluster. Only for a member without data: one that has data
-    /// knows its cluster, and ignores these flags, as in etcd. Blocks while names are looked up.
+    /// Checks the flags by which a member founds or joins a cluster. Call it only for a member without data. As in
+    /// etcd, a member with data ignores these flags. Blocks while names are looked up.
     package func validateFirstStart() throws(ConfigurationError) {
         do throws(ServerURLError) {
             try InitialCluster(parsing: effectiveInitialCluster)

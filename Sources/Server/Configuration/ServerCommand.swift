@@ -7,25 +7,25 @@ package enum ServerCommand: Sendable {
     case printHelp(String)
 }
 
-/// A name and a text from one of the three sources of settings.
+/// A flag's name and value, from the command line, the environment or the configuration file.
 private struct Setting {
     let name: String
     let value: String
-    /// The source, for messages.
+    /// Where the setting came from. Errors and warnings show it.
     let source: String
 
     var isFromCommandLine: Bool { source.hasPrefix("--") }
 }
 
 extension ServerCommand {
-    /// Variables with the prefix of flags and another meaning.
+    /// Environment variables that begin with `ETCD_` but do not set a flag.
     private static let otherVariables: Set<String> = ["ETCD_CONFIG_FILE", "ETCD_UNSUPPORTED_ARCH"]
 
-    /// Reads flags and environment: a flag beats its variable, a variable beats the default, and a configuration file
-    /// (`--config-file` or `ETCD_CONFIG_FILE`) replaces both, as in etcd.
+    /// Reads the flags and the environment. A flag overrides its variable. As in etcd, a configuration file
+    /// (`--config-file` or `ETCD_CONFIG_FILE`) replaces both.
     ///
-    /// An unknown flag is an error. An unknown variable or key of the file is a warning, as in etcd: containers carry
-    /// variables of other programs, and files keys of other versions.
+    /// An unknown flag is an error. An unknown variable or key of the file is a warning, as in etcd. A container may
+    /// set variables for other programs, and a file may have keys of other versions.
     ///
     /// Flags are written `--name=value`, `--name value` or `-name`; a boolean may stand alone.
     package init(
@@ -92,7 +92,7 @@ extension ServerCommand {
         return .proxy(configuration)
     }
 
-    /// The variables that belong to no flag.
+    /// Returns the settings from `ETCD_*` variables that `flags` do not override. Adds warnings to `notes`.
     private static func settings(
         in environment: [String: String], besides flags: [Setting], notes: inout [String]
     ) -> [Setting] {
@@ -162,8 +162,7 @@ extension ServerCommand {
 }
 
 extension ServerConfiguration {
-    /// Applies the settings of one source. Where an old name and the current one are both given, the current one
-    /// counts.
+    /// Applies the settings of one source. A flag's current name overrides its old name.
     fileprivate mutating func apply(_ settings: [Setting]) throws(ConfigurationError) {
         for isOld in [true, false] {
             for setting in settings {
@@ -186,7 +185,7 @@ extension ServerConfiguration {
                     "invalid value \"\(setting.value)\" for \(source): \(error)", isUsage: setting.isFromCommandLine)
             }
         case .ignored(let reason):
-            // Switching off a missing feature is allowed.
+            // Disabling a feature that Martlet lacks needs no warning.
             if flag.form == .boolean, Flag.truth(of: setting.value) == false { return }
             notes.append("\(setting.source) has no effect: \(reason)")
             settingsWithoutEffect[flag.name] = setting.value

@@ -13,7 +13,7 @@ package struct ServerConfiguration: Sendable {
     package var name = "default"
     package var dataDirectory = ""
     package var walDirectory = ""
-    /// Describe the conversion of etcd's data directory, and end.
+    /// True if the process only describes how it would convert etcd's data directory, and then exits.
     package var isDryRun = false
     package var backup = BackupSettings()
     package var listenClientURLs = [ServerURL.localhost(port: 2379)]
@@ -47,7 +47,7 @@ package struct ServerConfiguration: Sendable {
     package var forceNewCluster = false
 
     // Limits.
-    /// Live bytes the store may hold; negative is no limit. 0 on the command line means 2 GiB.
+    /// The quota of live bytes. A negative value means no limit. 0 on the command line means 2 GiB.
     package var quotaBytes: Int64 = 2 << 30
     package var maxTxnOperations = 128
     package var maxRequestBytes = 1_572_864
@@ -70,7 +70,7 @@ package struct ServerConfiguration: Sendable {
     /// The time between two comparisons of all stored records; 0 for none.
     package var corruptCheckSeconds = 0.0
 
-    // Clients over plain HTTP. `*` stands for all; so does an empty list.
+    // The origins and hosts that plain HTTP requests may name. `*` or an empty list allows all.
     package var allowedOrigins: Set<String> = ["*"]
     package var allowedHosts: Set<String> = ["*"]
     package var servesJSON = true
@@ -95,10 +95,10 @@ package struct ServerConfiguration: Sendable {
     package var authToken = "simple"
     /// Seconds that a simple token lives after its last use.
     package var authTokenSeconds = 300
-    /// The work of a password's hash doubles with each step.
+    /// The bcrypt cost. Each increment doubles the time for hashing a password.
     package var bcryptCost = PasswordHasher.costDefault
 
-    // Peer TLS; cipher suites and versions are those of clients.
+    // Peer TLS. It uses the same cipher suites and versions as client TLS.
     package var peerTLS = PeerTLSFlags()
 
     // Logs and metrics.
@@ -107,7 +107,7 @@ package struct ServerConfiguration: Sendable {
     var logOutputs = [LogDestination.standardError]
     var rotatesLog = false
     var logRotation = LogRotation()
-    /// The log warns of batches of entries and of unary calls that take longer.
+    /// The durations above which a batch of entries and a unary call are logged as slow.
     package var slowApplySeconds = 0.1
     package var slowCallSeconds = 0.3
     package var metricsLevel = MetricsLevel.basic
@@ -147,7 +147,7 @@ package struct ConfigurationError: Error, CustomStringConvertible {
 }
 
 extension ServerConfiguration {
-    /// The largest `--max-request-bytes`: members send each other no larger entries.
+    /// The upper limit of `--max-request-bytes`. Members cannot send each other larger entries.
     package static let requestBytesMax = 64 << 20
 
     /// Checks combinations of settings. Source: etcd's start-up checks.

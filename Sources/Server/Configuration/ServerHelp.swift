@@ -47,7 +47,7 @@ extension FlagTable {
         }
     }
 
-    /// The words in lines of at most 100 characters.
+    /// Joins the words into lines of at most 100 characters.
     private static func wrapped(_ words: [String]) -> String {
         var lines: [String] = []
         for word in words {

@@ -13,7 +13,7 @@ import Watch
 
 /// Gives the console the figures of this member. Any thread.
 final class ConsoleSource: MonitoredMember {
-    /// The number of the peer call that returns a member's report. No `LeaderRequest` has it.
+    /// The number of the peer call that returns a member's report. It differs from all `LeaderRequest` numbers.
     static let method: UInt32 = 101
     private static let timeout = TimeAmount.milliseconds(1500)
 

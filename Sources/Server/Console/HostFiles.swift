@@ -4,17 +4,17 @@ import NIOCore
 import Synchronization
 import TransportSecurity
 
-/// The ends of the member's certificates, and the free space of its disks. The maintenance thread reads them, because
-/// an event loop must not wait for a disk. Any thread.
+/// The expiry times of the member's certificates, and the free space of its disks. The maintenance thread reads them,
+/// because an event loop must not wait for a disk. Any thread.
 final class HostFiles: Sendable {
     private static let ageMax = TimeAmount.seconds(2)
-    /// A report uses the old figures if the maintenance thread is busy for longer.
+    /// The time that a report waits for the maintenance thread. After that, the report uses the old figures.
     private static let patience = TimeAmount.milliseconds(300)
 
     private struct State {
         var certificates: [CertificateReport] = []
         var freeBytes: Int?
-        /// The distant future while a job waits or runs.
+        /// The earliest time of the next read. It is the distant future while a read is queued or running.
         var nextRead = NIODeadline.distantPast
     }
 
@@ -65,7 +65,8 @@ final class HostFiles: Sendable {
         var new = State(nextRead: .now() + Self.ageMax)
         for (flag, path) in certificates {
             let ends = (try? PeerCertificate.ends(inFile: path)) ?? []
-            // A chain needs all its certificates. A file of CAs may keep an old one beside its successor.
+            // A chain expires with its earliest certificate. A CA file expires with its latest, because it may keep an
+            // old CA beside the new one.
             guard let end = flag.hasSuffix("ca-file") ? ends.max() : ends.min() else { continue }
             new.certificates.append(CertificateReport(flag: flag, endTime: Int(max(0, end))))
         }

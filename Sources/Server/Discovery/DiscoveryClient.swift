@@ -104,7 +104,7 @@ final class DiscoveryClient {
         return channel
     }
 
-    /// Nil without a user, and if the service has no authentication.
+    /// Authenticates and returns the token. Returns nil if no user is configured or the service has no authentication.
     private func token(from channel: RPCChannel) async throws(RPCStatus) -> String? {
         if flags.user.isEmpty { return nil }
         let name = flags.password.isEmpty ? String(flags.user.prefix { $0 != ":" }) : flags.user

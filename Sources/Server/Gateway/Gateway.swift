@@ -34,7 +34,7 @@ struct Gateway {
         }
     }
 
-    /// The headers that go on to the service.
+    /// Returns the HTTP headers that are passed to the service as gRPC metadata.
     private static func metadata(_ request: HTTPRequest) -> [(name: String, value: String)] {
         let prefix = "grpc-metadata-"
         return request.headers.compactMap { field in

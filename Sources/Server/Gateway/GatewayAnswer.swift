@@ -15,7 +15,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
     private let type: APISchema.MessageType
     private let isStream: Bool
     private var call: LocalCall?
-    /// Writes the message that is under way.
+    /// The writer of the current message.
     private var writer: JSONMessageWriter?
     /// JSON that has not been handed to the reply.
     private var text: [UInt8] = []
@@ -30,7 +30,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
     func begin(_ call: LocalCall, _ nextRequest: @escaping () throws(RPCStatus) -> Bytes?) {
         self.call = call
         reply.follow(with: self)
-        // The client may have gone already.
+        // The client may have disconnected already.
         if self.call != nil { call.begin(nextRequest) }
     }
 
@@ -62,7 +62,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
         if isStream ? isLast : !isLast { send() }
     }
 
-    /// Hands over the bytes written so far.
+    /// Sends the buffered JSON to the client.
     private func send() {
         let body = ByteBuffer(bytes: text)
         text.removeAll(keepingCapacity: true)

@@ -16,7 +16,7 @@ final class ClientEndpoints: HTTPResponder {
 
     func respond(to request: HTTPRequest, reply: HTTPReply) {
         guard access.admits(request, reply) else { return }
-        // Every path answers OPTIONS alike.
+        // OPTIONS gets the same answer on every path, so it bypasses the gateway.
         if let gateway, request.method != "OPTIONS", let path = Gateway.path(request.path) {
             return gateway.respond(to: request, at: path, reply)
         }

@@ -1,8 +1,7 @@
 import Transport
 
-/// Which web pages may use the HTTP side, and under which host names it may be asked without TLS. The latter keeps pages
-/// from reaching a member by a name of their own that points to its address. Source: etcd's `--cors` and
-/// `--host-whitelist`.
+/// Checks the origin of HTTP requests, and the host name of those without TLS. The host check prevents DNS rebinding,
+/// in which a web page points its own name at a member's address. Source: etcd's `--cors` and `--host-whitelist`.
 struct HTTPAccess {
     private let origins: Set<String>
     private let hosts: Set<String>
@@ -12,14 +11,14 @@ struct HTTPAccess {
         hosts = configuration.allowedHosts
     }
 
-    /// False: the request has been refused. Else the answer will say whether the page that asks may read it.
+    /// Sends an error and returns false if the request is not allowed. Otherwise prepares the answer's CORS headers.
     func admits(_ request: HTTPRequest, _ reply: HTTPReply) -> Bool {
         if !request.connection.isSecure, !Self.isListed(request.hostName, in: hosts) {
             let text = "this member is not served under the host name of the request: see --host-whitelist\n"
             reply.send(HTTPResponse(status: 421, text: text))
             return false
         }
-        // A browser that has a certificate for the console presents it for the requests of any site.
+        // A browser presents the console's client certificate even when another site makes the request.
         if request.connection.peerIdentity != nil, let origin = request.header("origin"), request.isCrossOrigin,
             !origins.contains(origin)
         {

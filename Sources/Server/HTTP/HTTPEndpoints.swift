@@ -114,7 +114,7 @@ final class HTTPEndpoints: HTTPResponder {
     private func health(_ query: HTTPQuery, _ reply: HTTPReply) {
         if applied.isJoining { return sendHealth(ProbeCheck.joining, reply) }
         let excluded = query.values("exclude")
-        // An alarm about another member's data or disk does not count, because this member serves.
+        // An alarm about another member's data or disk does not count, because this member can still serve.
         let counting = alarms.current.filter { alarm in
             switch alarm.kind {
             case .noSpace: true
@@ -170,8 +170,8 @@ final class HTTPEndpoints: HTTPResponder {
                 metrics.healthChecks.note(kind: kind, name: name, isGood: reason == nil)
                 lines += reason.map { "[-]\(name) failed: \($0)\n" } ?? "[+]\(name) ok\n"
             }
-            // A full disk is not a failure. A failed probe would restart the member or stop its clients, and both keep
-            // compactions from making room.
+            // A full disk is not a failure. A failed probe would restart the member or cut off its clients. Either
+            // would prevent the compactions that free space.
             if kind == "readyz", only == nil, disks.isFull { notice = ProbeCheck.diskFull }
             let verdict = only.map { "\(kind)/\($0)" } ?? kind
             if failed {

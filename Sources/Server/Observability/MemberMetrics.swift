@@ -4,7 +4,7 @@ import Primitives
 import StateMachine
 import Synchronization
 
-/// The numbers of the member itself: its part in Raft, its health, its alarms and leases.
+/// The metrics of the member itself: its Raft state, health, alarms and leases.
 struct MemberMetrics: MetricsSection {
     let member: MemberID
     let raft: RaftStatus

@@ -10,7 +10,7 @@ package final class Counter: Sendable {
     package var current: Int { value.load(ordering: .relaxed) }
 }
 
-/// Counts of durations in buckets whose bounds double, as Prometheus histograms want them. Any thread may observe.
+/// A Prometheus histogram of durations. Each bucket's bound is twice the previous one. Any thread may observe.
 package final class Histogram: Sendable {
     /// Upper bounds in nanoseconds, ascending; one more bucket holds the rest.
     private let boundsNanoseconds: [UInt64]
@@ -19,9 +19,9 @@ package final class Histogram: Sendable {
     private let unitNanoseconds: Double
 
     /// - Parameters:
-    ///   - first: the lowest upper bound, in the unit.
-    ///   - count: how many bounds, each twice the one before.
-    ///   - unitNanoseconds: the unit of the page of metrics; by default the second.
+    ///   - first: the lowest upper bound, in multiples of `unitNanoseconds`.
+    ///   - count: the number of bounds, each twice the one before.
+    ///   - unitNanoseconds: the unit in which the metric is reported; one second by default.
     package init(first: Double, count: Int, unitNanoseconds: Double = 1e9) {
         self.unitNanoseconds = unitNanoseconds
         boundsNanoseconds = (0..<count).map { UInt64(first * Double(1 << $0) * unitNanoseconds) }
@@ -36,7 +36,7 @@ package final class Histogram: Sendable {
 
     var bucketCounts: [Int] { counts.map(\.current) }
 
-    /// Appends the lines of this histogram; `labels` without braces, may be empty.
+    /// Appends the lines of this histogram to `text`. `labels` has no braces and may be empty.
     func write(name: String, labels: String = "", to text: inout String) {
         var total = 0
         let separator = labels.isEmpty ? "" : ","
@@ -71,7 +71,7 @@ package struct MetricsPage {
 
     package mutating func gauge(_ name: String, _ help: String, _ value: Int) { gauge(name, help, Double(value)) }
 
-    /// One family with a value for each set of labels, in the order given.
+    /// Writes a metric family with one sample for each set of labels, in the given order.
     package mutating func family(
         _ name: String, _ help: String, _ kind: String, _ values: [(labels: String, value: Double)]
     ) {
@@ -92,7 +92,7 @@ package struct MetricsPage {
     /// Writes one sample. The caller has already written the HELP and TYPE lines.
     package mutating func plain(_ name: String, _ value: Double) { text += "\(name) \(Self.number(value))\n" }
 
-    /// Begins a family whose lines follow by `plain`.
+    /// Writes the HELP and TYPE lines of a family. The caller adds its samples with `plain`.
     mutating func header(_ name: String, _ help: String, _ kind: String) {
         text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind)\n"
     }

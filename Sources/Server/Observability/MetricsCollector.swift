@@ -11,7 +11,8 @@ protocol MetricsSection: Sendable {
     func add(to page: inout MetricsPage)
 }
 
-/// Makes the page of metrics. A metric that etcd has, has etcd's name. Source: docs/etcd-behaviour.md, section 10.
+/// Makes the page of metrics. Metrics that also exist in etcd use etcd's names. Source: docs/etcd-behaviour.md, section
+/// 10.
 ///
 /// Any thread.
 final class MetricsCollector: Sendable {
@@ -29,7 +30,7 @@ final class MetricsCollector: Sendable {
     /// The requests for a page. A request that arrives while a page is made waits for the next page, because the
     /// current one can lack newer numbers. All waiting requests share a page.
     private struct Requests {
-        /// Makes pages until no request waits; nil when none does.
+        /// The task that makes pages while requests wait; nil while no request waits.
         var collecting: Task<Void, Never>?
         var waiting: [@Sendable (ByteBuffer) -> Void] = []
     }

@@ -3,7 +3,7 @@ import Primitives
 import StateMachine
 import Synchronization
 
-/// Numbers about the other members. Their identities are in the labels.
+/// Metrics about the other members, labelled by member ID.
 struct PeerMetrics: MetricsSection {
     let member: MemberID
     let network: PeerNetwork

@@ -5,7 +5,7 @@ import Transport
 struct ProcessNumbers: MetricsSection {
     var residentBytes = 0
     var virtualBytes = 0
-    /// RLIMIT_AS; without a limit 2^64 - 1, like in other exporters.
+    /// RLIMIT_AS. As in other exporters, 2^64 - 1 means no limit.
     var virtualBytesMax = 0.0
     var cpuSeconds = 0.0
     var openDescriptors = 0
@@ -38,7 +38,7 @@ struct ProcessNumbers: MetricsSection {
         if let directory = opendir("/proc/self/fd") {
             while readdir(directory) != nil { numbers.openDescriptors += 1 }
             closedir(directory)
-            // Without `.`, `..` and the directory's own descriptor.
+            // Does not count `.`, `..` and the directory's own descriptor.
             numbers.openDescriptors = max(0, numbers.openDescriptors - 3)
         }
         numbers.descriptorsMax = DescriptorLimit.current

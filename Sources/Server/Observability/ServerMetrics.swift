@@ -1,7 +1,7 @@
 package import Synchronization
 
-/// The numbers that the server's threads count. `MetricsCollector` reads the numbers of the store, the lessor, the
-/// watch hubs and the transport from there.
+/// The metrics that the server's threads update. The store, the lessor, the watch hubs and the transport keep their own
+/// counters, which `MetricsCollector` reads.
 package final class ServerMetrics: Sendable {
     package let walFsync = Histogram(first: 0.001, count: 14)
     package let backendCommit = Histogram(first: 0.001, count: 14)
@@ -13,7 +13,7 @@ package final class ServerMetrics: Sendable {
     package let readIndexesFailed = Counter()
     /// Reads that waited for their index for longer than `slowReadIndexNanoseconds`.
     package let slowReadIndexes = Counter()
-    /// Heartbeats to other members that left after twice their interval or later.
+    /// Heartbeats to other members that were sent late by a whole interval or more.
     package let heartbeatSendFailures = Counter()
     package let walWriteBytes = Counter()
     /// The time at which the last compaction finished its removals, in seconds since 1970; 0 before the first.
@@ -47,7 +47,7 @@ package final class LabelledCounter: Sendable {
     package init() {}
 
     package func add(_ label: String) { counts.withLock { $0[label, default: 0] += 1 } }
-    /// In the labels' order.
+    /// The counts, sorted by label.
     package var current: [(label: String, count: Int)] {
         counts.withLock { counts in counts.sorted { $0.key < $1.key }.map { ($0.key, $0.value) } }
     }

@@ -2,7 +2,7 @@ import MVCC
 import StateMachine
 import Synchronization
 
-/// The numbers of the store: its disk space, its revisions, and the operations on it.
+/// The metrics of the store: its disk space, its revisions, and the operations on it.
 struct StoreMetrics: MetricsSection {
     let store: Store
     let operations: OperationCounts

@@ -3,11 +3,11 @@ import Synchronization
 import Transport
 import Wire
 
-/// The transport's numbers: connections, calls and messages of clients.
+/// The transport's metrics: connections, calls and messages of clients.
 struct TransportMetrics {
-    /// Of the writes that wait for room in the log.
+    /// The total size of the writes that wait for room in the log.
     let waitingBytes: ProposalBacklog.WaitingBytes
-    /// `--metrics extensive`: with the durations of calls.
+    /// True for `--metrics extensive`, which adds the durations of calls.
     let isExtensive: Bool
 
     func add(_ transport: ServerCounters, clientBytes: Int, to page: inout MetricsPage) {

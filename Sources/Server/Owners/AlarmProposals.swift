@@ -5,7 +5,7 @@ import Synchronization
 import Wire
 
 /// Proposes the alarms that the server raises and clears by itself. Without a leader a proposal is dropped, and the
-/// part that made it repeats it. Any thread.
+/// caller repeats it. Any thread.
 final class AlarmProposals: Sendable {
     private let member: MemberID
     private let replica: Mailbox<ReplicaEvent>

@@ -18,10 +18,10 @@ final class BackendThread {
     private let fileSystem = SystemFileSystem()
     private var turn: StoreTurn
     private var callers: [DefragmentRequest] = []
-    /// The time at which the work for `callers` began.
+    /// The start of the defragmentation that `callers` wait for, in the clock's nanoseconds.
     private var defragmentStart: UInt64 = 0
 
-    /// - Parameter dataDirectory: its file system's free space is watched.
+    /// - Parameter dataDirectory: the thread watches the free space of this directory's file system.
     init(
         store: Store, writer: BackendWriter, inboxes: Inboxes, disks: DiskStatus, metrics: ServerMetrics,
         dataDirectory: String, logger: Logger, failStop: FailStop
@@ -110,7 +110,7 @@ final class BackendThread {
             return turn.sliceFoundNoRoom()
         }
         guard let result = turn.finishedSlice(pass, self.view, from: start, to: clock.now()) else { return }
-        // A caller may write as soon as it has its answer.
+        // Publishes the disk's state first, because a caller may write as soon as it has its answer.
         publish()
         guard !callers.isEmpty else { return }
         let nanoseconds = clock.now() - defragmentStart

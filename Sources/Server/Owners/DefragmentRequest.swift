@@ -2,7 +2,7 @@ package import MemberCore
 
 /// A call that waits until disk space has been returned to the file system.
 package struct DefragmentRequest: Sendable {
-    /// Called once, on the backend thread; with nil when the server stops.
+    /// Receives the result, or nil if the server stops. Called once, on the backend thread.
     package let answer: @Sendable (SpaceReturned?) -> Void
 
     package init(answer: @escaping @Sendable (SpaceReturned?) -> Void) { self.answer = answer }

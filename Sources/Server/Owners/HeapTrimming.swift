@@ -26,9 +26,9 @@ struct HeapTrimPacing {
     /// Checks may take 1/`lookShare` of the time, and trims 1/`trimShare`.
     private static let lookShare: UInt64 = 2000
     private static let trimShare: UInt64 = 20
-    /// Memory is returned when more than this number of bytes is free...
+    /// A trim requires more than this number of free bytes.
     static let slackBytesMin = 24 << 20
-    /// ...and more than 1/`slackShare` of the memory in use.
+    /// A trim also requires that the free memory exceeds 1/`slackShare` of the memory in use.
     private static let slackShare = 5
 
     private var nextLook: UInt64
@@ -61,7 +61,7 @@ struct HeapTrimPacing {
 
 /// Carries out the checks and trims of `HeapTrimPacing`.
 struct Heap {
-    /// A process with less CPU time between two checks is idle, in microseconds.
+    /// The process counts as idle if it uses less CPU time than this between two checks.
     private static let idleMicroseconds = 2000
 
     /// The CPU time of the process after the last check, in microseconds.

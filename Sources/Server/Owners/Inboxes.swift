@@ -22,8 +22,8 @@ package final class Inboxes: Sendable {
 
     package init(loops: [LoopInbox]) { self.loops = loops }
 
-    /// Enqueues a completion in the reserved part of the replica's inbox, so that client load cannot displace it. After
-    /// the end of the replica it is ignored.
+    /// Enqueues a completion in the reserved part of the replica's inbox, so that client load cannot displace it. The
+    /// event is dropped if the replica has stopped.
     package func tellReplica(_ event: ReplicaEvent, wakesOwner: Bool = true) {
         let isTold = replica.push(event, wakesOwner: wakesOwner, isOwed: true)
         invariant(isTold || isStopping.load(ordering: .acquiring), "the replica's inbox overflowed")
@@ -36,7 +36,7 @@ package final class Inboxes: Sendable {
         invariant(isHanded || isStopping.load(ordering: .relaxed), "an owner's inbox overflowed")
     }
 
-    /// Tells all event loops of `LoopInbox.Content.hasMemberNews`.
+    /// Sets `LoopInbox.Content.hasMemberNews` for all event loops.
     func tellLoopsOfMember() { for loop in loops { loop.deliver { $0.hasMemberNews = true } } }
 
     /// Wakes the owners that act when a disk has become full or has room again.

@@ -1,7 +1,7 @@
 import MemberCore
 import Peers
 
-/// The log as the replica thread reaches it: through the log thread's inbox, or directly.
+/// Gives the replica thread access to the log, either through the log thread's inbox, or directly.
 ///
 /// A member without peers has no log thread. Its replica thread writes the log itself, because no other member waits
 /// for heartbeats during a sync. That saves two wake-ups per write: 11 % more puts per second with one writer, and
@@ -35,7 +35,7 @@ final class LogAccess {
     /// Answers for the replica, after `take` has returned true.
     var answers: [ReplicaEvent] { own?.actions.events ?? [] }
 
-    /// Hands items to the log's owner. Returns true when that is this thread and has answers for the replica.
+    /// Hands items to the log's owner. Returns true if this thread wrote them itself and `answers` is not empty.
     func take(_ items: [LogItem], hasPeers: Bool) -> Bool {
         if hasPeers, let own { startThread(own) }
         guard let own else {
@@ -43,7 +43,7 @@ final class LogAccess {
             return false
         }
         own.write(items)
-        // While a member joins it has no configuration, and members that are not its peers yet write to it.
+        // A joining member has no configuration and thus no peers yet, but it must answer the members that write to it.
         if !own.actions.messages.isEmpty { peers.send(own.actions.messages) }
         if own.actions.events.isEmpty { own.lookAfterSegments() }
         return !own.actions.events.isEmpty

@@ -8,7 +8,7 @@ import WriteAheadLog
 /// Runs `LogTurn` on the thread that owns the log: publishes the state of the log's disk, measures syncs, and ends the
 /// process when the log can no longer be trusted.
 final class LogRunner {
-    /// The duration from which etcd warns of a sync.
+    /// The threshold at which etcd warns of a slow sync.
     private static let slowSyncNanoseconds: UInt64 = 1_000_000_000
 
     private let writer: LogWriter
@@ -21,7 +21,7 @@ final class LogRunner {
     private var turn: LogTurn
     /// The results of the last call, which the caller hands on.
     private(set) var actions = LogActions()
-    /// The bytes written that the metrics contain already.
+    /// The number of written bytes that were already added to the metrics.
     private var countedBytes: UInt64 = 0
 
     init(

@@ -16,7 +16,7 @@ package final class LoopInbox: Sendable {
         package var revision: Int64 = 0
         /// The revision up to which compactions have removed old versions; 0 if it has not changed.
         package var sweptRevision: Int64 = 0
-        /// The leader has changed or is lost, or the member has begun to refuse its clients.
+        /// True if the leader has changed or is lost, or if the member has begun to refuse its clients.
         package var hasMemberNews = false
         package var jobs: [@Sendable () -> Void] = []
 
@@ -35,7 +35,7 @@ package final class LoopInbox: Sendable {
     /// The keys that the loop's clients watch.
     package let interest = WatchInterest()
     private let state = Mutex(State())
-    // Used by the loop only. Before it is set there are no clients, so earlier content can be dropped.
+    // Handles new content; only the loop uses it. The default drops the content, because no client exists yet.
     nonisolated(unsafe) private var onContent: (LoopInbox) -> Void = { _ = $0.take() }
 
     package init(eventLoop: any EventLoop) { self.eventLoop = eventLoop }
@@ -54,7 +54,7 @@ package final class LoopInbox: Sendable {
         if wake { eventLoop.execute { self.onContent(self) } }
     }
 
-    /// Takes everything out. The loop only.
+    /// Removes and returns all content. Only the loop may call this.
     package func take() -> Content {
         state.withLock { state in
             state.isScheduled = false

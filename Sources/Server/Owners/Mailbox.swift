@@ -16,7 +16,8 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
 
     private enum Runner { case owner, guest, nobody }
 
-    /// More items are worth a wake-up: the owner then works beside the sender.
+    /// The most items that a guest handles. For more, waking the owner pays off, because both threads then work in
+    /// parallel.
     private static var guestItemsMax: Int { 16 }
     private static var awake: UInt32 { 0 }
     private static var asleep: UInt32 { 1 }
@@ -35,7 +36,7 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
     /// The time at which the sleeping owner wakes by itself.
     private var sleepEnd: UInt64 = 0
 
-    // These variables belong to the runner.
+    // Only the thread that runs the current turn uses these variables.
     private var turn: Turn?
     private var guestBatch: [Item] = []
 
@@ -49,7 +50,7 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
 
     // MARK: Senders
 
-    /// Puts an item in; false when the inbox is full or closed.
+    /// Adds an item. Returns false if the inbox is full or closed.
     ///
     /// - Parameters:
     ///   - wakesOwner: false if the item may wait for the next turn, or if the sender calls `runTurnOrWake` next.
@@ -74,8 +75,8 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
 
     package var admitsGuests: Bool { isOpenToGuests.load(ordering: .relaxed) }
 
-    /// Has the items handled now. Runs one turn on the calling thread if the owner sleeps, guests are admitted and the
-    /// items are few. Otherwise leaves the items to the owner.
+    /// Makes sure that the queued items are handled now. Runs one turn on the calling thread if the owner sleeps,
+    /// guests are admitted and the items are few. Otherwise wakes the owner.
     package func runTurnOrWake() {
         lock.lock()
         defer { unlockAndWakeIfDue() }
@@ -160,8 +161,7 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
     }
 }
 
-/// A flag that one thread waits for and other threads raise. Raising it twice before the waiter wakes has the effect of
-/// once.
+/// A flag that one thread waits for and other threads raise. Several raises before the waiter wakes count as one.
 package final class Signal: Sendable {
     private let mailbox = Mailbox<Void>(itemsMax: 0)
 
@@ -170,7 +170,7 @@ package final class Signal: Sendable {
     /// Ends the current or the next wait at `time` at the latest, in monotonic nanoseconds.
     package func raise(by time: UInt64 = 0) { mailbox.wake(by: time) }
 
-    /// Waits until the flag is raised or the time is over; without a time, for ever.
+    /// Waits until the flag is raised or the timeout expires. Nil means no timeout.
     package func wait(milliseconds: Int? = nil) {
         var batch: [Void] = []
         _ = mailbox.takeAll(into: &batch, waiting: milliseconds.map { UInt64($0) * 1_000_000 } ?? .max)

@@ -11,7 +11,7 @@ final class OwnerThreads: Sendable {
     private let apply: WorkerThread
     private let backend: WorkerThread
     private let maintenance: WorkerThread
-    // Both are touched by their threads, and by `stop` when those have ended.
+    // Each of these two is used only by its own thread, and by `stop` after that thread has ended.
     nonisolated(unsafe) private let log: LogAccess
     nonisolated(unsafe) private let backendThread: BackendThread
 
@@ -48,7 +48,7 @@ final class OwnerThreads: Sendable {
         replica = WorkerThread.start("martlet-replica") { replicaThread.run() }
     }
 
-    /// Ends the threads from the front to the back, so that each finishes its inbox.
+    /// Stops the threads in the order in which a write passes through them, so that each empties its inbox.
     func stop() {
         inboxes.replica.close()
         replica.join()

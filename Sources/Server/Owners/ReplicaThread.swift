@@ -45,7 +45,7 @@ final class ReplicaThread {
         options.electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
         options.quota = SpaceQuota(bytes: configuration.quotaBytes)
         options.autoCompaction = autoCompaction.policy
-        // Differs from the identities of all loops and of `AlarmProposals`.
+        // These request IDs differ from those of all event loops and of `AlarmProposals`.
         options.firstRequestID = RequestID.make(
             member: member, loop: RequestID.noLoop - 1,
             number: RequestID.firstNumber(wallClockMilliseconds: WallClock.nanoseconds() / 1_000_000))

@@ -11,7 +11,7 @@ import Transport
 /// Compares the members' hashes of their stored records. `ConsistencyCheck` covers records as they were applied, so it
 /// misses a later change that leaves the checksums valid. Any thread.
 final class StoredHashCheck: Sendable {
-    /// The raw values are the numbers of peer calls. No `LeaderRequest` has them.
+    /// The raw values are the numbers of peer calls. They differ from all `LeaderRequest` numbers.
     enum Subject: UInt32 {
         /// The hashes that were taken at the last compactions.
         case compactions = 100
@@ -21,9 +21,9 @@ final class StoredHashCheck: Sendable {
 
     private typealias Marks = [MemberID: [StateHashMark]]
 
-    /// Other members get this time for an answer, and twice the time that this member's hash took.
+    /// The base timeout for other members' answers. Twice the duration of this member's own hash is added to it.
     private static let timeout = TimeAmount.seconds(5)
-    /// Limits the reads of the whole store that wait in this process, whatever the peers ask for.
+    /// The limit of pending full scans of the store in this process, however many the peers request.
     private static let scansMax = 3
     private static let scans = Atomic<Int>(0)
     /// The time for which a starting member waits for its connections to the others.
@@ -100,7 +100,7 @@ final class StoredHashCheck: Sendable {
     private func gather() -> EventLoopFuture<Marks> {
         guard subject == .records else { return ask(Bytes(), CompactionComparison.marks(of: stateMachine.store)) }
         guard peers.statuses().contains(where: \.isConnected) else { return loop.makeSucceededFuture([:]) }
-        // The others are asked afterwards, which gives them time to apply the revision.
+        // Hashes this member's records first. That gives the other members time to apply the revision.
         let promise = loop.makePromise(of: KeyValueHash?.self)
         let start = NIODeadline.now()
         Self.hashRecords(revision: stateMachine.store.currentRevision, inboxes) { promise.succeed($0) }

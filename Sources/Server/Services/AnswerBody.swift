@@ -6,7 +6,7 @@ import Transport
 import Wire
 
 extension RPCCall {
-    /// The time for which the loop may measure one answer before it does other work.
+    /// The time that the loop may spend computing one answer's size before it does other work.
     private static let measuringTime = TimeAmount.milliseconds(2)
 
     /// Ends a unary call with an answer whose rows are still to be read.
@@ -34,7 +34,7 @@ extension RPCCall {
     }
 }
 
-/// A large answer, produced as the client takes it, with memory for one slice.
+/// A large answer that is produced as the client reads it. Only one slice is in memory at a time.
 final class AnswerBody: SlicedBody {
     private static let sliceBytes = 64 << 10
 
@@ -48,10 +48,10 @@ final class AnswerBody: SlicedBody {
     private let planBytes: Int
 
     /// - Parameters:
-    ///   - length: of the whole answer.
+    ///   - length: the size of the whole answer, in bytes.
     ///   - planBytes: memory that the plan takes until the answer ends.
-    ///   - first: comes before all that `nextStep` returns.
-    ///   - nextStep: nil at the end.
+    ///   - first: the step to send before those of `nextStep`.
+    ///   - nextStep: returns the next step, or nil at the end.
     init(
         length: Int, planBytes: Int = 0, first: consuming AnswerStep? = nil, stop: @escaping (StoreError) -> Never,
         nextStep: @escaping () -> AnswerStep?
@@ -71,7 +71,7 @@ final class AnswerBody: SlicedBody {
         }.array
     }
 
-    /// A row that is larger than a slice waits here in one piece.
+    /// The memory that the answer holds. It includes the whole of a row that is larger than a slice.
     var heldBytes: Int { planBytes + staged.capacity }
 
     private func take(_ step: consuming AnswerStep) {

@@ -5,7 +5,7 @@ import Wire
 /// as the next. This keeps the check fast for transactions with tens of thousands of deletes, because it runs on an
 /// event loop.
 struct DeletedKeys {
-    /// All keys from `start` up to `end`, without `end`.
+    /// The keys from `start` (inclusive) to `end` (exclusive).
     private struct Interval {
         let start: Bytes
         var end: Bytes
@@ -15,7 +15,7 @@ struct DeletedKeys {
     private var runs: [[Interval]] = []
 
     /// Adds the keys that a request deletes. Like etcd, treats the range end of one zero byte ("all keys from here") as
-    /// an ordinary key. It is below every key, so such deletes have no conflicts. Amortised O(log deletes).
+    /// an ordinary key. That end sorts before every key, so such deletes never conflict. Amortised O(log deletes).
     mutating func insert(_ request: DeleteRangeRequestView) {
         let start = Bytes(copying: request.key)
         // The next key after a key is the same key with a zero byte at its end.

@@ -11,7 +11,7 @@ final class KVService {
     /// The largest answer that is produced at once, in bytes. A larger one is produced in slices, at the speed of the
     /// client.
     static let wholeBytesMax = 128 << 10
-    /// A sorted answer keeps the place of each row in memory, about this many bytes.
+    /// The approximate memory that a sorted answer needs to remember the position of one row.
     private static let sortedRowBytes = 80
 
     private let requests: LoopRequests

@@ -50,7 +50,7 @@ final class LeaderRequests {
         carryOut(step, call, body, nil, then: action)
     }
 
-    /// - Parameter answered: the leader's error.
+    /// - Parameter answered: the error that the leader returned, if any.
     private func carryOut(
         _ step: LeaderCall.Step, _ call: LeaderCall, _ body: Bytes, _ answered: RPCStatus?,
         then action: @escaping Completion
@@ -91,7 +91,7 @@ final class LeaderRequests {
         watch(attempt, of: call, asked: member)
     }
 
-    /// Ends an attempt if another member leads meanwhile.
+    /// Polls for a change of the leader, and fails the attempt if the change makes it obsolete.
     private func watch(_ attempt: Attempt, of call: LeaderCall, asked: MemberID) {
         eventLoop.assumeIsolated().scheduleTask(in: Self.retryInterval) { [self] in
             guard !attempt.isOver else { return }
@@ -103,7 +103,8 @@ final class LeaderRequests {
         }
     }
 
-    /// A request that was sent to one leader. It can end by the answer or by a change of the leader; the first counts.
+    /// A request that was sent to one leader. It ends with the answer or with a change of the leader, whichever comes
+    /// first.
     private final class Attempt {
         private var action: ((Result<Bytes, PeerCallFailure>) -> Void)?
 

@@ -110,7 +110,8 @@ private final class KeepAliveCall: RPCStreamHandler {
         ask()
     }
 
-    /// True if the client may send more requests: not while it leaves the answers unread.
+    /// True if the client may send more requests. False while too many wait, or while the client does not read the
+    /// answers.
     private var hasRoom: Bool { waiting.count < Self.waitingMax && call.isWritable }
 
     func writable() { resumeIfPossible() }

@@ -29,7 +29,7 @@ package final class LoopDispatcher: RPCDispatcher {
     private let applied: AppliedStatus
     private let activity: LoopActivity?
 
-    /// - Parameter leaderBound: watches over streams that require a leader.
+    /// - Parameter leaderBound: tracks the streams that require a leader.
     init(
         services: LoopServices, authorization: Authorization, requests: LoopRequests, leaderBound: LeaderBoundStreams,
         raft: RaftStatus, applied: AppliedStatus, activity: LoopActivity?
@@ -173,7 +173,7 @@ package final class LoopDispatcher: RPCDispatcher {
             hasLeader: raft.leader.load(ordering: .relaxed) != 0)
     }
 
-    /// A method that the API has and this version does not.
+    /// Fails a call to a method that Martlet does not implement.
     private func unimplemented(_ call: RPCCall) {
         let description = Wire.RPCMethod(rawValue: call.method.index)?.description
         let name = description.map { "\($0.name)" } ?? "?"
@@ -182,6 +182,7 @@ package final class LoopDispatcher: RPCDispatcher {
 }
 
 extension RPCCall {
-    /// The client would rather fail than wait without a leader. Source: docs/etcd-behaviour.md, section 1.
+    /// True if the client asks for an error, instead of a wait, when there is no leader. Source:
+    /// docs/etcd-behaviour.md, section 1.
     fileprivate var requiresLeader: Bool { metadata("hasleader") == "true" }
 }

@@ -89,7 +89,7 @@ final class MaintenanceService {
         let request = DefragmentRequest { result in
             call.eventLoop.execute {
                 switch result {
-                // Without a header, as etcd's response.
+                // As in etcd, the response has no header.
                 case .done: call.reply([])
                 case .failed(let words): call.fail(RPCStatus(.internal, "etcdserver: defragment: \(words)"))
                 case nil: call.fail(RPCStatus(.stopped))

@@ -12,8 +12,7 @@ import TransportSecurity
 ///
 /// Owner: the event loop.
 final class MembershipChanges {
-    /// The constants of `--strict-reconfig-check`, `--max-learners`, `--heartbeat-interval` and
-    /// `--initial-cluster-token`.
+    /// The values of `--strict-reconfig-check`, `--max-learners`, `--heartbeat-interval` and `--initial-cluster-token`.
     struct Settings {
         let isStrict: Bool
         let learnersMax: Int

@@ -26,7 +26,7 @@ enum RequestChecks {
     ) throws(RequestError) -> TxnRequestView {
         let request: TxnRequestView
         do throws(WireError) { request = try TxnRequestView(decoding: message) } catch {
-            // Each level of nesting has an operation, so etcd's error is that there are too many.
+            // Each level of nesting counts as an operation, so etcd reports deep nesting as too many operations.
             if case .nestingTooDeep = error { throw .tooManyOperations }
             throw .malformed
         }

@@ -11,7 +11,7 @@ extension RPCStatus {
             self.init(.internal, "grpc: error unmarshalling request: malformed message")
             return
         }
-        // etcd has no code for it.
+        // etcd assigns no gRPC code to this error.
         if case .auth(.passwordNotExpected) = error {
             self.init(.unknown, AuthError.passwordNotExpected.description)
             return
@@ -20,7 +20,7 @@ extension RPCStatus {
         self.init(code, "etcdserver: " + text)
     }
 
-    /// There are no users.
+    /// The error for a request that needs authentication to be enabled.
     static let authenticationNotEnabled = RPCStatus(
         .failedPrecondition, "etcdserver: authentication is not enabled")
 

@@ -12,7 +12,7 @@ import Wire
 
 /// The snapshot calls of one event loop. Owner: that loop.
 final class SnapshotService {
-    /// Concurrent calls on one loop. Each keeps an image of the store open and takes 1 MiB of memory.
+    /// The limit of concurrent calls on one loop. Each keeps an image of the store open and takes 1 MiB of memory.
     private static let callsMax = 4
 
     private let store: Store
@@ -24,7 +24,7 @@ final class SnapshotService {
     private let limits: SnapshotCall.Limits
     private(set) var callCount = 0
 
-    /// - Parameter durations: of the snapshots sent.
+    /// - Parameter durations: records how long each snapshot took to send.
     init(
         store: Store, identity: StateMachine.Identity, inboxes: Inboxes, durations: Histogram,
         version: ClusterVersion, logger: Logger, limits: SnapshotCall.Limits = SnapshotCall.Limits()
@@ -52,8 +52,8 @@ final class SnapshotService {
     }
 }
 
-/// One `Maintenance.Snapshot` call. It sends everything that was applied when the request came, and then the
-/// SHA-256 of those bytes. The format is etcd's, unless the client asks for that of `Snapshots`. Source:
+/// One `Maintenance.Snapshot` call. It sends everything that was applied when the request came, and then the SHA-256 of
+/// those bytes. The format is etcd's, unless the client asks for Martlet's (see `Snapshots`). Source:
 /// docs/etcd-behaviour.md, section 1.5.
 ///
 /// The maintenance thread reads and encodes, one chunk ahead of the client. Each chunk is a job of its own, so that
@@ -64,13 +64,13 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// The limits of one call. While an image is open, the store cannot reuse the pages in it, and its file grows with
     /// every write.
     struct Limits {
-        /// The time in which everything applied must be persisted.
+        /// The longest wait for the applied entries to be persisted.
         var persistTimeout = TimeAmount.seconds(30)
-        /// A client that reads nothing for this time, although there is a chunk for it, loses the call.
+        /// The call is aborted if a chunk is ready and the client reads nothing for this long.
         var stallTimeout = TimeAmount.seconds(60)
-        /// The time for the whole snapshot is this ...
+        /// The base time limit for the whole snapshot.
         var totalTime = TimeAmount.minutes(10)
-        /// ... and one second for this number of bytes that the store has in use.
+        /// The slowest allowed rate. The store's size in use divided by this rate is added to `totalTime`.
         var bytesPerSecondMin = 4 << 20
     }
 
@@ -81,7 +81,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// Bytes of snapshot in one message.
     private static let blobBytesMax = 256 << 10
     private static let persistPoll = TimeAmount.milliseconds(5)
-    /// The pause between chunks while the store is written, and the time for which a write causes pauses.
+    /// After a write to the store, the call pauses for `chunkPause` between chunks, until `pausingTime` has passed.
     private static let chunkPause = TimeAmount.milliseconds(2)
     private static let pausingTime = TimeAmount.milliseconds(100)
     private static let watchInterval = TimeAmount.milliseconds(250)
@@ -107,9 +107,9 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
     /// The chunk that is being sent, and how many bytes of it have been sent.
     private var chunk: SnapshotChunk?
     private var sentBytes = 0
-    /// Since when there has been something to read for the client.
+    /// The time since which data has been ready for the client.
     private var readySince = NIODeadline.now()
-    /// The store's revision after the last chunk, and the end of the pauses.
+    /// The store's revision after the last chunk. A change shows that clients are writing.
     private var seenRevision: Int64 = 0
     private var pausesUntil = NIODeadline.distantPast
     private var watch: RepeatedTask?
@@ -148,7 +148,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
 
     // MARK: Before the stream
 
-    /// An image has only what is persisted.
+    /// Waits until `appliedIndex` is persisted, because an image of the store contains only persisted data.
     private func waitForPersistence() {
         guard phase == .waitingForPersistence else { return }
         if store.numbers().persistedIndex >= appliedIndex { return begin() }
@@ -218,7 +218,8 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         }
     }
 
-    /// At full speed, a snapshot and its client take two cores, and writes wait for one.
+    /// Pauses between chunks while clients write. At full speed, a snapshot and its client use two cores and delay
+    /// writes.
     private func produceAfterPause() {
         let (now, revision) = (NIODeadline.now(), store.currentRevision)
         if revision != seenRevision { (seenRevision, pausesUntil) = (revision, now + Self.pausingTime) }
@@ -231,7 +232,7 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         guard phase == .streaming, !isProducing, chunk == nil, let producer else { return }
         let bound = NIOLoopBound(self, eventLoop: call.eventLoop)
         let eventLoop = call.eventLoop
-        // The maintenance thread has its own reader; a snapshot's image outlives the job.
+        // The job ignores the maintenance thread's reader, because the snapshot's image must outlive the job.
         let job = MaintenanceJob { _ throws(StoreError) in
             let result = try producer.next()
             eventLoop.execute { bound.value.produced(result) }
@@ -298,7 +299,7 @@ private struct SnapshotChunk: Sendable {
 
 /// Makes the chunks of one snapshot. Owner: the maintenance thread, one job at a time.
 private final class SnapshotProducer: @unchecked Sendable {
-    // Only one job at a time uses this: each is started after the result of the job before has arrived.
+    // No lock is needed, because each job starts only after the previous job's result has arrived.
     private let store: Store
     private let format: SnapshotStream.Format
     private let estimatedBytes: Int
@@ -312,8 +313,8 @@ private final class SnapshotProducer: @unchecked Sendable {
         self.estimatedBytes = estimatedBytes
     }
 
-    /// Returns the next chunk. The last one is the digest of the others. Throws an error after which the store cannot
-    /// be trusted.
+    /// Returns the next chunk. The last one is the digest of the others. Throws only if the store can no longer be
+    /// trusted.
     func next() throws(StoreError) -> Result<SnapshotChunk, RPCStatus> {
         do throws(SnapshotError) {
             let stream = try openedStream()
@@ -340,8 +341,8 @@ private final class SnapshotProducer: @unchecked Sendable {
         return opened
     }
 
-    /// The stream's estimate of the remaining bytes, and before it has one the size of the store. Never less than the
-    /// digest, and never more than the last estimate, because clients show it.
+    /// Estimates the remaining bytes, including the digest. Uses the store's size until the stream has its own
+    /// estimate. The result never grows, because clients show it as progress.
     private func remainingBytes(_ stream: SnapshotStream, after bytes: Int) -> UInt64 {
         leftBytes = min(stream.remainingBytes ?? UInt64(estimatedBytes), leftBytes - min(leftBytes, UInt64(bytes)))
         return UInt64(SnapshotFormat.digestBytes) + leftBytes

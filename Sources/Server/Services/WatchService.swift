@@ -46,13 +46,13 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
         if !isWritable { call.pauseReceiving() }
     }
 
-    /// Why the call's user may not have the watch that a request asks for; nil when nothing speaks against it. As in etcd, a
-    /// watch goes on when its user loses the permission.
+    /// Returns the reason why the call's user may not create the requested watch; nil if the watch is allowed. As in
+    /// etcd, a watch goes on when its user loses the permission.
     private func denial(of request: WatchRequestView) -> String? {
         guard authorization.isEnabled, case .create(let request) = request, request.startRevision >= 0 else {
             return nil
         }
-        // No key stands for the smallest one.
+        // An empty key means the smallest key.
         let key = request.key.isEmpty ? Bytes([0]) : Bytes(copying: request.key)
         do throws(RequestError) {
             _ = try key.withUnsafeBytes { (key) throws(RequestError) in
@@ -61,7 +61,7 @@ private final class WatchCall: RPCStreamHandler, WatchStreamSink {
             return nil
         } catch {
             let status = RPCStatus(error)
-            // etcd sends the words with which Go prints the error.
+            // etcd sends the error in the format in which Go prints it.
             let code =
                 switch status.code {
                 case .unauthenticated: "Unauthenticated"

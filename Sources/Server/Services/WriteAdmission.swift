@@ -30,7 +30,7 @@ final class WriteAdmission {
     }
 
     /// Returns whether a request that grows the store by `growth` bytes may go into the log. If not, its call is
-    /// refused, now or when the alarm NOSPACE is active.
+    /// refused, either at once or after the alarm NOSPACE has been raised.
     func admits(_ call: RPCCall, growth: Int) -> Bool {
         let liveBytes = status.applied.liveBytes.load(ordering: .relaxed)
         let isFull = status.applied.noSpaceAlarm.load(ordering: .relaxed) || status.disks.isFull

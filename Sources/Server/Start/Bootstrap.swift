@@ -14,12 +14,13 @@ import Wire
 /// Finds the options for opening a member. The identities come from the flags, or from the members of a running
 /// cluster.
 enum Bootstrap {
-    /// The limit for one member's answer with the list of members.
+    /// The timeout for fetching the member list from one member.
     private static let fetchTimeout = TimeAmount.seconds(5)
-    /// The same limit at the first start of a new cluster, when the other members may not run yet.
+    /// The shorter timeout at the first start of a new cluster, when the other members may not run yet.
     private static let probeTimeout = TimeAmount.seconds(1)
 
-    /// - Parameter isEmpty: the data directory has no applied entry. Otherwise its content counts, and not the flags.
+    /// - Parameter isEmpty: true if the data directory has no applied entry. Otherwise the stored state overrides the
+    ///   flags.
     /// - Throws: `StartError`, `ConfigurationError`.
     static func options(
         _ configuration: ServerConfiguration, isEmpty: Bool, tls: PeerTLS?, group: any EventLoopGroup, logger: Logger
@@ -68,8 +69,8 @@ enum Bootstrap {
         let isAlone = cluster.names.count == 1
         let members = cluster.names.map { name in
             let urls = (cluster.urls(of: name) ?? []).map(\.description)
-            // Each founder knows only its own client URLs, but all must found the same state. The URLs are published
-            // through the log later. The same holds for the names of founders from DNS.
+            // Each founder knows only its own client URLs, but all founders must create the same initial state. The
+            // URLs are published through the log later. The same holds for the names of founders from DNS.
             return ClusterMember(
                 id: ClusterIdentity.memberID(
                     peerURLs: urls, token: configuration.initialClusterToken, sha1: Digest.sha1),
@@ -112,19 +113,19 @@ enum Bootstrap {
             founding: .joining(clusterID: fetched.clusterID, members: members))
     }
 
-    /// The member with these peer URLs. If no text is equal, looks up the host names, which blocks.
+    /// Finds the member with these peer URLs. If no URLs match literally, resolves the host names, which blocks.
     private static func member(at urls: [ServerURL], among members: [ClusterMember]) -> ClusterMember? {
         let known = members.map { member in (member, member.peerURLs.compactMap { try? ServerURL($0) }) }
         if let same = known.first(where: { Set($0.1) == Set(urls) }) { return same.0 }
         return known.first { ServerURL.areEqual($0.1, urls, timeout: fetchTimeout) }?.0
     }
 
-    /// Throws if the cluster runs already: a member that has served has lost its data and its votes, and a member that
-    /// was added must join instead of founding a cluster. Source: docs/etcd-behaviour.md, section 9.
+    /// Throws if this member must not found a cluster because the cluster already runs. Either the member has served
+    /// before and lost its data and votes, or it was added and must join. Source: docs/etcd-behaviour.md, section 9.
     private static func checkNotBootstrapped(
         _ options: MemberOptions, _ others: [ServerURL], _ tls: PeerTLS?, _ loops: any EventLoopGroup
     ) async throws {
-        // Asks all members, because one that lost its data too does not know the past.
+        // Asks all members, because some of them may have lost their data too.
         let answers = await withTaskGroup(of: FetchedMembers?.self) { group in
             for url in others {
                 group.addTask {
@@ -143,7 +144,8 @@ enum Bootstrap {
         }
     }
 
-    /// Throws if a running cluster has added this member. With a cluster of its own it would wait for ever.
+    /// Throws if a running cluster has added this member. If the member founded its own cluster, it would wait for
+    /// ever.
     private static func refuseAdded(_ options: MemberOptions, to members: [ClusterMember]) async throws {
         let own = options.founding.members.first { $0.id == options.memberID }?.peerURLs ?? []
         let urls = own.compactMap { try? ServerURL($0) }

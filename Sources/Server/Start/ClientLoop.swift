@@ -51,8 +51,8 @@ final class ClientLoop {
     private let watchRest: TimeAmount
 
     /// - Parameters:
-    ///   - inbox: this loop's among `inboxes`.
-    ///   - identities: of this loop's requests.
+    ///   - inbox: this loop's inbox in `inboxes`.
+    ///   - identities: the source of this loop's request IDs.
     init(
         inbox: LoopInbox, identities: RequestIdentities, random: PRNG, configuration: ServerConfiguration,
         tokens: TokenKind, stateMachine: StateMachine, inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus,
@@ -167,7 +167,7 @@ final class ClientLoop {
         if content.revision > 0 { watches.receive(revision: content.revision) }
     }
 
-    /// Returns the time for which the loop needs no tick unless new work comes.
+    /// Runs the timers. Returns the time for which the loop needs no tick unless new work comes.
     func tick() -> TimeAmount {
         requests.tick()
         leaderWaiters.release()

@@ -1,7 +1,7 @@
 import RaftCore
 
 extension RaftError {
-    /// Why this member stops, and what its operator can do.
+    /// Returns a message that says why this member stops and what its operator can do.
     func stopReason(dataDirectory: String) -> String {
         if case .lostDurableEntries = self {
             return

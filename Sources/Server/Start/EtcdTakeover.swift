@@ -8,7 +8,7 @@ import Primitives
 import StateMachine
 import Transport
 
-/// The start on a data directory of etcd.
+/// Converts a data directory of etcd when the server starts on it.
 enum EtcdTakeover {
     private static let lockPoll = Duration.milliseconds(100)
     private static let progressNanoseconds: UInt64 = 2_000_000_000
@@ -60,7 +60,7 @@ enum EtcdTakeover {
         return text
     }
 
-    /// Returns false while etcd runs.
+    /// Converts the directory. Returns false, without a change, while etcd still runs on it.
     private static func convert(_ configuration: ServerConfiguration, _ logger: Logger) throws -> Bool {
         let clock = SystemClock()
         let start = clock.now()
@@ -103,7 +103,8 @@ enum EtcdTakeover {
             })
     }
 
-    /// etcd has another default for `--data-dir`. With etcd's flags, the member would start empty beside the data.
+    /// Throws if `--data-dir` is not given and only etcd's default directory has data. Martlet's default differs, so
+    /// the member would start empty and ignore that data.
     private static func refuseDefaultOfEtcd(_ configuration: ServerConfiguration) throws {
         let (files, other) = (SystemFileSystem(), configuration.name + ".etcd")
         guard configuration.dataDirectory.isEmpty, try files.isDirectory(other),

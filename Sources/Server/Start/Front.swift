@@ -89,7 +89,7 @@ struct Front {
             group: group, configuration: transportConfiguration(configuration, rejections, logger),
             dispatcher: { eventLoop in loops[ObjectIdentifier(eventLoop)]!.value.dispatcher },
             responder: { eventLoop, listener in
-                // With addresses of its own, plain HTTP is not served on those for gRPC.
+                // If `--listen-client-http-urls` is given, the gRPC addresses do not serve plain HTTP.
                 if listener == ListenerName.client, !configuration.listenClientHTTPURLs.isEmpty { return nil }
                 let loop = loops[ObjectIdentifier(eventLoop)]!.value
                 let endpoints: any HTTPResponder =
@@ -231,7 +231,7 @@ struct Front {
         transport.onSlowCall = { slowCalls.note($0) }
         transport.measuresHandling = configuration.metricsLevel == .extensive
         transport.limits.receivedMessageBytesMax = configuration.maxRequestBytes + (512 << 10)
-        // In JSON a message is longer by a third, for base64, and by the names of its fields.
+        // A message is larger in JSON: base64 adds a third, and the field names add more.
         transport.limits.httpBodyBytesMax = transport.limits.receivedMessageBytesMax / 3 * 4 + (64 << 10)
         // Leaves room for one message of the largest size on every connection.
         transport.limits.inboundBufferedBytesMax += transport.limits.httpBodyBytesMax

@@ -2,7 +2,7 @@
 //
 // Start: lock the directory, open the parts, start the owners' threads and the network to the peers, listen; serve
 // health and metrics at once, and clients when the member has joined its cluster (`Publication`). Stop: refuse new
-// calls, let calls finish, hand leadership over, stop the owners from the front to the back, persist, close.
+// calls, let calls finish, hand leadership over, stop the owners in the order of the write path, persist, close.
 //
 // A member that was added to a cluster has no store at first. It restarts when it has received a snapshot.
 
@@ -26,7 +26,7 @@ import Wire
 package final class MartletServer: Sendable {
     /// The time that calls get to finish when the server stops.
     private static let gracePeriod = TimeAmount.seconds(5)
-    /// The same for a restart with a snapshot. It is shorter, because the clients can use another member.
+    /// The grace period for a restart with a snapshot. It is shorter, because the clients can use another member.
     private static let restartGracePeriod = TimeAmount.milliseconds(500)
     /// The interval in which a stopping leader checks whether another member leads.
     private static let handOverPollMilliseconds: UInt64 = 10
@@ -193,7 +193,7 @@ package final class MartletServer: Sendable {
         return (core, directory.backend, options)
     }
 
-    /// Ends the users of the event loops, which end next.
+    /// Stops the peer network and the owners' threads. They use the event loops, so they must stop before the loops do.
     private static func end(_ inboxes: Inboxes, _ peers: PeerNetwork, _ threads: OwnerThreads) async {
         inboxes.isStopping.store(true, ordering: .releasing)
         await peers.stop()

@@ -23,7 +23,7 @@ final class PeerSide: PeerDelegate {
     private let stateMachine: StateMachine
     private let backend: any Backend
     private let raft: RaftStatus
-    /// This process's nonce, which true leaders echo.
+    /// This process's nonce. A leader proves that it is genuine by echoing the nonce.
     private let nonce: UInt64
     private let inboxes: Inboxes
     private let founders: [ClusterMember]
@@ -41,9 +41,9 @@ final class PeerSide: PeerDelegate {
     private let hasSnapshot = Atomic<Bool>(false)
 
     /// - Parameters:
-    ///   - options: the founders among them are the members that a joining member knows until it has its snapshot.
+    ///   - options: provides the founders, the only members that a joining member knows before its snapshot.
     ///   - committed: the last entry known to be committed when the member was opened.
-    ///   - endLife: called when this life of the member is over.
+    ///   - endLife: called when the member must stop or restart.
     init(
         configuration: ServerConfiguration, stateMachine: StateMachine, backend: any Backend, raft: RaftStatus,
         inboxes: Inboxes, consistency: ConsistencyCheck, options: MemberOptions, committed: EntryID,
@@ -83,7 +83,7 @@ final class PeerSide: PeerDelegate {
         } catch { throw StartError("\(error)") }
     }
 
-    /// Tells the network the members, and ends this life of the member when it was removed. Until a joining member has
+    /// Passes the current members to the network, and stops this member if it was removed. Until a joining member has
     /// its snapshot, it knows the founders only.
     func publishMembers(to network: PeerNetwork) {
         let state = stateMachine.published.withLock { $0 }
@@ -92,7 +92,7 @@ final class PeerSide: PeerDelegate {
         if state.removed.contains(identity.memberID) { endLife(.removed) }
     }
 
-    /// TLS between members as the flags want it, with its files checked.
+    /// Builds the peer TLS settings from the flags, and checks their files.
     ///
     /// - Throws: `StartError`.
     static func security(_ configuration: ServerConfiguration, logger: Logger) throws(StartError) -> PeerTLS {
@@ -113,7 +113,8 @@ final class PeerSide: PeerDelegate {
         tls.clientCertificateFile = flags.clientCertificateFile.nonEmpty
         tls.clientKeyFile = flags.clientKeyFile.nonEmpty
         tls.trustedCAFile = flags.trustedCAFile.nonEmpty
-        // A forged SRV record can name any host with a public certificate. Like etcd, demands one for the domain.
+        // A forged SRV record can name any host with a public certificate. Like etcd, requires a certificate for the
+        // discovery domain.
         if tls.trustedCAFile == nil { tls.serverName = configuration.discovery.domain.nonEmpty }
         tls.requiresClientCertificate = flags.clientCertificateAuth
         tls.allowedCommonNames = flags.allowedCommonNames

@@ -3,7 +3,7 @@ import Logging
 
 /// Ends the process, handles its signals, and notifies the service manager.
 package enum ProcessControl {
-    /// The time that the process waits at its end until its last output is read.
+    /// The longest time that an exiting process waits for its last output to be written.
     package static let outputMillisecondsMax = 1000
 
     /// Ends the process with a reason. The reason is the last record of the log, or plain text on a terminal. A blocked
@@ -59,7 +59,7 @@ package enum ProcessControl {
         signal(received, SIG_DFL)
         var set = stopSignals()
         pthread_sigmask(SIG_UNBLOCK, &set, nil)
-        // The signal goes to this thread. The main thread would take a signal to the process.
+        // Sends the signal to this thread. A signal to the whole process would be consumed by the main thread.
         raise(received)
         _exit(128 + received)
     }

@@ -5,9 +5,9 @@ import Primitives
 import Transport
 import TransportSecurity
 
-/// The whole life of `martlet gateway`: a TCP proxy without state in front of the members.
+/// The entry point of `martlet gateway`, a stateless TCP proxy in front of the members.
 enum ProxyMain {
-    /// Runs until SIGTERM or SIGINT. On the main thread, before any other exists.
+    /// Runs until SIGTERM or SIGINT. Call it on the main thread, before any other thread starts.
     static func run(_ configuration: ServerConfiguration) -> Never {
         DescriptorLimit.raise()
         let queue: LogQueue

@@ -7,9 +7,9 @@ import Primitives
 import Synchronization
 import Transport
 
-/// The whole life of a server process.
+/// The entry point of the server process.
 package enum ServerMain {
-    /// Runs until SIGTERM or SIGINT; never returns. On the main thread, before any other exists.
+    /// Runs until SIGTERM or SIGINT. Call it on the main thread, before any other thread starts.
     package static func run(arguments: [String], environment: [String: String]) -> Never {
         let configuration = settings(arguments, environment)
         if configuration.isDryRun { describeConversion(configuration) }
@@ -42,7 +42,8 @@ package enum ServerMain {
         }
     }
 
-    /// Reads flags, environment and file. Ends the process if they are wrong, or ask for anything but a member.
+    /// Reads flags, environment and file. Ends the process if they are invalid, or after a command that runs no member,
+    /// such as `--help`.
     private static func settings(_ arguments: [String], _ environment: [String: String]) -> ServerConfiguration {
         do throws(ConfigurationError) {
             switch try ServerCommand(

@@ -30,7 +30,7 @@ struct StoreDirectory {
     }
 
     /// Locks the data directory, and waits while another process holds the lock. So a new process can start while the
-    /// old one still ends. etcd does the same.
+    /// old one is still shutting down. etcd does the same.
     static func waitForLock(
         _ configuration: ServerConfiguration, logger: Logger
     ) async throws(StartError) -> any FileLock {
@@ -90,7 +90,7 @@ struct StoreDirectory {
     }
 
     /// Warns if other users can open the directory. Its permissions are not changed, because an operator or a volume's
-    /// group may need them. A new directory is closed to other users.
+    /// group may need them. A new directory is accessible only to its owner.
     private static func notes(on directory: String) -> [String] {
         var about = stat()
         guard stat(directory, &about) == 0, about.st_mode & 0o077 != 0 else { return [] }

@@ -2,7 +2,7 @@ import Logging
 import Primitives
 import RaftCore
 
-/// Logs changes of this member's role and of the leader, in the words that alerts search for in etcd's log.
+/// Logs changes of this member's role and of the leader, with etcd's messages, because alerts search for them.
 ///
 /// Owner: the replica thread.
 struct LeadershipLog {

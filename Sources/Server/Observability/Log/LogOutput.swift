@@ -19,7 +19,7 @@ struct DescriptorOutput: LogOutput {
 
     let descriptor: Int32
 
-    /// Opens a file for appending. A new file is closed to other users.
+    /// Opens a file for appending. A new file is accessible only to its owner.
     static func appending(to path: String) throws(IOError) -> DescriptorOutput {
         let descriptor = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw IOError(.open, path, errno: errno) }
@@ -52,7 +52,7 @@ struct JournalOutput: LogOutput {
         for record in records where !UnixDatagram.send(datagram(record), to: socketPath) { fallback?.write([record]) }
     }
 
-    /// The message has the form with a length, which allows newlines in it.
+    /// Encodes a record. The message uses the length-prefixed form, so it may contain newlines.
     private func datagram(_ record: LogRecord) -> [UInt8] {
         var bytes = Array("PRIORITY=\(priority(record.level))\nSYSLOG_IDENTIFIER=\(identifier)\nMESSAGE\n".utf8)
         withUnsafeBytes(of: UInt64(record.text.utf8.count - 1).littleEndian) { bytes += $0 }

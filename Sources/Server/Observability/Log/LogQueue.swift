@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// Any thread may `push`; one background thread writes.
 package final class LogQueue: Sendable {
-    /// Lines held while the sink is slow; further ones are dropped and counted.
+    /// The capacity of the queue. Further lines are dropped and counted.
     package static let linesMax = 4096
 
     private struct State {
@@ -85,7 +85,7 @@ package final class LogQueue: Sendable {
     /// end of the process. Called once, and not on the writer's thread.
     ///
     /// - Parameter last: a line that is written after the others, also when the queue is full.
-    /// - Returns: false when there is no writer, or none any more: `last` is not written.
+    /// - Returns: false if the writer never existed or is already closed. `last` is not written in that case.
     @discardableResult
     func closeAndWait(with last: LogRecord? = nil, milliseconds: Int) -> Bool {
         guard !outputs.isEmpty, close(with: last) else { return false }

@@ -11,7 +11,7 @@ import TransportSecurity
 final class RejectionLog: Sendable {
     private struct State {
         var throttle = LogThrottle()
-        /// The streams and bytes that were ended since the last line about memory, and the time of the next line.
+        /// The streams that were ended since the last log line about memory, and the bytes that they held.
         var ended = (count: 0, bytes: 0)
         var nextRelief = NIODeadline.uptimeNanoseconds(0)
     }

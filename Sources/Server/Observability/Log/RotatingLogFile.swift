@@ -2,9 +2,10 @@ import Glibc
 import IOInterfaces
 import Logging
 
-/// A log file that becomes a backup before it exceeds its size. No line is split between two files.
+/// A log file that is rotated before it exceeds its size limit. No line is split between two files.
 ///
-/// Owner: the thread that writes the log. Another thread compresses and removes backups, so that the log goes on.
+/// Owner: the thread that writes the log. Another thread compresses and removes backups, so that logging is not
+/// delayed.
 final class RotatingLogFile: LogOutput {
     private let path: String
     private let bytesMax: Int
@@ -41,7 +42,7 @@ final class RotatingLogFile: LogOutput {
         }
     }
 
-    /// After a failure the lines go on into the open file.
+    /// Renames the file to a backup and opens a new file. If that fails, logging continues in the old file.
     private func rotate() {
         bytes = 0
         tidying.take()?.join()

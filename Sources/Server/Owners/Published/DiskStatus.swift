@@ -1,7 +1,7 @@
 package import Synchronization
 
-/// The state of the disks, for the other threads. The log's owner writes the first two values, the backend thread the
-/// others.
+/// The state of the disks, for the other threads. The log's owner writes the first two values, and the backend thread
+/// writes the others.
 package final class DiskStatus: Sendable {
     /// The start of the log's pending disk operation, in the clock's nanoseconds; 0 while none is pending.
     package let logBusySince = Atomic<UInt64>(0)

@@ -2,12 +2,12 @@ import MemberCore
 package import Primitives
 package import Synchronization
 
-/// Numbers of the replica thread for other threads. Only the replica thread writes them.
+/// The Raft state that other threads may read. Only the replica thread writes it.
 package final class RaftStatus: Sendable {
     package let term = Atomic<UInt64>(0)
     package let commitIndex = Atomic<UInt64>(0)
     package let lastIndex = Atomic<UInt64>(0)
-    /// The leader's identity; 0 while there is none.
+    /// The leader's member ID; 0 while there is none.
     package let leader = Atomic<UInt64>(0)
     /// The time at which the leader was lost, in the clock's nanoseconds; 0 while there is a leader.
     package let leaderlessSince = Atomic<UInt64>(0)

@@ -1,7 +1,7 @@
 package import MemberCore
 package import Synchronization
 
-/// Writes of clients that found no room. The event loops write the values.
+/// Figures about client writes that found no room in the log or the store. The event loops update them.
 package final class WriteStatus: Sendable {
     /// Bytes of the writes that wait for room in the log.
     package let waitingBytes = ProposalBacklog.WaitingBytes()

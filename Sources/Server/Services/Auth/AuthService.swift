@@ -164,7 +164,8 @@ final class AuthService {
         }
     }
 
-    /// Answers from a state that holds everything acknowledged before.
+    /// Answers linearizably: runs `body` once this member has applied all changes that were acknowledged before the
+    /// call.
     private func answer(_ call: RPCCall, _ body: @escaping (Caller) throws(RequestError) -> Bytes) {
         requests.linearize { [authorization] error in
             do throws(RequestError) {

@@ -10,7 +10,7 @@ import Wire
 
 /// Identifies the users of one event loop's calls, and checks their permissions.
 ///
-/// Without authentication a call costs one look at `isEnabled`. Writes are checked when they are applied
+/// Without authentication a call costs one check of `isEnabled`. Writes are checked when they are applied
 /// (`StateMachine.authorize`). Owner: the event loop.
 final class Authorization {
     /// Proof that a read was allowed, to be confirmed when its revision is known.

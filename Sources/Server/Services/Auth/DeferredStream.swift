@@ -14,7 +14,7 @@ final class DeferredStream: RPCStreamHandler {
     private var messages: [Bytes] = []
     private var isHalfClosed = false
 
-    /// - Parameter open: begins the stream; nil when it has refused the call.
+    /// - Parameter open: starts the stream's handler, or refuses the call and returns nil.
     init(_ call: RPCCall, open: @escaping () -> (any RPCStreamHandler)?) {
         self.call = call
         self.open = open

@@ -2,13 +2,14 @@ import Auth
 import Primitives
 import TransportSecurity
 
-/// Makes and reads tokens of kind `jwt`. They hold a user's name, the auth revision, and the time at which they run out.
-/// Source: RFC 7519; the claims are etcd's.
+/// Makes and reads tokens of kind `jwt`. They hold a user's name, the auth revision, and an expiry time. Source: RFC
+/// 7519; the claims are etcd's.
 final class JSONWebTokens: Sendable {
     private let key: SignatureKey
     private let timeToLiveSeconds: Int64
 
-    /// - Parameter options: `sign-method`, `priv-key`, `pub-key` and `ttl`. With a public key alone, tokens are only read.
+    /// - Parameter options: `sign-method`, `priv-key`, `pub-key` and `ttl`. With a public key alone, tokens can be
+    ///   verified but not issued.
     init(_ options: [String: String]) throws(ConfigurationError) {
         guard let algorithm = SignatureKey.Algorithm(rawValue: options["sign-method"] ?? "") else {
             throw ConfigurationError(
@@ -26,7 +27,7 @@ final class JSONWebTokens: Sendable {
         } catch { throw ConfigurationError("--auth-token: \(error.message)") }
     }
 
-    /// A token for a user who has authenticated; nil with a public key alone.
+    /// Returns a token for an authenticated user, or nil if only a public key is configured.
     ///
     /// - Parameter now: seconds since 1970.
     func make(_ caller: Caller, now: Int64) -> Bytes? {
@@ -88,7 +89,7 @@ struct KnownJWTs {
     private typealias Claims = (caller: Caller, expiry: Int64)
 
     private var callers: [Bytes: Claims] = [:]
-    /// Calls arrive in runs with one token, and comparing its hundreds of bytes is cheaper than hashing them.
+    /// The most recent token. Consecutive calls often share a token, and comparing it is cheaper than hashing it.
     private var last: (token: Bytes, claims: Claims)?
 
     mutating func caller(of token: UnsafeRawBufferPointer, _ tokens: JSONWebTokens) -> Caller? {
@@ -109,7 +110,8 @@ struct KnownJWTs {
         return read
     }
 
-    /// Reads all bytes, so that the time does not tell where two tokens differ. `CRYPTO_memcmp` is not vectorised.
+    /// Compares in constant time, so that timing does not reveal where two tokens differ. `CRYPTO_memcmp` would be
+    /// slower, because it is not vectorised.
     private func isSameSecret(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
         guard a.count == b.count else { return false }
         var difference: UInt8 = 0

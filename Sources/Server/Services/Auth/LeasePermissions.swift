@@ -19,7 +19,7 @@ struct LeasePermissions {
         }
     }
 
-    /// Ends a call with the leader's answer, if its user may see that.
+    /// Ends a call with the leader's answer, if the call's user may see the answer.
     ///
     /// - Parameter check: throws if the user may not see the answer. Runs after a linearizable read.
     func end(
@@ -48,7 +48,7 @@ struct LeasePermissions {
     /// Checks the keys of all leases in a `LeaseLeasesResponse`.
     func checkLeases(_ call: RPCCall, _ answer: UnsafeRawBufferPointer) throws(RequestError) {
         try forEach(2, in: answer) { (lease) throws(RequestError) in
-            // A `LeaseStatus` has the ID where a `LeaseRevokeRequest` has it.
+            // `LeaseStatus` and `LeaseRevokeRequest` have the ID in the same field, so one decoder reads both.
             guard let id = (try? LeaseRevokeRequest(decoding: lease))?.id else { throw .malformed }
             for key in lessor.keys(of: LeaseID(id)) {
                 try key.withUnsafeBytes { (key) throws(RequestError) in _ = try authorization.permitRead(call, key: key)

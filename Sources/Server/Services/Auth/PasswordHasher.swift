@@ -7,10 +7,10 @@ struct PasswordHasher: Sendable {
     /// bcrypt ignores the bytes of a password beyond this length.
     static let passwordBytesMax = 72
 
-    /// `--bcrypt-cost`: the work doubles with each step.
+    /// `--bcrypt-cost`. Each increment doubles the time for a hash.
     let cost: Int
 
-    /// The hash of a password of at most `passwordBytesMax` bytes. Nil for one with a zero byte.
+    /// Hashes a password of at most `passwordBytesMax` bytes. Returns nil if the password contains a zero byte.
     func hash(_ password: Bytes) -> Bytes? {
         var random = SystemRandomNumberGenerator()
         let salt = (0..<16).map { _ in UInt8.random(in: 0...255, using: &random) }

@@ -3,18 +3,19 @@ import Primitives
 import Transport
 import Wire
 
-/// A client's key in a line of keys under one prefix. The oldest key holds the lock, or leads: the others wait for it.
+/// A client's key in the queue for a lock or an election. All keys of a queue share a prefix. The oldest key holds the
+/// lock or leads, and the others wait.
 ///
 /// Each key watches only the key before it. Source: etcd's client/v3/concurrency. Owner: the event loop.
 final class Contender {
     /// The result of `enter`.
     struct Entry {
         let header: ResponseHeader
-        /// The value of the key, which existed already with this lease; nil for a new key.
+        /// The key's value if the key already existed with this lease; nil for a new key.
         let existingValue: Bytes?
     }
 
-    /// The identities of the two watches.
+    /// The IDs of the two watches.
     private static let olderWatch: Int64 = 1
     private static let ownWatch: Int64 = 2
 
@@ -23,7 +24,7 @@ final class Contender {
     private(set) var createRevision: Int64 = 0
     private let prefix: KeyPrefix
     private let client: ServiceClient
-    /// The error when the key is gone before its turn has come.
+    /// The error to report if the key is deleted before it becomes the oldest.
     private let lost: RPCStatus
     private var isNew = false
     private var isWithdrawn = false
@@ -40,7 +41,7 @@ final class Contender {
         self.client = client
     }
 
-    /// Creates the key, at the end of the line, unless it is there.
+    /// Joins the end of the queue by creating the key, unless the key exists.
     func enter(value: Bytes, then action: @escaping (Result<Entry, RPCStatus>) -> Void) {
         key.withUnsafeBytes { key in
             value.withUnsafeBytes { value in
@@ -77,7 +78,7 @@ final class Contender {
         findOlder(atEntry: true)
     }
 
-    /// Leaves the line. The key is deleted if this contender has created it.
+    /// Leaves the queue. The key is deleted if this contender has created it.
     func withdraw() {
         guard !isWithdrawn else { return }
         isWithdrawn = true
@@ -147,7 +148,7 @@ final class Contender {
         }
     }
 
-    /// Watches the key before this one, and this one.
+    /// Watches the preceding key and this contender's own key for deletion.
     private func watch(_ older: UnsafeRawBufferPointer, from revision: Int64) {
         let requests = key.withUnsafeBytes { own in
             [(older, Self.olderWatch), (own, Self.ownWatch)].map { key, id in
@@ -191,7 +192,7 @@ final class Contender {
 /// The keys of one lock or election: all that begin with its name and a slash.
 struct KeyPrefix {
     let start: Bytes
-    /// The least key after them.
+    /// The exclusive end of the key range.
     let end: Bytes
 
     init(_ name: Bytes) {

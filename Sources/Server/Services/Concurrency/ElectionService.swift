@@ -3,7 +3,7 @@ import StateMachine
 import Transport
 import Wire
 
-/// `v3electionpb.Election`, made of the server's other services. Owner: the event loop.
+/// `v3electionpb.Election`, built on the server's other services. Owner: the event loop.
 struct ElectionService {
     private static let notLeader = RPCStatus(.unknown, "election: not leader")
     private static let noLeader = RPCStatus(.unknown, "election: no leader")
@@ -43,7 +43,7 @@ struct ElectionService {
         }
     }
 
-    /// Succeeds as well when the client does not lead any more.
+    /// Gives up the leadership. Also succeeds if the client no longer leads.
     func resign(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         guard let request = try? ProclaimRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
         guard let leader = request.leader else { return call.fail(Self.missingKey) }
@@ -78,7 +78,7 @@ extension ServiceClient {
 
     /// Finds the oldest key of an election.
     ///
-    /// - Parameter revision: one that this member has reached; 0 for the current one of the cluster.
+    /// - Parameter revision: a revision that this member has reached, or 0 for the cluster's current revision.
     func leader(
         _ prefix: KeyPrefix, at revision: Int64 = 0, then action: @escaping (Result<Leader, RPCStatus>) -> Void
     ) {

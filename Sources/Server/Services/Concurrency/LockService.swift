@@ -3,7 +3,7 @@ import StateMachine
 import Transport
 import Wire
 
-/// `v3lockpb.Lock`, made of the server's other services. Owner: the event loop.
+/// `v3lockpb.Lock`, built on the server's other services. Owner: the event loop.
 struct LockService {
     private static let expired = RPCStatus(.unknown, "mutex: session is expired")
 
@@ -34,8 +34,8 @@ struct LockService {
     }
 }
 
-/// One `Lock.Lock` or `Election.Campaign`: waits until the client's key is the oldest. When the client goes away, so does
-/// the key. Owner: the event loop.
+/// One `Lock.Lock` or `Election.Campaign`: waits until the client's key is the oldest. If the client disconnects, the
+/// key is withdrawn. Owner: the event loop.
 final class ContestCall: RPCStreamHandler {
     /// Encodes the response. `entry` is the header of the transaction that created the key. `confirmation` is the
     /// header of the read that found the key to be the oldest after a wait; nil without a wait.
@@ -49,8 +49,8 @@ final class ContestCall: RPCStreamHandler {
     private var contender: Contender?
 
     /// - Parameters:
-    ///   - value: of the client's key.
-    ///   - lost: the error when the key is gone before its turn has come.
+    ///   - value: the value of the client's key.
+    ///   - lost: the error to report if the key is deleted before it becomes the oldest.
     init(_ call: RPCCall, name: Bytes, value: Bytes, lost: RPCStatus, dispatcher: any RPCDispatcher) {
         self.call = call
         self.name = name

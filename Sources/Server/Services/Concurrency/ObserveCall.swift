@@ -4,10 +4,10 @@ import StateMachine
 import Transport
 import Wire
 
-/// One `Election.Observe` stream: the leader with its proclamation, each new proclamation, and each new leader.
+/// One `Election.Observe` stream. Sends the current leader and its value, then each new value and each new leader.
 ///
-/// The stream watches the leader's key. When that is deleted, the next leader is the oldest key at the revision of the
-/// deletion, so no leader is missed however short its time. Owner: the event loop.
+/// The stream watches the leader's key. When the key is deleted, the next leader is the oldest key at the revision of
+/// the deletion, so even a short-lived leader is reported. Owner: the event loop.
 final class ObserveCall: RPCStreamHandler {
     private let call: RPCCall
     private let client: ServiceClient
@@ -27,7 +27,7 @@ final class ObserveCall: RPCStreamHandler {
         findLeader(at: 0)
     }
 
-    /// - Parameter revision: 0 for the current one.
+    /// - Parameter revision: the revision to read at; 0 for the current revision.
     private func findLeader(at revision: Int64) {
         guard let prefix else { return }
         stop()

@@ -83,7 +83,7 @@ extension ServiceClient {
     /// Puts a value under a key, or deletes the key when the value is nil. Does nothing if the key is not the one that was
     /// created at `revision`.
     ///
-    /// - Parameter action: learns whether the key was changed.
+    /// - Parameter action: is told whether the key was changed.
     func change(
         _ key: Bytes, createdAt revision: Int64, to value: Bytes?, lease: Int64,
         then action: @escaping (Result<(isDone: Bool, header: ResponseHeader), RPCStatus>) -> Void

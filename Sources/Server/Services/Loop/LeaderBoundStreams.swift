@@ -22,7 +22,7 @@ final class LeaderBoundStreams {
 
     func add(_ call: RPCCall) {
         calls.append(call)
-        // The replica may be about to pause.
+        // Wakes the replica, which may be about to pause the timers that detect a lost leader.
         if inboxes.leaderBoundStreams.add(1, ordering: .relaxed).oldValue == 0 { inboxes.replica.wake() }
     }
 

@@ -28,7 +28,8 @@ final class LeaderWaiters {
 
     var needsTicks: Bool { !waiters.isEmpty }
 
-    /// Called when another member leads, and several times a second.
+    /// Completes the waiters whose member leads or whose deadline has passed. Called when the leader changes, and
+    /// several times a second.
     func release() {
         guard !waiters.isEmpty else { return }
         let leader = MemberID(raft.leader.load(ordering: .relaxed))

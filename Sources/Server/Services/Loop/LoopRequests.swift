@@ -42,7 +42,7 @@ final class LoopRequests {
     private var watchesBacklog = false
 
     /// - Parameters:
-    ///   - reader: of the rows in answers of transactions.
+    ///   - reader: reads the rows for answers of transactions.
     ///   - slowReads: counts reads that wait long for their index.
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
@@ -70,7 +70,7 @@ final class LoopRequests {
     /// The time that a request may wait for its answer.
     var timeout: TimeAmount { .nanoseconds(Int64(pending.limits.timeoutNanoseconds)) }
 
-    /// An identity that no other request or lease has.
+    /// Returns an ID that no other request or lease has.
     func makeID() -> UInt64 { pending.makeID() }
 
     // MARK: Requests
@@ -156,7 +156,7 @@ final class LoopRequests {
         path.endQuiescence()
     }
 
-    /// Ends a rest of the replica, so that its next tick comes in time.
+    /// Wakes an idle replica, so that its next tick is not late.
     func wakeReplica() { path.inboxes.replica.wake() }
 
     // MARK: Answers

@@ -5,7 +5,7 @@ final class LoopTicker {
     private let eventLoop: any EventLoop
     private let interval: TimeAmount
     private var hadWork = false
-    /// The timer that ends a rest; nil while ticks come at their usual interval.
+    /// The long timer of an idle loop; nil while ticks come at their usual interval.
     private var rest: Scheduled<Void>?
     private weak var loop: ClientLoop?
 
@@ -20,7 +20,7 @@ final class LoopTicker {
         schedule(loop, in: interval)
     }
 
-    /// Notes work that may need a timer. Ends a rest.
+    /// Notes work that may need a timer. An idle loop returns to the usual tick interval.
     func noteWork() {
         hadWork = true
         guard let timer = rest.take(), let loop else { return }

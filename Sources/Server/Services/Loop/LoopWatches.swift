@@ -49,8 +49,8 @@ final class LoopWatches {
 
     func closed(_ sink: some WatchStreamSink) { streams[ObjectIdentifier(sink)] = nil }
 
-    /// Lets a stream handle a request. The hub gets all revisions before it, because a progress answer must include
-    /// them. The hub gets them after it too, because a new watcher's first event may have been published meanwhile.
+    /// Lets a stream handle a request. Brings the hub up to date first, because a progress answer must include all
+    /// revisions. Does so again afterwards, because a new watcher's first event may have been published meanwhile.
     func handleRequest(_ handle: () -> WatchRequestOutcome) -> WatchRequestOutcome {
         ticker.noteWork()
         catchUp()
@@ -58,7 +58,8 @@ final class LoopWatches {
         return handle()
     }
 
-    /// The loop is not told of revisions that change no watched key (`RevisionNews`).
+    /// Gives the hub the store's current revision. The loop is not notified of revisions that change no watched key
+    /// (`RevisionNews`).
     private func catchUp() { hub.newRevisions(upTo: store.currentRevision) }
 
     var owesProgress: Bool { hub.owesProgress }

@@ -5,7 +5,7 @@ import Transport
 
 /// An answer whose rows are read while the client takes it.
 protocol PinnedAnswer: AnyObject {
-    /// True if the answer is still on its way.
+    /// True while the answer is being sent.
     var isLive: Bool { get }
     /// Ends the answer because the history that it reads is to be removed.
     func endCompacted()
@@ -27,21 +27,22 @@ final class PinnedAnswers {
         let answer: any PinnedAnswer
         let revision: Int64
         let length: Int
-        /// When the answer is ended; nil before a compaction has passed its revision.
+        /// The time at which the answer is aborted; nil until a compaction passes its revision.
         var deadline: NIODeadline?
     }
 
-    /// The time that every client has.
+    /// The base time that a client gets to read the rest of its answer.
     static let time = TimeAmount.minutes(2)
-    /// A client has one second more for this number of bytes of the answer.
+    /// The slowest rate that a client may read at. The answer's size divided by this rate is added to `time`.
     static let bytesPerSecondMin = 1 << 20
 
     private var entries: [Entry] = []
 
-    /// Looks after an answer until it has ended.
+    /// Tracks an answer until it has ended.
     ///
     /// - Parameters:
-    ///   - revision: the revision at which the rows are read. 0 when it is not known: every compaction counts then.
+    ///   - revision: the revision at which the rows are read. If it is unknown, pass 0, and any compaction starts the
+    ///     time limit.
     ///   - length: bytes of the whole answer.
     func add(_ answer: any PinnedAnswer, revision: Int64, length: Int) {
         entries.append(Entry(answer: answer, revision: revision, length: length))
