@@ -13,5 +13,5 @@
 // - The application learns exactly once how a call ended, unless it has ended the call itself.
 // - The object of a call is reused only when nothing else refers to it, so a late answer cannot reach another call.
 //
-// Folders: HTTP2/ has the session and its limits, without I/O; GRPC/ calls, framing and statuses; HTTP1/ plain HTTP;
-// Server/ and Client/ the two ends; Addressing/ URLs, names and outgoing connections.
+// Folders: HTTP2/ has the session and its limits, without I/O. GRPC/ has calls, framing and statuses. HTTP1/ has plain
+// HTTP. Server/ and Client/ are the two ends. Addressing/ has URLs, names and outgoing connections.

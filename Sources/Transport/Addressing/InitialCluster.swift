@@ -36,7 +36,7 @@ package struct InitialCluster: Sendable, CustomStringConvertible {
     /// The peer URLs of all members except `name`.
     package func urls(except name: String) -> [ServerURL] { members.filter { $0.name != name }.flatMap(\.urls) }
 
-    /// The form in which etcd prints it: sorted by name.
+    /// The list as etcd prints it, sorted by name.
     package var description: String {
         members.sorted { $0.name < $1.name }
             .flatMap { name, urls in urls.map(\.description).sorted().map { "\(name)=\($0)" } }.joined(separator: ",")

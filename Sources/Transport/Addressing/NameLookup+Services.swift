@@ -6,7 +6,7 @@ package struct ServiceRecord: Sendable, Equatable {
     package let url: ServerURL
     /// Servers with a lower number are preferred.
     package let priority: Int
-    /// The server's share among those with the same priority.
+    /// The server's share of the connections among servers with the same priority.
     package let weight: Int
 
     package init(url: ServerURL, priority: Int = 0, weight: Int = 0) {
@@ -23,14 +23,14 @@ extension NameLookup {
         case clients = "etcd-client"
     }
 
-    /// Numbers of RFC 1035 and RFC 2782.
+    /// Constants from RFC 1035 and RFC 2782.
     private static let internetClass: Int32 = 1
     private static let serviceType: Int32 = 33
     private static let headerBytes = 12
     private static let messageBytesMax = 65_535
 
-    /// The servers of `_SERVICE-ssl-NAME._tcp.DOMAIN` with https, then those of `_SERVICE-NAME._tcp.DOMAIN` with http,
-    /// each by priority. Throws if there is none. Blocks.
+    /// Returns the servers of `_SERVICE-ssl-NAME._tcp.DOMAIN` with https, then those of `_SERVICE-NAME._tcp.DOMAIN`
+    /// with http, each group sorted by priority. Throws if there is none. Blocks.
     ///
     /// - Parameter name: tells clusters of one domain apart; may be empty.
     package static func servers(of service: Service, name: String, domain: String) throws(Failure) -> [ServiceRecord] {
@@ -77,7 +77,7 @@ extension NameLookup {
             guard type == serviceType else { continue }
             let (priority, weight, port) = (try data.number(), try data.number(), try data.number())
             let host = try data.name()
-            // The root as the target says that the domain does not offer the service.
+            // The target "." means that the domain does not offer the service.
             if host.isEmpty { continue }
             guard let url = try? ServerURL("\(scheme)://\(host):\(port)") else {
                 throw Failure(description: "invalid target \"\(host)\"")

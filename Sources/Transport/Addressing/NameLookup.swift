@@ -59,9 +59,9 @@ package enum NameLookup {
         }.get()
     }
 
-    /// Returns whether one of `names`, which come from a certificate, belongs to `address`: the name is that of the
-    /// address, or it resolves to the address. A name that begins with `*.` is compared only with the address's own
-    /// name. Blocks.
+    /// Returns whether one of `names`, which come from a certificate, belongs to `address`: the reverse lookup of the
+    /// address gives the name, or the name resolves to the address. A name that begins with `*.` is compared only with
+    /// the result of the reverse lookup. Blocks.
     package static func resolves(_ names: [String], to address: String) -> Bool {
         let wildcards = names.filter { $0.hasPrefix("*.") }.map { $0.dropFirst() }
         let plain = names.filter { !$0.hasPrefix("*.") }

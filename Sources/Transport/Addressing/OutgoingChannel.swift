@@ -25,7 +25,7 @@ package enum OutgoingChannel {
         switch address {
         case .unix(let path): addresses = [try SocketAddress(unixDomainSocketPath: path)]
         case .tcp(let host, let port):
-            // An empty host means every address. To connect, use this machine, as is usual.
+            // For a listener, an empty host means all addresses. For a connection, it means localhost.
             let host = host.isEmpty ? "localhost" : host
             addresses = try await NameLookup.addresses(of: host, port: port, timeout: timeout)
         }
@@ -79,7 +79,7 @@ package enum OutgoingChannel {
         }
     }
 
-    /// Passes addresses that were looked up before to NIO's implementation of RFC 8305.
+    /// A resolver that hands already resolved addresses to NIO's Happy Eyeballs connector (RFC 8305).
     private struct KnownAddresses: Resolver {
         let eventLoop: any EventLoop
         let addresses: [SocketAddress]

@@ -26,14 +26,14 @@ extension ServerURL {
         return "\(scheme):\(port)"
     }
 
-    /// An address that a URL leads to.
+    /// An address that a URL resolves to.
     private struct Place: Hashable {
         var isSecure: Bool
         var address: SocketAddress?
         var path: String?
     }
 
-    /// The addresses that the URL leads to. Empty if the name cannot be resolved in time.
+    /// The addresses that the URL resolves to. Empty if the name cannot be resolved in time.
     private func places(until deadline: NIODeadline) -> Set<Place> {
         guard case .tcp(let host, let port) = address else {
             return [Place(isSecure: isSecure, path: description)]

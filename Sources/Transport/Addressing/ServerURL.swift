@@ -67,7 +67,7 @@ package struct ServerURL: Sendable, Hashable, CustomStringConvertible {
         address = .tcp(host: try Self.normalized(host, in: text), port: Int(number))
     }
 
-    /// Parses an endpoint as users of clients write it. The scheme and the port, 2379, may be missing.
+    /// Parses an endpoint from a client's flags. The scheme and the port, 2379, may be missing.
     package init?(endpoint text: String, defaultScheme: Scheme = .http) {
         let whole = Self.scheme(of: text) == nil ? "\(defaultScheme)://\(text)" : text
         guard let url = try? ServerURL(whole, defaultPort: "2379"), url.host != "" else { return nil }

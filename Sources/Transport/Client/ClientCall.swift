@@ -54,7 +54,7 @@ package final class ClientCall: HTTP2Stream, @unchecked Sendable {
     var grpcStatus = -1
     var grpcMessage = ""
     var isGzip = false
-    /// The outcome of a call that has ended, while its last messages wait for `resumeReceiving`.
+    /// The status of an ended call. It is held back while the call's last messages wait for `resumeReceiving`.
     var heldOutcome: RPCStatus?
 
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop }

@@ -1,6 +1,6 @@
 import NIOCore
 
-// Handles responses: from their bytes to the completion or handler of a call.
+// Decodes responses and delivers them to the completion or handler of their call.
 extension ClientConnection {
     static func number(_ text: UnsafeRawBufferPointer) -> Int? {
         guard text.count >= 1, text.count <= 9 else { return nil }
@@ -82,7 +82,7 @@ extension ClientConnection {
         }
         let text = "stream terminated by RST_STREAM with error code: \(code.rawValue)"
         switch code {
-        // A GOAWAY ends the streams that it excludes with this code. Its text has the reason.
+        // Streams that a GOAWAY excludes end with this code. The GOAWAY's debug text has the reason.
         case .refusedStream: return goAwayDebug.isEmpty ? RPCStatus(.unavailable, text) : unavailable
         case .cancel: return RPCStatus(.cancelled, text)
         case .enhanceYourCalm: return RPCStatus(.resourceExhausted, text)

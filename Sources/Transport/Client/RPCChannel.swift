@@ -32,7 +32,7 @@ package final class RPCChannel: Sendable {
     package let closed: EventLoopFuture<Void>
     private let bound: NIOLoopBound<ClientConnection>
 
-    /// The error of `connect` if the server has told that it expects TLS.
+    /// The error that `connect` throws if the server's answer shows that it expects TLS.
     package static let serverWantsTLS = RPCStatus(
         .unavailable, "connection error: the server wants TLS (https://)")
 
@@ -113,7 +113,7 @@ package final class RPCChannel: Sendable {
             initializer: { [authority] channel in
                 let ready = channel.eventLoop.makePromise(of: NIOLoopBound<ClientConnection>.self)
                 attempts.withLockedValue { $0[ObjectIdentifier(channel)] = ready }
-                // Close the channel on the loop, which may have stopped before the task below continues.
+                // Close the channel here, on the loop. The loop may have stopped by the time the task below resumes.
                 ready.futureResult.whenFailure { _ in channel.close(promise: nil) }
                 let handler = ClientHandler(
                     configuration: configuration, security: security, authority: authority, ready: ready)

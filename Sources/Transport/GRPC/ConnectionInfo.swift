@@ -2,7 +2,7 @@ package import NIOCore
 
 /// The properties of a connection that are known before its first byte of HTTP.
 package struct ConnectionSecurity: Sendable {
-    /// The result of ALPN (`h2`, `http/1.1`); nil if there was none. The first bytes then decide about the protocol.
+    /// The result of ALPN (`h2`, `http/1.1`); nil if there was none. The first bytes then determine the protocol.
     package var applicationProtocol: String?
     /// The verified identity of the peer, in a type of the security layer; nil without a client certificate.
     package var peerIdentity: (any Sendable)?

@@ -5,23 +5,23 @@ package import Primitives
 /// The caller's side of a call that is made within the process, to the services of the caller's event loop. The service
 /// sees an ordinary `RPCCall`.
 ///
-/// The answer waits here until the caller takes it, and the service pauses while much of it waits. Owner: the event
+/// The answer is buffered here until the caller takes it. The service pauses while the buffer is full. Owner: the event
 /// loop.
 package final class LocalCall {
     /// A part of an answer.
     package enum Part {
-        /// Bytes of a message, and whether it ends with them.
+        /// A piece of a message. `isLast` is true for the message's final piece.
         case message(ByteBuffer, isLast: Bool)
         /// The call is over. Nothing follows.
         case end(RPCStatus)
     }
 
-    /// Waiting bytes of the answer at which `RPCCall.isWritable` becomes false.
+    /// `RPCCall.isWritable` becomes false when this many bytes of the answer are buffered.
     private static let highWaterBytes = 64 << 10
-    /// Waiting bytes below which the service is told that it may go on.
+    /// The service may continue when fewer bytes than this are buffered.
     private static let lowWaterBytes = 16 << 10
 
-    /// The client's connection, for services that want to know its user.
+    /// The client's connection, from which services can identify the user.
     let connection: ConnectionInfo?
     /// See `RPCCall.origin`.
     package var origin: ConnectionInfo?
@@ -35,18 +35,18 @@ package final class LocalCall {
     private var parts = Deque<Part>()
     private var waitingBytes = 0
     private var isFull = false
-    /// The caller has found nothing to take, and waits to be told.
+    /// True if the caller has found no part to take and waits for `answerReady`.
     private var isAwaited = true
     private var body: (any SlicedBody)?
     private var bodyBytesLeft = 0
     private var source: (any RPCMessageSource)?
 
-    /// Prepares a call; `begin` makes it.
+    /// Prepares a call; `begin` starts it.
     ///
     /// - Parameters:
     ///   - metadata: the request's headers, with names in lower case.
-    ///   - connection: of the client for whom the call is made.
-    ///   - answerReady: called when there is something to take again after `next()` returned nil, never from within a
+    ///   - connection: the connection of the client for whom the call is made.
+    ///   - answerReady: called when a part is available after `next()` returned nil. It is never called from within a
     ///     method of this object.
     package init(
         _ method: RPCMethod, to dispatcher: any RPCDispatcher, eventLoop: any EventLoop,
@@ -107,10 +107,10 @@ package final class LocalCall {
         }
     }
 
-    /// Tells the service that the server goes down.
+    /// Tells the service that the server is shutting down.
     package func shutDown() { call.handler?.shuttingDown() }
 
-    /// Ends the call. The service is told; the caller is not.
+    /// Cancels the call. Notifies the service, but not the caller.
     package func cancel() {
         answerReady = nil
         cancel(with: RPCStatus(.cancelled, "context canceled"))
@@ -162,7 +162,7 @@ package final class LocalCall {
         notify()
     }
 
-    /// The service has decided the outcome.
+    /// Ends the call with the service's status.
     func end(_ status: RPCStatus) {
         dropProducers()
         nextRequest = nil
@@ -178,7 +178,7 @@ package final class LocalCall {
         notify()
     }
 
-    /// Tells the caller, soon, that there is something to take.
+    /// Schedules a call of `answerReady` if the caller waits for a part.
     func notify() {
         guard isAwaited else { return }
         isAwaited = false
@@ -187,7 +187,7 @@ package final class LocalCall {
 
     // MARK: The answer, to the caller
 
-    /// Takes the next part of the answer. Nil: there is none yet, and `answerReady` will be called.
+    /// Takes the next part of the answer. Returns nil if none is available yet; `answerReady` is called later.
     package func next() -> Part? {
         if parts.isEmpty { produce() }
         guard let part = parts.popFirst() else {

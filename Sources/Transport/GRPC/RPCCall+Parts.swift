@@ -5,7 +5,7 @@ import NIOCore
 package protocol SharedBytes: AnyObject {
     /// The bytes. They never change, and are valid as long as the object exists.
     var bytes: UnsafeRawBufferPointer { get }
-    /// The number of streams that still have to send a part of the bytes. It begins at 0, and the transport keeps it.
+    /// The number of streams that still have to send a part of the bytes. It begins at 0, and the transport updates it.
     var holderCount: Int { get set }
 }
 
@@ -55,7 +55,7 @@ extension RPCCall {
         messageAppended()
     }
 
-    /// Appends the frame of a message of `messageBytes` bytes and the first `size` of them.
+    /// Appends the gRPC prefix for a message of `messageBytes` bytes, followed by the message's first `size` bytes.
     func appendToParts(size: Int, messageBytes: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
         let buffer: RawBuffer
         if case .own(let last) = parts.last {

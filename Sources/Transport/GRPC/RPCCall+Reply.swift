@@ -170,7 +170,7 @@ extension RPCCall {
         return false
     }
 
-    /// Records since when the call holds memory. Must be called before bytes are buffered for the client.
+    /// Records when the call began to hold memory. Must be called before bytes are buffered for the client.
     @inline(__always)
     func noteHolding(_ server: ServerConnection) {
         if outbound.isEmpty, inbound.isEmpty, parts.isEmpty { holdsSince = server.loop.memory.age }
@@ -224,7 +224,7 @@ extension RPCCall {
             submitTrailersOnly(server)
         } else {
             if source != nil, !isRefilling { dropProducers() }
-            // With parts left, `refillFromParts` sets this after the last one.
+            // If parts remain, `refillFromParts` sets `outboundClosed` after the last part.
             outboundClosed = parts.isEmpty
             submitHeaders()
             if !isRefilling { server.resume(self) }

@@ -30,7 +30,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     package internal(set) var isReceivingPaused = false
     var isDelivering = false
     var unreturnedWindowBytes = 0
-    /// The value of `ClientMemory.age` since which the call holds bytes for its client.
+    /// The value of `ClientMemory.age` when the call began to hold bytes for its client.
     var holdsSince: UInt32 = 0
     /// The number of bytes that the application keeps for this call until the client takes them.
     package var keptBytes = 0 {
@@ -65,7 +65,8 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
 
     // MARK: The request
 
-    /// The connection of the client; nil when the call has ended, and for a call within the process that names none.
+    /// The connection of the client; nil when the call has ended, and for a call within the process that has no client
+    /// connection.
     package var connection: ConnectionInfo? { server?.info ?? local?.connection }
 
     /// The connection that has caused the call, for statistics. Its certificate must not authorise the call.
@@ -74,7 +75,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     /// True if a response can still be sent.
     package var isLive: Bool { !isFinished && (server != nil || local != nil) }
 
-    /// Tells `handler` when a unary call that may wait for long is cancelled, and when the server goes down.
+    /// Registers `handler` for a unary call that may wait long. It is notified of a cancellation or a server shutdown.
     package func watchEnd(with handler: any RPCStreamHandler) {
         if isLive { self.handler = handler }
     }
@@ -177,7 +178,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     }
 
     /// Tells the application that the call is over, at most once. `isAnswered` says whether a response had been begun.
-    /// The application of a unary call then has nothing left to do.
+    /// If so, a unary call needs no notification.
     func reportCancelled(isAnswered: Bool) {
         dropProducers()
         if let handler {

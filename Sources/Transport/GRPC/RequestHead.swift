@@ -9,7 +9,7 @@ final class RequestHead {
     /// The size of the header list, as RFC 9113, 6.5.2 defines it.
     var listBytes = 0
     var isOverLimit = false
-    /// The approximate number of bytes that are kept for the application.
+    /// The approximate size of the stored headers, in bytes; 0 if they exceed the limit.
     var heldBytes: Int { isOverLimit ? 0 : listBytes }
     /// True if a field violates RFC 9113, 8.2 or 8.3. This is checked here and not by nghttp2, because nghttp2 also
     /// refuses the `:authority` that Go's gRPC sends if its address is a URL.

@@ -28,8 +28,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
         let body: ByteBuffer
     }
 
-    /// The handler refers to this object, too, until the connection is closed. The reference is strong, because
-    /// deferred work can run after that.
+    /// `transport` and this object retain each other until the connection closes. This reference must be strong,
+    /// because deferred work can run after the close.
     private let transport: HTTPConnectionHandler
     private let eventLoop: any EventLoop
     private let limits: HTTP2Limits
@@ -51,12 +51,12 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private(set) var bufferedBytes = 0
     /// Produces the answer to the request being answered; nil for answers that come at once.
     private var producer: (any HTTPAnswerProducer)?
-    /// The producer has been told to wait.
+    /// True if the producer has been told to wait.
     private var isFull = false
     /// Bytes that were read while a response was pending. They have not been parsed yet.
     private var unparsed = ByteBuffer()
     private var isParsing = false
-    /// The time since which the end of the last response waits for the socket; nil if the socket has taken all of it.
+    /// The time at which the last response began to wait for the socket; nil once the socket has taken all of it.
     private var sendingSince: NIODeadline?
 
     /// The number of bytes that are passed to the parser at a time. All requests in them are parsed at once.
@@ -186,7 +186,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     func inputEnded() {
         inputClosed = true
         if !isBusy { endInput() }
-        // As in Go, whose requests are cancelled then: a client that waits for long closes nothing.
+        // As in Go, a half-close cancels a long-running answer. A client that still waited would keep its side open.
         cancelProducer()
     }
 
@@ -230,7 +230,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
     // MARK: Answers
 
-    /// Waiting bytes of an answer at which its producer is to wait, and below which it is told to go on.
+    /// The producer pauses when `highWaterBytes` of its answer are buffered, and resumes below `lowWaterBytes`.
     private static let highWaterBytes = 128 << 10
     private static let lowWaterBytes = 32 << 10
 

@@ -63,14 +63,14 @@ package protocol HTTPResponder: AnyObject {
     func respond(to request: HTTPRequest, reply: HTTPReply)
 }
 
-/// Produces an answer that takes long, and is told what becomes of the client meanwhile. Called on the connection's
-/// event loop.
+/// Produces a long-running answer, and receives events about the client's connection. Called on the connection's event
+/// loop.
 package protocol HTTPAnswerProducer: AnyObject {
-    /// `HTTPReply.isWritable` was false and is true again.
+    /// Called when `HTTPReply.isWritable` becomes true again.
     func writable()
-    /// Nobody waits for the answer any more. The producer may still end it.
+    /// Called when the client no longer waits for the answer. The producer may still end the answer.
     func cancelled()
-    /// The server is going down: finish soon.
+    /// Called when the server shuts down. The producer should finish soon.
     func shuttingDown()
 }
 
@@ -93,7 +93,7 @@ package final class HTTPReply: @unchecked Sendable {
     }
 
     package let eventLoop: any EventLoop
-    /// Added to the headers of the answer, whatever it is.
+    /// Headers that are added to any response, including an error.
     package var commonHeaders: [(name: String, value: String)] = []
     private var target: Target
     private var hasStarted = false
@@ -132,7 +132,7 @@ package final class HTTPReply: @unchecked Sendable {
         return response
     }
 
-    /// Has `producer` told of the client until the answer ends.
+    /// Registers `producer` for events about the client's connection, until the answer ends.
     package func follow(with producer: any HTTPAnswerProducer) {
         switch target {
         case .http1(let handler, let sequence): handler.follow(with: producer, sequence: sequence)
@@ -195,7 +195,7 @@ package final class HTTPReply: @unchecked Sendable {
     }
 }
 
-/// Passes on what an HTTP/2 stream's handler is told.
+/// Forwards the events of an HTTP/2 stream to an `HTTPAnswerProducer`.
 private final class StreamProducer: RPCStreamHandler {
     private let producer: any HTTPAnswerProducer
 

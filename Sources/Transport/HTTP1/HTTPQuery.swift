@@ -1,4 +1,4 @@
-/// The part of a URL behind the question mark. Values are still percent-encoded.
+/// The part of a URL after the question mark. Values are still percent-encoded.
 package struct HTTPQuery {
     private let pairs: [(name: String, value: String?)]
 

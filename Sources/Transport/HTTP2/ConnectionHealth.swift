@@ -1,6 +1,6 @@
 import NIOCore
 
-/// A token bucket: limits events to a burst and a steady rate. Time is an argument.
+/// A token bucket: limits events to a burst and a steady rate. The caller passes the current time.
 struct TokenBucket {
     private let burst: Int64
     private let perSecond: Int64
@@ -28,8 +28,8 @@ struct TokenBucket {
     }
 }
 
-/// Detects a peer that sends pings too often (gRPC proposal A8; docs/etcd-behaviour.md, section 3). Time is an
-/// argument.
+/// Detects a peer that sends pings too often (gRPC proposal A8; docs/etcd-behaviour.md, section 3). The caller passes
+/// the current time.
 struct PingStrikes {
     private let minimumInterval: TimeAmount
     private let strikesMax: Int
@@ -56,7 +56,7 @@ struct PingStrikes {
     }
 }
 
-/// Decides when to ping a silent peer, and when to close its connection. Time is an argument.
+/// Decides when to ping a silent peer, and when to close its connection. The caller passes the current time.
 struct KeepaliveTimer {
     enum Action: Equatable {
         /// Check again at `until`.

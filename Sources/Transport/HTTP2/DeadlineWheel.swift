@@ -27,7 +27,7 @@ final class DeadlineWheel {
 
     private let loop: any EventLoop
     private var slots: [Unmanaged<DeadlineEntry>?]
-    /// For each slot, a tick before which none of its entries is due; `UInt64.max` for an empty slot.
+    /// For each slot, a lower bound for the ticks at which its entries are due; `UInt64.max` for an empty slot.
     private var earliest: [UInt64]
     /// The last tick whose slot was checked.
     private var cursor: UInt64

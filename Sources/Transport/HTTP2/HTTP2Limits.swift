@@ -40,9 +40,9 @@ package struct HTTP2Limits: Sendable {
     /// the response has begun does not count at all.
     package var resetsBurst = 5000
     package var resetsPerSecond = 500
-    /// The same limit for streams that had sent a message but had no response yet, and for resets that cross with the
-    /// end of their stream. Each of them costs as much as a call. Clients cancel thousands of calls if a server is
-    /// slow.
+    /// A separate limit for resets of streams that had sent a message but had no response yet, and for resets that race
+    /// with the end of their stream. Each of them costs as much as a call. Clients cancel thousands of calls if a
+    /// server is slow.
     package var servedResetsBurst = 20_000
     package var servedResetsPerSecond = 2000
     /// The number of SETTINGS and empty DATA frames that are allowed at once, and per second after that. With more, the
@@ -58,8 +58,7 @@ package struct HTTP2Limits: Sendable {
     /// The time limit for the HTTP/2 preface, counted from the accept, and for each header block, counted from its
     /// first byte. After that, the connection is closed.
     package var headersTimeout: TimeAmount = .seconds(10)
-    /// The time for which the socket may take no bytes while some wait to be sent. After that, the connection is
-    /// closed.
+    /// The connection is closed if bytes wait to be sent and the socket takes none of them for this long.
     package var writeStallTimeout: TimeAmount = .seconds(60)
     /// HTTP/1.1: the maximum size of a request line with its headers. A larger request gets status 431.
     package var http1HeaderBytesMax = 16 * 1024
@@ -82,7 +81,7 @@ package struct KeepaliveConfiguration: Sendable {
     package var interval: TimeAmount = .hours(2)
     /// The time to wait for an answer to a ping before the connection is closed.
     package var timeout: TimeAmount = .seconds(20)
-    /// Returns the time until the next check while silence is expected, and nil otherwise.
+    /// Postpones keepalive checks while the peer is expected to be silent. Returns the delay, or nil to check as usual.
     package var postponement: @Sendable () -> TimeAmount? = { nil }
 
     package init() {}

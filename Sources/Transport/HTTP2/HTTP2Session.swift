@@ -25,7 +25,7 @@ package class HTTP2Session {
     final private(set) var failure: HTTP2Failure?
 
     final private var handle: OpaquePointer?
-    /// The limit of the running `drain`. nghttp2 writes DATA frames one after another, as far as the peer's window
+    /// The byte limit of the running `drain`. nghttp2 writes DATA frames one after another, as far as the peer's window
     /// allows. So each of them must check the limit (`takeDataFrame`).
     final private var drainBytesMax = 0
     final private var isOutputFull = false

@@ -8,7 +8,7 @@ package class HTTP2Stream: DeadlineEntry {
     final var position = -1
     final let outbound: RawBuffer
     final let inbound: RawBuffer
-    /// True if `outbound` is complete. `endOfOutbound` is called when its last bytes are sent.
+    /// True if no more bytes will be added to `outbound`. `endOfOutbound` is called when its last bytes are sent.
     final var outboundClosed = false
     /// True if nghttp2 has found no bytes to send. It must be told when there are some.
     final var outboundDeferred = false

@@ -1,17 +1,17 @@
 import NIOCore
 
-/// Writes the input of its channel to a partner channel, and passes its end on. Reads only while the partner is
-/// writable, so that a slow reader costs no memory. Owner: the event loop of both channels.
+/// Writes the input of its channel to a partner channel, and forwards the end of the input. Reads only while the
+/// partner is writable, so that a slow reader costs no memory. Owner: the event loop of both channels.
 final class RelayHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
     private var partner: (any Channel)?
-    /// Input from before `join`. NIO reads the rest of a socket unasked when the other side has finished.
+    /// Input that arrived before `join`. When the peer closes, NIO reads the rest of the socket even without a request.
     private var early = ByteBuffer()
     private var isInputClosed = false
 
-    /// Connects two channels with such handlers. Throws if one of them is closed.
+    /// Joins two channels that each have a `RelayHandler`. Throws if either is closed.
     static func join(_ one: any Channel, _ other: any Channel) throws {
         guard one.isActive, other.isActive else { throw ChannelError.alreadyClosed }
         let first = try one.pipeline.syncOperations.handler(type: RelayHandler.self)

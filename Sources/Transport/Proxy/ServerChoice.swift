@@ -8,7 +8,7 @@ package struct ServerChoice: Sendable {
         let share: Int
         /// Grows by `share` with each turn, and falls when the server is chosen.
         var credit = 0
-        /// Nil unless the last connection has failed.
+        /// The time until which the server is avoided; nil unless its last connection attempt failed.
         var avoidedUntil: NIODeadline?
     }
 

@@ -2,10 +2,10 @@ import NIOConcurrencyHelpers
 package import NIOCore
 import NIOPosix
 
-/// Passes each accepted connection on to one of several servers. The bytes are not read, so TLS ends at the server. Any
-/// thread may use the proxy.
+/// Passes each accepted connection on to one of several servers. The bytes are not inspected, so TLS ends at the
+/// server. Any thread may use the proxy.
 package final class TCPProxy: Sendable {
-    /// The limit for reaching one server. The next server is tried afterwards.
+    /// The timeout for connecting to one server. After it, the next server is tried.
     private static let connectTimeout = TimeAmount.seconds(2)
 
     private let servers: [ServerURL]
@@ -14,7 +14,7 @@ package final class TCPProxy: Sendable {
 
     /// - Parameters:
     ///   - retryDelay: the time for which a server is avoided after a failure.
-    ///   - onChange: called when a server becomes unreachable, and with nil when it is reached again.
+    ///   - onChange: called with the reason when a server becomes unreachable, and with nil when it recovers.
     package init(
         _ records: [ServiceRecord], retryDelay: TimeAmount,
         onChange: @escaping @Sendable (ServerURL, _ failure: String?) -> Void

@@ -41,7 +41,7 @@ final class ClientMemory {
     static let stepBytes = 256 << 10
     /// Each stream may have at least this many bytes waiting, so that every client makes progress.
     private static let streamRoomBytesMin = 16 << 10
-    /// The divisor of the free memory that gives the share of one stream.
+    /// One stream may buffer 1/`streamShare` of the free memory.
     private static let streamShare = 64
 
     init(total: ClientMemoryTotal, bytesMax: Int, highWaterBytes: Int) {
@@ -51,9 +51,10 @@ final class ClientMemory {
         streamRoomBytes = highWaterBytes
     }
 
-    /// True to end streams that have held memory for a long time.
+    /// True if clients hold over half of the limit. Streams that have held memory for a long time are then ended.
     var isTight: Bool { seenTotalBytes > bytesMax / 2 }
-    /// True to end any stream that holds memory, and to refuse new streams on connections that hold much.
+    /// True if clients hold more than the limit. Any stream that holds memory may then be ended, and connections that
+    /// hold much memory get no new streams.
     var isExhausted: Bool { seenTotalBytes > bytesMax }
 
     /// Records a change of the memory held for this loop's clients. Returns true if the total was updated, so that the
@@ -90,18 +91,17 @@ final class ClientMemory {
 struct MemoryHolder {
     enum Kind {
         case call(RPCCall)
-        /// A connection whose socket is blocked, or one of HTTP/1.1.
+        /// An HTTP/1.1 connection, or an HTTP/2 connection whose socket is blocked.
         case connection(HTTPConnectionHandler)
     }
 
     let kind: Kind
     let bytes: Int
-    /// The value of `ClientMemory.age` since which it holds memory.
+    /// The value of `ClientMemory.age` when the holder began to hold memory.
     let since: UInt32
 
-    /// Chooses the holders to end until `bytes` are free, those that have held memory longest first. Spares holders
-    /// with less than half of the average, because they do not fill the memory, and those that hold memory since an age
-    /// after `youngest`.
+    /// Chooses holders to end, oldest first, until they add up to `bytes`. Spares holders with less than half of the
+    /// average size, because ending them frees little. Also spares holders whose `since` is later than `youngest`.
     static func choose(from holders: [MemoryHolder], bytes: Int, youngest: UInt32) -> [MemoryHolder] {
         guard !holders.isEmpty, bytes > 0 else { return [] }
         let fair = holders.reduce(0) { $0 + $1.bytes } / holders.count / 2

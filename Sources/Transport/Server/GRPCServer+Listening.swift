@@ -52,8 +52,7 @@ extension GRPCServer {
     ) async throws(ListenError) -> [SocketAddress] {
         var targets: [BindTarget] = []
         for url in urls {
-            // Checked here again, whatever the checks of the flags say: a URL with TLS must never be served in
-            // plaintext.
+            // Repeats the flags' check as a safeguard: a URL with TLS must never be served in plaintext.
             if url.isSecure, security == nil {
                 throw ListenError(description: "listen \(url): there is no certificate for it")
             }

@@ -49,7 +49,7 @@ package struct ServerConfiguration: Sendable {
     package var reusesPort = false
     /// The maximum memory that the server holds for all clients together: incomplete requests, unread responses and
     /// open calls. Above half of it, the server ends streams that have held memory for a second, the slowest first.
-    /// Above all of it, any stream may be ended.
+    /// Above the full limit, any stream may be ended.
     package var clientBytesMax = 256 << 20
     /// Called on an event loop when streams and connections were ended because clients held too much memory. Gets their
     /// number, and the memory that they held.

@@ -36,8 +36,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     private var timer: ConnectionTimer?
     private var isClosing = false
     private var isReadHeld = false
-    /// HTTP/1.1: the memory of this connection as last reported, and the value of `ClientMemory.age` since which it
-    /// holds any.
+    /// For HTTP/1.1: the memory of this connection, as last reported to the event loop.
     private var heldBytes = 0
     private var holdsSince: UInt32 = 0
 

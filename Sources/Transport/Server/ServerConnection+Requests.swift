@@ -1,10 +1,9 @@
 import CNghttp2
 import NIOCore
 
-// Handles requests: from their bytes to the dispatcher.
+// Decodes requests and passes them to the dispatcher.
 extension ServerConnection {
-    /// A request with a shorter timeout has timed out before it can be handled. The ticks of the deadline wheel are too
-    /// long for such timeouts.
+    /// A request with a shorter timeout fails at once, because the deadline wheel's ticks are too coarse for it.
     private static let timeoutMin = TimeAmount.microseconds(10)
 
     // MARK: Headers
@@ -302,7 +301,7 @@ extension ServerConnection {
         if !servedResets.take(now: now) { refuseResets() }
     }
 
-    /// Counts a stream that asked for nothing, or that the server must reset for a protocol error.
+    /// Counts a stream that was reset before its first message, or that the server must reset for a protocol error.
     func countViolation() {
         if !resets.take(now: now) { refuseResets() }
     }

@@ -7,7 +7,7 @@ import Primitives
 final class ServerConnection: HTTP2Session {
     let loop: ServerLoop
     let info: ConnectionInfo
-    /// If false, no path names a method.
+    /// If false, the connection serves only plain HTTP, and every gRPC method is unknown.
     private let isGRPCEnabled: Bool
     let responder: (any HTTPResponder)?
     private unowned let transport: HTTPConnectionHandler
@@ -18,8 +18,8 @@ final class ServerConnection: HTTP2Session {
     private(set) var headersSince: NIODeadline?
     /// True if a SETTINGS frame has arrived, which completes the preface.
     var isEstablished = false
-    /// The request of `borrower`, in the bytes that are being received. It is copied only if these bytes end before the
-    /// stream does.
+    /// The request of `borrower`, as a pointer into the current read buffer. It is copied only if the request does not
+    /// end within this read.
     var borrowed = UnsafeRawBufferPointer(start: nil, count: 0)
     var borrower: RPCCall?
     private(set) var pool: [RPCCall] = []
@@ -31,7 +31,7 @@ final class ServerConnection: HTTP2Session {
     var keptBytes = 0
     /// The number of bytes that wait for a blocked socket.
     private var socketBytes = 0
-    /// The value of `ClientMemory.age` since which the socket is blocked.
+    /// The value of `ClientMemory.age` when the socket became blocked.
     private var stalledAge: UInt32 = 0
     /// The memory of this connection, as last reported to the event loop.
     private(set) var reportedBytes = 0
@@ -190,7 +190,8 @@ final class ServerConnection: HTTP2Session {
 
     func socketWritable() {
         stalledSince = nil
-        // SwiftNIO calls this again and again while the client reads, and runs no task in between.
+        // SwiftNIO calls this repeatedly while the client reads, and runs no task in between. An immediate flush would
+        // therefore delay queued tasks.
         if loop.isReliefQueued { flushSoon() } else if !isWritingPaused { flush() }
     }
 
@@ -452,7 +453,7 @@ final class ServerConnection: HTTP2Session {
             call.recycle()
             pool.append(call)
         } else {
-            // Other code may keep the object for long.
+            // Frees the buffer now, because other code may retain the call for a long time.
             call.outbound.clear(capacityKept: 0)
             call.server = nil
         }

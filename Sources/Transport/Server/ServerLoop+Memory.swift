@@ -36,7 +36,7 @@ extension ServerLoop {
         watchMemory()
     }
 
-    /// Deferred, because the caller may be in the middle of a connection's work.
+    /// Schedules `endSlowClients`. It must not run now, because the caller may be in the middle of a connection's work.
     private func endSlowClientsSoon() {
         guard !isReliefQueued, !isEnded else { return }
         isReliefQueued = true

@@ -6,9 +6,9 @@ package import NIOCore
 /// `EventLoop.execute` cannot do that: SwiftNIO polls sockets only when no task is ready, so a task that submits its own
 /// continuation stops all clients of the loop. Owner: the event loop.
 package final class LongWork {
-    /// The pause in which no slice is ready.
+    /// The pause between two rounds. No slice is ready during it, so the loop polls its sockets.
     private static let pause = TimeAmount.microseconds(20)
-    /// Short slices share a round of this length.
+    /// The length of a round. Short slices run one after another until it is over.
     private static let round = TimeAmount.milliseconds(1)
 
     private let eventLoop: any EventLoop

@@ -20,6 +20,6 @@ extension Task where Success == Never, Failure == Never {
 }
 
 private enum PauseTimer {
-    /// Started by the first pause of the process.
+    /// The event loop for the timers. It starts with the first `pause` in the process.
     static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
 }

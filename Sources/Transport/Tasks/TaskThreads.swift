@@ -6,10 +6,11 @@ import NIOPosix
 /// By default tasks run on libdispatch's threads. libdispatch reads `/proc` every second while such a thread is busy, and
 /// ends the process where `/proc` is not mounted, as in a chroot.
 package enum TaskThreads {
-    /// Several, because tasks may block: `martletctl watch` waits for commands on standard input.
+    /// There are several threads, because tasks may block: `martletctl watch` waits for commands on standard input.
     private static let threads = NIOThreadPool(numberOfThreads: 4)
 
-    /// Takes over all tasks of the process. Call this before the first one, and use `Task.pause` in place of `Task.sleep`.
+    /// Runs all tasks of the process on these threads. Call this before the first task starts, and use `Task.pause` in
+    /// place of `Task.sleep`.
     package static func start() {
         threads.start()
         martlet_take_over_tasks { task in
