@@ -1,7 +1,7 @@
 import COpenSSL
 
-/// The conditions for a peer's certificate, in addition to a valid chain. A value, so that it can be tested without a
-/// handshake.
+/// The conditions for a peer's certificate, in addition to a valid chain. It is a plain value, so that it can be tested
+/// without a handshake.
 struct PeerPolicy: Sendable {
     /// For clients: the host name or address of the server.
     var expectedHost: String?
@@ -70,8 +70,8 @@ final class PeerVerifier {
         return verifier.check(store, accepted: accepted == 1) ? 1 : 0
     }
 
-    /// The errors for a missing issuer, and for one that has the right name but did not sign. They include
-    /// "self-signed" for a certificate that has the same name as its CA and no key identifier, as Go's x509 makes them.
+    /// The errors for an issuer that is missing, or that has the right name but did not sign. OpenSSL reports
+    /// "self-signed" if a certificate has its CA's name and no key identifier. Go's x509 makes such certificates.
     private static let issuerErrors: Set<Int32> = [
         X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
         X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN, X509_V_ERR_CERT_SIGNATURE_FAILURE,

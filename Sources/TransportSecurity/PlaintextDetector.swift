@@ -38,7 +38,7 @@ struct PlaintextDetector {
         bytes.readableBytesView.first.map { $0 != handshakeRecord } ?? false
     }
 
-    /// The error if no more bytes follow; nil if none were collected.
+    /// Returns the error for a connection that ends now; nil if no bytes were collected.
     func atEnd() -> TLSError? {
         guard !held.isEmpty, case .plaintext(let error, _) = verdict() else { return nil }
         return error

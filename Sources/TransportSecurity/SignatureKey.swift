@@ -30,7 +30,7 @@ package final class SignatureKey: Sendable {
             }
         }
 
-        /// Nil for an algorithm with a digest of its own.
+        /// The hash function to sign with; nil if the algorithm has a built-in one.
         fileprivate var digest: OpaquePointer? {
             switch self {
             case .hs256, .rs256, .ps256, .es256: EVP_sha256()
@@ -52,9 +52,9 @@ package final class SignatureKey: Sendable {
     }
 
     package let algorithm: Algorithm
-    /// False for a public key alone.
+    /// False if only a public key was loaded.
     package let canSign: Bool
-    // OpenSSL counts its references with atomics, and no call here changes the key.
+    // Safe on any thread: OpenSSL counts references atomically, and this class never changes the key.
     private nonisolated(unsafe) let key: OpaquePointer
 
     /// Reads the keys from PEM files. The secret of an HS algorithm is the whole private file.
@@ -157,7 +157,8 @@ package final class SignatureKey: Sendable {
         return result
     }
 
-    /// PSS has a salt as long as the digest. A verifier takes any length, as etcd does.
+    /// Sets the options for RSA-PSS. Signing uses a salt as long as the digest. As in etcd, verifying accepts any
+    /// length.
     private func set(_ options: OpaquePointer?, forSigning: Bool) -> Bool {
         guard algorithm.family == .rsaPSS else { return true }
         let saltLength = forSigning ? RSA_PSS_SALTLEN_DIGEST : RSA_PSS_SALTLEN_AUTO

@@ -52,7 +52,7 @@ package struct TLSConfiguration: Sendable, Equatable {
     /// If not empty, the peer's certificate must have one of these common names.
     package var allowedCommonNames: [String] = []
     /// For clients only: the name or address for which the server's certificate must be valid. A name is also sent as
-    /// SNI. A `TLSHandler` can have another one.
+    /// SNI. A `TLSHandler` can override it.
     package var serverName: String?
     /// For clients only: whether to accept any certificate without a check.
     package var insecureSkipVerify: Bool = false

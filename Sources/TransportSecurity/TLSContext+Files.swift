@@ -1,6 +1,7 @@
 import COpenSSL
 
-/// Loads the files of a context. Each function reads a file only once, so that what is checked is what is used.
+/// Loads the files of a context. Each function reads a file only once, so that the file cannot change between its check
+/// and its use.
 extension TLSContext {
     /// Loads the certificate, its chain and the key, and checks that they belong together. Returns nil if none are
     /// configured.

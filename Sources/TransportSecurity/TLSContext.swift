@@ -10,7 +10,7 @@ package final class TLSContext: @unchecked Sendable {
     package let certificate: PeerCertificate?
     let pointer: OpaquePointer
     let policy: PeerPolicy
-    /// The ALPN protocols in the form of TLS: each name after its length.
+    /// The ALPN protocols in TLS wire format: each name is preceded by its length.
     let protocolList: [UInt8]
     private let protocolMemory: UnsafeMutablePointer<ProtocolList>
 

@@ -56,7 +56,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var ciphertext = ByteBuffer()
     private var gathered = ByteBuffer()
 
-    /// Makes a handler for one connection. `source.configuration.role` decides about its side.
+    /// Makes a handler for one connection. `source.configuration.role` determines whether it is the client or the
+    /// server.
     ///
     /// - Parameters:
     ///   - serverName: For clients: the host, for SNI and verification. Nil for the configuration's name.
@@ -134,7 +135,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelReadComplete()
     }
 
-    /// Returns whether the bytes belong to OpenSSL. If not, the detector has kept them or ended the connection.
+    /// Returns whether the bytes should be passed to OpenSSL. If not, the detector has kept them or ended the
+    /// connection.
     private func passesDetector(_ context: ChannelHandlerContext, _ input: ByteBuffer) -> Bool {
         switch detector?.inspect(input) {
         case .tls?, nil:
@@ -165,8 +167,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelRead(wrapInboundOut(bytes))
     }
 
-    /// Sends what OpenSSL has produced by itself. Returns false if the peer causes too many answers without reading
-    /// them.
+    /// Sends OpenSSL's own records, such as handshake messages and key updates. Returns false if the peer causes too
+    /// many answers without reading them.
     private func sendControl(_ context: ChannelHandlerContext, _ output: ByteBuffer, isHandshake: Bool) -> Bool {
         if !isHandshake, !context.channel.isWritable {
             unwritableControlBytes += output.readableBytes

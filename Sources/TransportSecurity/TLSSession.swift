@@ -34,7 +34,7 @@ struct TLSSession: ~Copyable {
     private let role: TLSRole
     private let ssl: OpaquePointer
     private let io: UnsafeMutablePointer<martlet_tls_io>
-    /// The output for OpenSSL while no caller provides a buffer: `TLSLimits.controlRoomBytes`.
+    /// OpenSSL writes here while no caller provides a buffer. The size is `TLSLimits.controlRoomBytes`.
     private let controlRoom: UnsafeMutablePointer<UInt8>
     /// Retained, because OpenSSL has pointers to these two objects.
     private let context: TLSContext
