@@ -16,7 +16,7 @@ final class ConnectionLoans: @unchecked Sendable {
     /// permanently when the member does not support lent connections.
     private var lendings: [Int: Lending?] = [:]
     private var lendingsBegun = 0
-    /// Since when the member can be reached but has not dialled this one; nil when it has.
+    /// The time since which the member is reachable but has not dialled this member; nil once it has dialled.
     private var missedSince: NIODeadline?
     private var nextRedial = NIODeadline.distantPast
 
@@ -62,7 +62,8 @@ final class ConnectionLoans: @unchecked Sendable {
         }
     }
 
-    /// Tries now and then to do without the borrowed connection. Passes each connection on which the member answers.
+    /// Periodically dials the member, to replace the borrowed connection. Passes each new connection to `use` if the
+    /// member answers a probe on it.
     func redial(for link: PeerLink, use: @escaping @Sendable (PeerConnection) -> Void) {
         guard .now() >= nextRedial else { return }
         nextRedial = .now() + Self.redialInterval

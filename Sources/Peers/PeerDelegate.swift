@@ -33,8 +33,8 @@ package protocol PeerDelegate: AnyObject, Sendable {
     func openSnapshot(for request: Message) throws -> OutgoingSnapshot
 
     /// Returns whether this member needs the snapshot that `member` offers or continues. If not, the sender counts the
-    /// snapshot as sent, and this member must see to it that the sender learns its log position. Called on the thread
-    /// that receives snapshots.
+    /// snapshot as sent, and this member must report its log position to the sender. Called on the thread that receives
+    /// snapshots.
     func needsSnapshot(_ message: Message, from member: MemberID) -> Bool
 
     /// Begins to receive a snapshot from `member`. Called, like all methods of the returned sink, on the thread that

@@ -224,8 +224,8 @@ final class PeerLink: @unchecked Sendable {
         failed(status.isOK ? "the peer ended the stream" : reason)
     }
 
-    /// The other end of a connection says that this member was removed from the cluster. Without TLS anybody can lend a
-    /// connection in another member's name.
+    /// Handles a peer's claim that this member was removed from the cluster. Ignores the claim on a lent connection
+    /// without TLS, because anybody could lend one in a member's name.
     func heardRemoval(over connection: PeerConnection?) {
         guard core.configuration.tls != nil || connection?.url != nil else { return }
         core.wasRemoved(saidBy: member)

@@ -89,8 +89,8 @@ package final class PeerNetwork: Sendable {
         core.endStopping()
     }
 
-    /// Bytes of unfinished messages and unread answers that the server keeps for all members together. Far more than
-    /// members need, so that none is disconnected.
+    /// The limit for unfinished messages and unread answers of all peers together. It is far above normal use, so that
+    /// no member is disconnected for memory.
     private static let heldBytesMax = 1 << 30
 
     private var serverConfiguration: ServerConfiguration {

@@ -26,7 +26,7 @@ enum PeerProtocol {
     static let probeBytesMax = 1 << 20
     static let snapshotPartBytesMax = (1 << 20) + (64 << 10)
     static let membersRequestBytesMax = 1 << 10
-    /// The largest size in bytes of a message on a lent connection; more than one read from a socket returns.
+    /// The largest size in bytes of a message on a lent connection. It exceeds the size of any single socket read.
     static let lentBytesMax = 1 << 20
     /// The most bytes of data in one part of a snapshot; the size of a usual chunk.
     static let snapshotDataBytesMax = 512 << 10
@@ -70,7 +70,7 @@ enum PeerProtocol {
 
     // MARK: Refusals
 
-    /// etcd's text. A refused member recognises by it that it was removed.
+    /// etcd's error text for a removed member. The refused member matches this text to learn of its removal.
     static let removedText = "the member has been permanently removed from the cluster"
     static let replaced = RPCStatus(.aborted, "replaced by a newer stream of the same member")
     static let stopping = RPCStatus(.unavailable, "the member is stopping")

@@ -20,11 +20,12 @@ package struct PeerStatus: Sendable {
     package var lastError: String?
     /// The number of failed attempts to connect and of broken connections.
     package var failures: UInt64 = 0
-    /// Since when the member has had a message stream open to this one; nil when it has none.
+    /// The time at which the member opened its message stream to this member; nil if it has no open stream.
     package var heardSince: NIODeadline?
     /// When the member's last probe arrived.
     var probedAt = NIODeadline.distantPast
-    /// A silent member's stream counts for this long. In a quiescent cluster, pings end such a stream much later.
+    /// A member with an open stream counts as active for this long after its last probe. The stream alone proves
+    /// little, because in a quiescent cluster pings detect a dead stream much later.
     private static let silenceMax = TimeAmount.seconds(10)
 
     /// Since when the member has been connected in at least one direction; nil when it is not. Same as etcd's

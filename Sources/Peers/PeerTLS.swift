@@ -7,7 +7,7 @@ package struct PeerTLS: Sendable, Equatable {
     /// `--peer-cert-file` and `--peer-key-file`: the certificate that this member presents, as server and as client.
     package var certificateFile: String?
     package var keyFile: String?
-    /// `--peer-client-cert-file` and `--peer-client-key-file`: the certificate that it presents as client instead.
+    /// `--peer-client-cert-file` and `--peer-client-key-file`: a separate certificate for outgoing connections.
     package var clientCertificateFile: String?
     package var clientKeyFile: String?
     /// `--peer-trusted-ca-file`: the CAs for the certificates of other members. If set, clients must present a
@@ -15,8 +15,8 @@ package struct PeerTLS: Sendable, Equatable {
     package var trustedCAFile: String?
     /// `--peer-client-cert-auth`.
     package var requiresClientCertificate = false
-    /// `--peer-cert-allowed-cn` and `--peer-cert-allowed-hostname`: names of which the other side's certificate must
-    /// have one. Only one of the lists may be set.
+    /// `--peer-cert-allowed-cn` and `--peer-cert-allowed-hostname`: the peer's certificate must have one of these
+    /// names. Only one of the lists may be set.
     package var allowedCommonNames: [String] = []
     package var allowedHostnames: [String] = []
     /// `--peer-crl-file`.

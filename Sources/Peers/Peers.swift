@@ -31,31 +31,33 @@ package import Transport
 
 /// The limits and timeouts of the peer network.
 package struct PeerLimits: Sendable {
-    /// Bytes of encoded messages that wait for one member. Appends beyond the limit are dropped, and the delegate is
-    /// told that the member is unreachable. An empty queue takes a message of any size.
+    /// The maximum size of the encoded messages that wait for one member. Appends beyond the limit are dropped, and the
+    /// delegate is told that the member is unreachable. An empty queue takes a message of any size.
     package var queuedBytesMax = 48 << 20
     /// Additional bytes for messages other than appends (votes, heartbeats, answers), so that appends cannot displace
     /// them. Messages beyond this limit are dropped too.
     package var controlBytesMax = 1 << 20
-    /// Messages other than appends that are kept for an unreachable member. The oldest is dropped first.
+    /// The maximum number of messages other than appends that are kept for an unreachable member. The oldest is dropped
+    /// first.
     package var controlMessagesKeptMax = 32
     /// The HTTP/2 window of a stream from another member. A stream carries at least half of it in each round trip: 200
     /// MB/s over 40 ms.
     package var windowBytes: Int32 = 16 << 20
-    /// Bytes of messages sent in one batch. A larger message is sent alone.
+    /// The maximum size of a sent batch. A larger message is sent alone.
     package var batchBytesMax = 1 << 20
-    /// Bytes of a received batch. A stream with a larger one is refused. All members must have the same limit.
+    /// The maximum size of a received batch. A stream with a larger one is refused. All members must have the same
+    /// limit.
     package var receivedBatchBytesMax = (64 << 20) + (1 << 20)
-    /// Bytes of a forwarded call's request or answer.
+    /// The maximum size of a forwarded call's request or answer.
     package var callBytesMax = 8 << 20
-    /// Pending forwarded calls to one member. Further calls fail with RESOURCE_EXHAUSTED.
+    /// The maximum number of pending forwarded calls to one member. Further calls fail with RESOURCE_EXHAUSTED.
     package var callsMax = 4096
-    /// Connections accepted from other members. Further ones are closed at once.
+    /// The maximum number of connections accepted from other members. Further ones are closed at once.
     package var connectionsMax = 1024
     /// The timeout for connecting, including the TLS handshake.
     package var connectTimeout = TimeAmount.seconds(5)
-    /// The delay before the next attempt to connect. It doubles from `backoffMin` to `backoffMax`, less a random part
-    /// of up to a half.
+    /// The delay before the next attempt to connect. It doubles from `backoffMin` to `backoffMax`. Random jitter
+    /// shortens it by up to a half.
     package var backoffMin = TimeAmount.milliseconds(100)
     package var backoffMax = TimeAmount.seconds(2)
     /// The time between two probes, and the time after which an unanswered probe ends the connection.
@@ -65,8 +67,8 @@ package struct PeerLimits: Sendable {
     package var quiescentProbeInterval = TimeAmount.seconds(30)
     /// The time for which a reachable member may fail to dial this one before connections are lent to it.
     package var lendDelay = TimeAmount.milliseconds(800)
-    /// Bytes of a snapshot that are sent and not yet acknowledged; the sender keeps them to repeat them. A receiver
-    /// stops reading when twice as many wait to be processed.
+    /// The limit of snapshot bytes that are sent and not yet acknowledged. The sender keeps them for resending. A
+    /// receiver stops reading when twice as many wait to be processed.
     package var snapshotWindowBytes = 8 << 20
     /// The time for which a sender tries to continue a snapshot after its connection broke. Then the snapshot fails.
     package var snapshotResumeTime = TimeAmount.seconds(30)
