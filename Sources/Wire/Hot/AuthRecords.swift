@@ -49,7 +49,7 @@ package struct AuthUser: WireEncodable, Hashable, Sendable {
     package var password: Bytes
     /// In ascending order.
     package var roles: [Bytes]
-    /// The user is known by certificates only.
+    /// True if the user can authenticate only with a certificate.
     package var hasNoPassword: Bool
 
     package init(name: Bytes = Bytes(), password: Bytes = Bytes(), roles: [Bytes] = [], hasNoPassword: Bool = false) {

@@ -1,7 +1,6 @@
 package import Primitives
 
-/// The requests of `etcdserverpb.Auth` that carry nothing but up to two names: of a user, of a role, or of a user and a
-/// role in this order.
+/// The requests of `etcdserverpb.Auth` that contain only names: a user, a role, or a user followed by a role.
 package struct AuthNamesRequest: WireEncodable, Equatable, Sendable {
     package var first: Bytes
     package var second: Bytes
@@ -34,10 +33,10 @@ package struct AuthNamesRequest: WireEncodable, Equatable, Sendable {
 }
 
 /// `etcdserverpb.AuthUserAddRequest` and `AuthUserChangePasswordRequest`, with the fields of both. The latter has no
-/// options, and its hash has another number.
+/// options, and its hash has a different field number.
 package struct AuthPasswordRequest: Equatable, Sendable {
     package var name = Bytes()
-    /// As the client sent it. Never written: it does not go into the log.
+    /// The password in plain text. It is never encoded, so that it stays out of the log.
     package var password = Bytes()
     package var hasNoPassword = false
     /// The bcrypt hash in base64.
@@ -83,7 +82,7 @@ package struct AuthPasswordRequest: Equatable, Sendable {
 package struct AuthenticateRequest: WireEncodable, Equatable, Sendable {
     package var name: Bytes
     package var password: Bytes
-    /// The random part of the token to be.
+    /// The random part of the new token.
     package var simpleToken: Bytes
 
     package init(name: Bytes = Bytes(), password: Bytes = Bytes(), simpleToken: Bytes = Bytes()) {

@@ -20,7 +20,7 @@ package struct AuthListResponse<Element: WireEncodable>: WireEncodable {
     }
 }
 
-/// A name in a list: a string that is there even when it is empty.
+/// A name in a list. It is encoded even if it is empty.
 package struct AuthName: WireEncodable, Equatable, Sendable {
     package var bytes: Bytes
 

@@ -1,9 +1,9 @@
 package import Primitives
 
-/// `v3electionpb.CampaignRequest`. A `LeaderRequest` is one with the name alone.
+/// `v3electionpb.CampaignRequest`. Also decodes a `LeaderRequest`, which has only the name.
 package struct CampaignRequest: Equatable, Sendable {
     package var name = Bytes()
-    /// 0: the server grants a lease.
+    /// The ID of the candidate's lease; 0 makes the server grant one.
     package var lease: Int64 = 0
     /// The value that the candidate proclaims.
     package var value = Bytes()
@@ -23,7 +23,7 @@ package struct CampaignRequest: Equatable, Sendable {
 
 /// `v3electionpb.LeaderKey`: the proof of leadership.
 package struct LeaderKey: WireEncodable, Equatable, Sendable {
-    /// The election.
+    /// The name of the election.
     package var name = Bytes()
     package var key = Bytes()
     /// The create revision of the key.
@@ -81,7 +81,7 @@ package struct CampaignResponse: WireEncodable, Equatable, Sendable {
     }
 }
 
-/// `v3electionpb.ProclaimRequest`. A `ResignRequest` is one without a value.
+/// `v3electionpb.ProclaimRequest`. Also decodes a `ResignRequest`, which has no value.
 package struct ProclaimRequest: Equatable, Sendable {
     package var leader: LeaderKey?
     package var value = Bytes()
@@ -101,7 +101,7 @@ package struct ProclaimRequest: Equatable, Sendable {
 /// `v3electionpb.LeaderResponse` over borrowed bytes.
 package struct LeaderResponse: WireEncodable {
     package var header: ResponseHeader
-    /// The leader's key with its proclamation.
+    /// The leader's key and the value that it has proclaimed.
     package var keyValue: KeyValueView
 
     package init(header: ResponseHeader, keyValue: KeyValueView) {

@@ -3,7 +3,7 @@ package import Primitives
 /// `v3lockpb.LockRequest`.
 package struct LockRequest: Equatable, Sendable {
     package var name = Bytes()
-    /// 0: the server grants a lease.
+    /// The ID of the lock's lease; 0 makes the server grant one.
     package var lease: Int64 = 0
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {

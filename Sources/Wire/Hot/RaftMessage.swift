@@ -15,9 +15,9 @@ package struct RaftMessageFields: Equatable, Sendable {
     package var reject = false
     package var rejectHint: UInt64 = 0
     package var vote: UInt64 = 0
-    /// Not etcd's, which skips it: field 100. See `PeerNonces`.
+    /// Martlet's extension in field 100, which etcd skips. See `PeerNonces`.
     package var nonce: UInt64 = 0
-    /// Not etcd's, which skips it: field 101.
+    /// Martlet's extension in field 101, which etcd skips.
     package var echo: UInt64 = 0
 
     package init(type: Int32 = 0, to: UInt64 = 0, from: UInt64 = 0, term: UInt64 = 0) {

@@ -1,8 +1,8 @@
 /// The names and types of the API's messages, which JSON needs and protobuf's encoding does not have.
 ///
-/// `text` is written by `scripts/schema`. It has a line for each message, enum and method, and behind a message or enum one
-/// for each field or value: number, name, and for fields the type. A type begins with `*` for a repeated field, and with `?`
-/// for a member of a oneof. Immutable; any thread.
+/// `text` is written by `scripts/schema`. It has a line for each message, enum and method. A message or enum is
+/// followed by a line for each of its fields or values, with the number, the name and, for a field, the type. A type
+/// begins with `*` for a repeated field, and with `?` for a member of a oneof. Immutable; any thread.
 package final class APISchema: Sendable {
     /// One message type.
     package struct MessageType: Sendable, Equatable { let index: Int }
@@ -19,14 +19,14 @@ package final class APISchema: Sendable {
         let name: String
         let type: FieldType
         let isRepeated: Bool
-        /// A member of a oneof, which JSON shows also when it is zero.
+        /// True for a member of a oneof. JSON includes such a field even if it is zero.
         let isMember: Bool
     }
 
     struct Message {
         var fields: [Field] = []
         var byNumber: [UInt32: Int] = [:]
-        /// By both spellings: `prev_kv` and `prevKv`.
+        /// The index of each field, under both spellings of its name: `prev_kv` and `prevKv`.
         var byName: [String: Int] = [:]
 
         func field(_ number: UInt32) -> Field? { byNumber[number].map { fields[$0] } }

@@ -1,14 +1,15 @@
 import Primitives
 
-/// Writes one message as JSON while its bytes come, so that a large answer is never held as a whole. As grpc-gateway does
-/// in etcd: field names as in the `.proto` files, 64-bit integers as text, bytes in base64, enums by name, zeros left out.
+/// Writes one message as JSON as its bytes arrive, so that a large answer is never held as a whole. The format is that
+/// of etcd's grpc-gateway: field names as in the `.proto` files, 64-bit integers as text, bytes in base64, enums by
+/// name, zeros left out.
 ///
-/// Fields come in the order of their numbers, which is that of the encoding.
+/// Fields are written in the order of the encoding, which is by field number.
 package struct JSONMessageWriter {
-    /// A message that is open.
+    /// A message whose JSON object has been opened but not closed.
     private struct Frame {
         let type: APISchema.MessageType
-        /// The end, counted from the first byte of the outermost message.
+        /// The offset of the message's end, in bytes from the start of the outermost message.
         let end: Int
         var hasMembers = false
         /// The number of the repeated field whose list is open; 0 for none.
@@ -16,7 +17,7 @@ package struct JSONMessageWriter {
     }
 
     private var frames: [Frame]
-    /// Bytes of a field that is not whole yet.
+    /// The bytes of an incomplete field, kept until the rest arrives.
     private var rest: [UInt8] = []
     /// Bytes of the outermost message before `rest`.
     private var position = 0
@@ -47,7 +48,7 @@ package struct JSONMessageWriter {
         while !frames.isEmpty { close(&output) }
     }
 
-    /// Reads whole fields. Returns how many bytes they have.
+    /// Converts the complete fields in `bytes`. Returns the number of bytes consumed.
     private mutating func read(
         _ bytes: UnsafeRawBufferPointer, isLast: Bool, _ output: inout [UInt8]
     ) throws(WireError) -> Int {
@@ -115,7 +116,7 @@ package struct JSONMessageWriter {
         output += text.utf8
     }
 
-    /// Writes what stands before a value: a comma, the field's name, the beginning of its list.
+    /// Writes the text that precedes a value, as needed: a comma, the field's name, and the opening bracket of a list.
     private mutating func begin(_ field: APISchema.Field, _ output: inout [UInt8]) {
         let top = frames.count - 1
         if frames[top].list == field.number { return output.append(UInt8(ascii: ",")) }

@@ -3,13 +3,13 @@ package import Primitives
 /// Reads messages from JSON as grpc-gateway does: both spellings of names, 64-bit integers as text or numbers, bytes in
 /// either base64, enums by name or number. Unknown fields, unknown enum names and null are skipped.
 package struct JSONRequestReader: Sendable {
-    /// The length of an embedded message has this many bytes, whatever its value, because it is known only afterwards.
+    /// The fixed size of an embedded message's length prefix. The space is reserved before the length is known.
     private static let lengthBytes = 4
 
     private var json: JSONScanner
     private let type: APISchema.MessageType
 
-    /// - Parameter text: any number of messages, one behind the other.
+    /// - Parameter text: any number of messages, one after another.
     package init(_ text: [UInt8], type: APISchema.MessageType) {
         json = JSONScanner(text)
         self.type = type
