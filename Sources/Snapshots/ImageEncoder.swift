@@ -2,9 +2,9 @@ package import Primitives
 
 /// Makes the stream of one image, in Martlet's format or in etcd's. Used by one thread at a time.
 package protocol ImageEncoder: AnyObject {
-    /// Works for some milliseconds at most, and returns the next bytes, which may be none. Returns nil at the end.
+    /// Returns the next chunk, which may be empty. A call takes at most a few milliseconds. Returns nil at the end.
     func nextChunk() throws(SnapshotError) -> Bytes?
-    /// The size of the remaining chunks, or an estimate; nil while there is none.
+    /// The size of the remaining chunks, or an estimate; nil until an estimate exists.
     var remainingBytes: UInt64? { get }
 }
 
