@@ -9,7 +9,7 @@ extension Endpoint {
     ///
     /// - Parameters:
     ///   - tls: the client's settings.
-    ///   - protocols: offered in place of HTTP/2.
+    ///   - protocols: the ALPN protocols to offer instead of HTTP/2.
     func tlsSource(_ tls: TLSConfiguration?, protocols: [String]? = nil) throws(ClientError) -> TLSContextSource? {
         guard security != .plaintext, var tls = tls ?? (security == .tls ? .client() : nil) else { return nil }
         if let protocols { tls.applicationProtocols = protocols }

@@ -8,7 +8,7 @@ import Wire
 extension EtcdClient {
     package typealias ObserveStream = TypedStream<V3electionpb_LeaderRequest, V3electionpb_LeaderResponse>
 
-    /// The leader of an election with its proclamation, and every later one.
+    /// Streams the current leader of an election and its value, and then every change of either.
     package func observe(_ request: V3electionpb_LeaderRequest) async throws(ClientError) -> ObserveStream {
         let stream: ObserveStream = try await stream(.electionObserve)
         try await stream.send(request)
@@ -62,7 +62,8 @@ extension EtcdClient {
         return try await txn(request)
     }
 
-    /// Throws UNAVAILABLE if the watch ends first, for any reason. The reads of the next attempt find lasting errors.
+    /// Waits until `key` is deleted. Throws UNAVAILABLE if the watch ends first for any reason, so that the caller
+    /// retries. If the error is permanent, the reads of the retry report it.
     private func waitForDeletion(of key: Data, after revision: Int64) async throws {
         var request = Etcdserverpb_WatchCreateRequest()
         (request.key, request.startRevision, request.filters) = (key, revision + 1, [.noput])

@@ -18,7 +18,7 @@ extension EtcdClient {
     package func keepAlive(lease: Int64, seconds: Int64, each: (Renewal) throws -> Void = { _ in }) async throws {
         // The limit keeps deadlines from overflowing.
         let life = TimeAmount.seconds(min(seconds, 1_000_000_000))
-        // After a third of the time to live there is time for two attempts.
+        // Renewing after a third of the time to live leaves time for two attempts.
         let interval = max(TimeAmount.milliseconds(500), .nanoseconds(life.nanoseconds / 3))
         var expiry = NIODeadline.now() + life
         var pause = interval

@@ -81,7 +81,7 @@ extension EtcdClient {
         try await stream(.leaseKeepAlive)
     }
 
-    /// The member's snapshot in parts. Its last 32 bytes are the SHA-256 of all others.
+    /// The member's snapshot in parts. Its last 32 bytes are the SHA-256 of the preceding bytes.
     ///
     /// - Parameter isCompressed: asks for Martlet's format instead of etcd's. etcd ignores this.
     package func snapshot(isCompressed: Bool = false) async throws(ClientError) -> SnapshotStream {

@@ -35,9 +35,9 @@ package final class EtcdClient: Sendable {
         /// If the server does not answer a ping within this time, the connection is closed and its calls fail with
         /// UNAVAILABLE.
         package var keepaliveTimeout: TimeAmount = .seconds(20)
-        /// Limit of a request, bytes. A longer request fails with RESOURCE_EXHAUSTED and is not sent.
+        /// The maximum size of a request. A larger request fails with RESOURCE_EXHAUSTED and is not sent.
         package var sentMessageBytesMax = Int(Int32.max)
-        /// Limit of a response, bytes. The call of a longer one fails with RESOURCE_EXHAUSTED.
+        /// The maximum size of a response. A call with a larger response fails with RESOURCE_EXHAUSTED.
         package var receivedMessageBytesMax = Int(Int32.max)
         /// Receives the reason when an endpoint cannot be used.
         package var onConnectionFailure: @Sendable (Endpoint, ClientError) -> Void = { _, _ in }
@@ -132,7 +132,7 @@ package final class EtcdClient: Sendable {
     ) async throws(ClientError) -> HTTPClient.Answer {
         let deadline = NIODeadline.now() + configuration.requestTimeout
         var (request, index, token) = (request, 0, configuration.token)
-        // A single endpoint need not speak gRPC.
+        // gRPC is needed only to choose an endpoint or to get a token. A single endpoint may serve plain HTTP only.
         if configuration.endpoints.count > 1 || configuration.credentials != nil {
             let (connection, current) = try await connection(until: deadline)
             (index, token) = (current, try await metadata(connection, until: deadline).first?.1)
@@ -256,7 +256,7 @@ package final class EtcdClient: Sendable {
             reply = try await connection.unary(
                 RPCPath(.authenticate), try Self.encode(request), metadata: [], deadline: deadline)
         } catch {
-            // Without authentication the cluster accepts all users. etcd's client does the same.
+            // If the cluster has no authentication, the call proceeds without a token, as in etcd's client.
             if error.message == "etcdserver: authentication is not enabled" { return [] }
             throw error
         }
