@@ -44,7 +44,7 @@ package final class ConsoleEndpoints: HTTPResponder {
     private let others: any HTTPResponder
 
     /// - Parameters:
-    ///   - keys: Nil on a listener that serves no keys to clients. Its console has no way to the store.
+    ///   - keys: Nil on a listener that serves no keys to clients. Its console cannot read the store.
     ///   - others: Answers requests for other paths.
     package init(monitor: Monitor, policy: BrowserPolicy, keys: KeyAccess?, others: any HTTPResponder) {
         self.monitor = monitor
@@ -118,7 +118,7 @@ private struct Overview: Report {
         for index in cluster.members.indices {
             cluster.members[index].report = cluster.members[index].report.map(viewer.visiblePart)
         }
-        // The rules get only the visible part, so their sentences cannot tell more.
+        // The rules see only the data that the viewer may see, so their findings cannot leak anything else.
         var examination = Examination(cluster)
         examination.checkCluster()
         (findings, user, isAdministrator) = (examination.findings, viewer.name, viewer.isAdministrator)

@@ -23,13 +23,13 @@ struct History: Sendable {
     private static let electionWindowSeconds = 900.0
 
     private struct Sample {
-        /// On the monotonic clock.
+        /// The time of the sample on the monotonic clock.
         let seconds: Double
         let counters: MemberCounters
         let watchers: Int
         let slowWatchers: Int
         let eventsSent: Int
-        /// In seconds, since the sample before; NaN without calls.
+        /// Latency percentiles since the previous sample, in seconds; NaN if there were no calls.
         let latency: (readP50: Double, readP99: Double, writeP50: Double, writeP99: Double, syncP99: Double)
     }
 
@@ -93,7 +93,7 @@ struct History: Sendable {
         report.writers = writers.largest
     }
 
-    /// The revision about so many seconds ago, and its exact age.
+    /// Returns the revision of the sample that is about `secondsAgo` old, and that sample's exact age.
     func revision(secondsAgo: Double) -> (revision: Int64, seconds: Double) {
         let sample = sample(secondsAgo: secondsAgo)
         return (sample.counters.revision, now - sample.seconds)

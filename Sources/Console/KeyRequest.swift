@@ -9,12 +9,12 @@ import Transport
 final class KeyRequest {
     enum Kind: String { case usage, keys, versions, value }
 
-    /// The requests that a member works on at the same time.
+    /// The maximum number of these requests that a member handles at once.
     private static let concurrentMax = 4
-    /// A value is cut after so many bytes.
+    /// Longer values are truncated to this size.
     private static let valueBytesMax = 2 << 20
     private static let recentSeconds = 60.0
-    /// A scan works for this long, and then leaves the loop to its clients.
+    /// A scan works for this long, and then yields the event loop to other clients.
     private static let slice = TimeAmount.microseconds(200)
 
     private let request: HTTPRequest
@@ -91,7 +91,7 @@ final class KeyRequest {
         reply.send(report)
     }
 
-    /// A permission can be revoked during a read, which may then have seen later writes.
+    /// Checks the viewer's permissions again. If one was revoked during the read, the read may have seen later writes.
     private func confirmRights() throws(Refusal) {
         if try access.identify(request).keys.get() != scope { throw .denied }
     }

@@ -10,7 +10,7 @@ package final class LoopActivity {
     /// Durations are counted in buckets whose bounds double, from 2^14 ns to half a minute.
     static let bucketCount = 23
     static let firstBoundShift = 14
-    /// Further connections share one account until the next sample.
+    /// The maximum number of accounts. Further connections share one account until the next sample.
     private static let accountsMax = 1024
     private static let usersPerConnectionMax = 8
 
@@ -18,7 +18,7 @@ package final class LoopActivity {
     private struct Account {
         let connection: ConnectionInfo?
         let user: Bytes
-        /// The index of the connection's account for another user; 0 if it has none.
+        /// The index of the same connection's previous account, which is another user's; 0 if there is none.
         var previous = 0
         var calls = 0
         var bytes = 0
@@ -102,6 +102,6 @@ package struct LoopFigures: Sendable {
     package var watchers = 0
     package var slowWatchers = 0
     package var pendingRevisions = 0
-    /// Since the start.
+    /// The number of watch events sent since the member started.
     package var eventsSent = 0
 }

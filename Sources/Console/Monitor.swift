@@ -12,7 +12,7 @@ package protocol MonitoredMember: Sendable {
     func report(on loop: any EventLoop) -> EventLoopFuture<MemberReport>
     func takeLoopFigures(on loop: any EventLoop) -> EventLoopFuture<[LoopFigures]>
     func watchedKeys(on loop: any EventLoop) -> EventLoopFuture<[(key: Bytes, watchers: Int)]>
-    /// The members without their answers.
+    /// Returns the list of members, without asking them for reports.
     func membership() -> ClusterReport
     /// Asks another member for its report. The result is nil if it does not answer, and empty if it has no console.
     func ask(_ id: String, on loop: any EventLoop) -> EventLoopFuture<Bytes?>
@@ -20,7 +20,7 @@ package protocol MonitoredMember: Sendable {
 
 /// Keeps a member's history, and gathers the reports of its cluster on demand. Any thread.
 package final class Monitor: Sendable {
-    /// On an idle member, only one of so many samples wakes the other event loops.
+    /// An idle member wakes the other event loops only once in this many samples.
     private static let idleSamplesMax = 12
 
     /// Owner: `loop`.

@@ -5,7 +5,7 @@ struct RecentWriters: Sendable {
     static let others = "(others)"
     static let userBytesMax = 64
     private static let minutes = 5
-    /// The rows of one table. A new writer displaces a smaller one.
+    /// The maximum number of rows in one table. In a full table, a new writer displaces one with fewer bytes.
     private static let rowsMax = 64
     private static let reportedMax = 20
 
@@ -25,7 +25,7 @@ struct RecentWriters: Sendable {
         return Array(rows.prefix(Self.reportedMax))
     }
 
-    /// Keeps the rows sorted.
+    /// Adds a writer's counts to its row, and keeps the rows sorted by descending bytes.
     private static func add(_ writer: WriterReport, to rows: inout [WriterReport]) {
         var sum = writer
         if let index = rows.firstIndex(where: { $0.address == writer.address && $0.user == writer.user }) {

@@ -2,7 +2,7 @@ package import Diagnosis
 
 /// The rights of a caller of the console.
 package struct Viewer: Sendable {
-    /// Empty without authentication.
+    /// The user's name; empty without authentication.
     let name: String
     /// True if the caller may see the addresses and the users of other clients.
     let isAdministrator: Bool
