@@ -1,4 +1,4 @@
-/// All members of a cluster, as one observer reaches them.
+/// All members of a cluster, as one observer sees them.
 package struct ClusterReport: Report {
     package var id = ""
     /// The ID of the member that asked the others; empty if a tool asked them.
@@ -7,7 +7,7 @@ package struct ClusterReport: Report {
 
     package init() {}
 
-    /// The figures of the member that knows the most: it has the highest term among those with a leader.
+    /// The most up-to-date report. Members that know a leader rank first, then the highest term and commit index win.
     var newest: MemberReport? {
         var best: MemberReport?
         func rank(_ of: MemberReport) -> (Int, Int, Int) { (of.leader.isEmpty ? 0 : 1, of.term, of.commitIndex) }
@@ -48,7 +48,8 @@ package struct ObservedMember: Report {
 
     var title: String { name.isEmpty ? id : name }
 
-    /// Compares the member's clock with the observer's times of question and answer.
+    /// Estimates the offset of the member's clock. `asked` and `answered` are the observer's times of request and
+    /// response.
     package mutating func compareClock(_ time: Double, asked: Double, answered: Double) {
         clockOffsetSeconds = time - (asked + answered) / 2
         clockErrorSeconds = abs(answered - asked) / 2

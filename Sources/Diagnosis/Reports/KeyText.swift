@@ -17,7 +17,7 @@ package enum KeyText {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// Also decodes a value in a URL's query. Returns nil for a malformed escape.
+    /// Reverses `encode`. It can also decode a value in a URL's query. Returns nil for a malformed escape.
     package static func decode(_ text: String) -> Bytes? {
         var (key, rest) = ([UInt8](), text.utf8[...])
         func digit() -> Int? { rest.popFirst().flatMap { Character(Unicode.Scalar($0)).hexDigitValue } }

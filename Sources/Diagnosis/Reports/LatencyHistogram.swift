@@ -1,6 +1,6 @@
 /// A distribution of durations.
 package struct LatencyHistogram: Sendable, Equatable {
-    /// Ascending upper bounds, seconds, each with the number of values up to it. The last bound is infinite.
+    /// Cumulative buckets with ascending upper bounds in seconds. The last bound is infinite.
     private(set) var buckets: [(bound: Double, count: Double)] = []
 
     /// Takes the counts of buckets whose bounds double. The last bucket has no bound.
@@ -36,8 +36,8 @@ package struct LatencyHistogram: Sendable, Equatable {
 
     package var total: Double { buckets.last?.count ?? 0 }
 
-    /// The quantile for `share` (0...1), seconds. Interpolates within a bucket like `histogram_quantile`. Returns nil
-    /// without values.
+    /// The quantile for `share` (0...1), in seconds. Interpolates within a bucket like `histogram_quantile`. Returns
+    /// nil without values.
     package func quantile(_ share: Double) -> Double? {
         let rank = share * total
         guard total > 0, let position = buckets.firstIndex(where: { $0.count >= rank }) else { return nil }

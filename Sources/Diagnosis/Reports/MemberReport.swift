@@ -8,7 +8,7 @@ package struct MemberReport: Report {
     package var term = 0
     package var commitIndex = 0
     package var appliedIndex = 0
-    /// In the last 15 minutes.
+    /// The number of leader changes in the last 15 minutes.
     package var recentLeaderChanges = 0
     package var writesPerSecond = 0.0
     package var alarms: [AlarmReport] = []
@@ -20,13 +20,13 @@ package struct MemberReport: Report {
     package var pendingRevisions = 0
     /// 0 without scheduled backups.
     package var backupIntervalSeconds = 0
-    /// 0 before the first backup.
+    /// The time of the last successful backup; 0 before the first.
     package var backupTime = 0.0
     package var backupFailures = 0
     package var certificates: [CertificateReport] = []
     /// The flags that should be equal on all members.
     package var flags: [FlagReport] = []
-    /// The clients that sent this member the most in the last five minutes. Only administrators get them.
+    /// The clients that wrote the most bytes to this member in the last five minutes. Only administrators see them.
     package var writers: [WriterReport] = []
 
     package init() {}
@@ -60,7 +60,7 @@ package struct MemberReport: Report {
 package struct StoreReport: Report {
     package var revision = 0
     package var compactRevision = 0
-    /// The end of this process's last compaction; 0 before the first.
+    /// The time at which this process last finished a compaction; 0 before the first.
     package var compactionTime = 0.0
     package var keys = 0
     /// Overwritten and deleted versions, which a compaction removes.
@@ -109,7 +109,7 @@ package struct DiskReport: Report {
     package init() {}
 
     package static let firstBoundSeconds = 0.001
-    /// A percentile of fewer operations says nothing.
+    /// The minimum number of operations for a meaningful percentile.
     package static let operationsMin = 20
 
     package mutating func list(_ field: inout ReportFields) {
@@ -142,7 +142,7 @@ package struct AlarmReport: Report {
     }
 }
 
-/// The end of a certificate, and the flag that names its file.
+/// The expiry time of a certificate, and the flag that names its file.
 package struct CertificateReport: Report {
     package var flag = ""
     package var endTime = 0

@@ -5,7 +5,7 @@ package struct UsageReport: Report {
     package var historyAfter = 0
     /// False if the history since the last compaction was too long to read it all.
     package var isHistoryComplete = true
-    /// The time that `recentWrites` covers; 0 if the caller named the revision at its beginning.
+    /// The length of the period that `recentWrites` covers; 0 if the caller gave a start revision instead.
     package var recentSeconds = 0.0
     package var rows: [UsageRow] = []
     package var largest: [KeyRow] = []

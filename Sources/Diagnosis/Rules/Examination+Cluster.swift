@@ -100,7 +100,7 @@ extension Examination {
     mutating func checkLag(_ member: ObservedMember, _ report: MemberReport) {
         guard let newest = cluster.newest else { return }
         let lag = newest.commitIndex - report.appliedIndex
-        // The members answer at different times, so a second of writes does not count.
+        // Tolerates one more second of writes, because the members answer at different times.
         guard Double(lag) > Limits.lagEntries + newest.writesPerSecond else { return }
         add(
             .warning, "member-lags", "\(member.title) is \(lag) entries behind.",

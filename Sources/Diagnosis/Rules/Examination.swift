@@ -5,7 +5,7 @@ package struct Examination {
     let cluster: ClusterReport
     /// The contents of the store, if the caller has read them.
     let usage: UsageReport?
-    /// The members are etcd's, for which some remedies differ.
+    /// True if the members run etcd, for which some remedies differ.
     let isEtcd: Bool
     private var found: [Finding] = []
 
@@ -68,7 +68,7 @@ enum Limits {
     static let commitSeconds = 0.025
     static let stallSeconds = 5.0
     static let freeBytes = 500_000_000
-    /// etcd warns of the same difference.
+    /// The tolerated clock difference between members. etcd warns at the same threshold.
     static let clockSeconds = 1.0
     static let quotaWarningShare = 0.8
     static let quotaCriticalShare = 0.95

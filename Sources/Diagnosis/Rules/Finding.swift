@@ -1,6 +1,6 @@
 /// One thing that is wrong, with its consequence and its remedy.
 package struct Finding: Report {
-    /// In order of weight.
+    /// The cases are ordered from most to least severe.
     package enum Severity: String, Sendable, CaseIterable {
         /// Clients fail now, or soon will.
         case critical
@@ -43,7 +43,7 @@ package struct Finding: Report {
     }
 }
 
-/// Quantities in sentences.
+/// Formats quantities for the text of findings.
 package enum Wording {
     package static func bytes(_ count: Int) -> String {
         scaled(Double(count), [(1e12, "TB"), (1e9, "GB"), (1e6, "MB"), (1e3, "kB"), (1, "B")])

@@ -1,10 +1,10 @@
 import DequeModule
 import MVCC
 
-/// Visits the changes since the last compaction, as far back as its budget reaches. The store is read forwards, so the
-/// walk takes blocks of revisions, the newest block first.
+/// Visits the changes since the last compaction, going back until a limit of events or bytes is reached. The store is
+/// read forwards, so the walk takes blocks of revisions, the newest block first.
 struct HistoryWalk {
-    /// No further block begins after so many events or bytes.
+    /// The walk starts no new block once it has visited this many events or bytes.
     private static let eventsMax = 500_000
     private static let bytesMax = 256 << 20
     private static let blockRevisions: Int64 = 256
@@ -32,7 +32,7 @@ struct HistoryWalk {
             guard !isComplete, spent.events < Self.eventsMax, spent.bytes < Self.bytesMax else { return false }
             let start = max(oldest, floor - Self.blockRevisions)
             block = (start, start)
-            // A restore can leave a billion revisions without events.
+            // Each block counts against the limit, because a restore can leave a billion revisions without events.
             spent.events += 1
         }
         var room = ScannedStore.stepRows

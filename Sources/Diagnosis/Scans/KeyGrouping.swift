@@ -2,9 +2,9 @@ package import Primitives
 
 /// Assigns keys to the rows of a usage table.
 package enum KeyGrouping: Sendable {
-    /// By Kubernetes' resource under `root`, and by the first part of the path elsewhere.
+    /// Groups keys under `root` by Kubernetes resource, and other keys by their first path segment.
     case resources(root: Bytes)
-    /// By the part of the path after a prefix that all keys have.
+    /// Groups keys by the path segment that follows their common prefix.
     case level(under: Bytes)
 
     /// The row of the keys without a prefix. They share a row, because a store may have millions of them.

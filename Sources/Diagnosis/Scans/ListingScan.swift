@@ -27,7 +27,7 @@ package final class ListingScan: StoreScan {
             return listing
         }
         var row = KeyRow()
-        // Keys that are too long share a row with all that begin alike.
+        // An overlong key is truncated, and shares a row with all keys that have the same beginning.
         if let prefix = grouping.prefix(of: shown) ?? (shown.count < key.count ? shown : nil) {
             (row.key, row.isPrefix) = (KeyText.encode(prefix), true)
             for span in unread.under(prefix).spans {

@@ -17,7 +17,7 @@ package struct ScannedStore {
         let version: Int64
     }
 
-    /// The work of one step.
+    /// The maximum rows and bytes that one step reads.
     static let stepRows = 128
     static let stepBytes = 256 << 10
 
@@ -29,7 +29,7 @@ package struct ScannedStore {
         self.reader = reader
     }
 
-    /// The first keys of a range, from the index. There are fewer than `limit` if they are long.
+    /// The first keys of a range, from the index. Returns fewer than `limit` rows if the keys are long.
     func rows(_ key: Bytes, _ end: Bytes, limit: Int, revision: Int64 = 0) throws(StoreError) -> [Row] {
         var rows: [Row] = []
         try read(key, end, limit: limit, revision: revision, keysOnly: true) {

@@ -5,7 +5,7 @@ import Wire
 /// Sums up history, keys and watchers by prefix. Keys are counted in the index, without reading their values. Writes go
 /// on meanwhile, so the sums are not those of one revision.
 package final class UsageScan: StoreScan {
-    /// Further prefixes and longer ones share a row.
+    /// Prefixes beyond `rowsMax`, and prefixes longer than `prefixBytesMax`, share one row.
     private static let rowsMax = 1000
     private static let prefixBytesMax = 512
     private static let largestMax = 10
@@ -21,7 +21,7 @@ package final class UsageScan: StoreScan {
     private var report = UsageReport()
 
     /// - Parameters:
-    ///   - recent: Writes after this revision count as recent. It was current so many seconds ago.
+    ///   - recent: Writes after this revision count as recent. `seconds` is the age of that revision.
     ///   - watched: The first keys of the watched ranges.
     package init(
         of source: ScannedStore, scope: KeyScope, grouping: KeyGrouping,
@@ -63,7 +63,7 @@ package final class UsageScan: StoreScan {
         guard scope.contains(key) else { return }
         let place = place(of: key)
         report.rows[place].revisions += 1
-        // The index gives sizes as rows of a range, with a tag and a length.
+        // Includes the protobuf tag and length, to match the sizes that the index reports.
         report.rows[place].historyBytes += ProtoSize.bytes(2, count: event.recordCount)
         if revision > recentAfter { report.rows[place].recentWrites += 1 }
     }
@@ -73,7 +73,7 @@ package final class UsageScan: StoreScan {
         report.rows[place].keys += 1
         report.rows[place].bytes += bytes
         report.rows[place].writes += Int(row.version)
-        // The walk through the history has counted this record, which is still current.
+        // This record is still current, but the history walk has counted it. Subtracts it again.
         if row.revision > report.historyAfter, row.revision <= report.revision {
             report.rows[place].historyBytes = max(0, report.rows[place].historyBytes - bytes)
         }
@@ -82,7 +82,7 @@ package final class UsageScan: StoreScan {
         if largest.count > Self.largestMax { largest.removeLast() }
     }
 
-    /// The index of a key's row. The names of the shared rows cannot be prefixes, which end with a slash.
+    /// Returns the index of a key's row. The shared rows' names cannot collide with a prefix, which ends with a slash.
     private func place(of key: Bytes) -> Int {
         var prefix = grouping.prefix(of: key) ?? Bytes(utf8: KeyGrouping.noPrefix)
         if let place = places[prefix] { return place }
@@ -96,7 +96,7 @@ package final class UsageScan: StoreScan {
     }
 
     private func finish() -> UsageReport {
-        // The recent writes that were compacted or not read are taken to be like the others.
+        // Extrapolates the recent writes to the revisions that were compacted or not read.
         if recentAfter < report.historyAfter, report.historyAfter < report.revision {
             let factor = Double(report.revision - Int(recentAfter)) / Double(report.revision - report.historyAfter)
             for place in report.rows.indices {
