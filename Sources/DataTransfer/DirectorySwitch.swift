@@ -6,12 +6,12 @@ import Primitives
 /// Replaces etcd's files in a data directory by Martlet's, or Martlet's by etcd's, so that a crash loses nothing.
 ///
 /// The new files are written into a work directory inside the data directory, which may be a mount point. One rename
-/// decides the switch. Before it, the old files count, and `recover` removes the new ones. After it, `recover` moves
-/// the remaining files. The old files end in the work directory, which then gets the name `etcd-files` or
+/// commits the switch. Before it, the old files are valid, and `recover` removes the new ones. After it, `recover`
+/// moves the remaining files. The old files end up in the work directory, which then gets the name `etcd-files` or
 /// `martlet-files`.
 ///
-/// While Martlet's files count, `member` is a text file. etcd needs a directory there, so it refuses to start instead
-/// of serving old data or an empty store.
+/// While the directory belongs to Martlet, `member` is a text file. etcd needs a directory there, so it refuses to
+/// start instead of serving old data or an empty store.
 ///
 /// The caller holds the lock of the data directory.
 package struct DirectorySwitch {
@@ -107,13 +107,13 @@ package struct DirectorySwitch {
         files.removeTree(work)
     }
 
-    /// Returns whether the work directory has old files.
+    /// Returns whether the switch is committed, that is, whether the work directory contains old files.
     private func isDecided() throws -> Bool {
         if direction == .toEtcd { return try files.exists(work + "/store") }
         return try files.exists(work + "/member.old") || files.isDirectory(work + "/member")
     }
 
-    /// Does the steps after the decision. Each one can be repeated.
+    /// Finishes a committed switch. Each step is safe to repeat.
     private func complete() throws -> String {
         let recorded = try files.contents(work + "/wal-dir")
         guard recorded == Bytes(utf8: logDirectory) else {
@@ -153,7 +153,8 @@ package struct DirectorySwitch {
         try move(work + "/member.old", to: work + "/member")
     }
 
-    /// Moves the old segments out and the new ones in. The name of the new ones' directory tells the phase.
+    /// Moves the old segments out and the new ones in. After a crash, the name of the new segments' directory shows
+    /// which of the two steps was running.
     private func switchSeparateLog() throws {
         guard try files.exists(logWork) else { return }
         let incoming = logWork + "/incoming"

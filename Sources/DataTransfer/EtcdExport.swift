@@ -62,7 +62,8 @@ package enum EtcdExport {
             hardState: recovered.hardState, entries: recovered.entries)
     }
 
-    /// Lets the server's user open the files that root has written.
+    /// If this process runs as root, gives `path` to the owner of `model`, so that the server's user can open the
+    /// files.
     private static func giveToOwner(of model: String, _ path: String) throws {
         var about = stat()
         guard geteuid() == 0, stat(model, &about) == 0, about.st_uid != 0 else { return }

@@ -6,13 +6,13 @@ import Primitives
 import Snapshots
 import TransportSecurity
 
-/// A file that a member can be restored from: a snapshot in Martlet's format or in etcd's, or the store of a stopped
-/// member of either. A store has no SHA-256, and may lack the writes of the last seconds.
+/// A file that a member can be restored from: a snapshot in Martlet's format or in etcd's, or the store file of a
+/// stopped Martlet or etcd member. A store has no SHA-256, and may lack the writes of the last seconds.
 package struct SavedSnapshot {
     private enum Content {
         case martlet
         case etcd(EtcdStore)
-        /// With the lock of its data directory, if it is in one.
+        /// A store file of Martlet. If the file is in a data directory, the second value is that directory's lock.
         case store(LMDBBackend, (any FileLock)?)
     }
 
@@ -128,7 +128,7 @@ package struct SavedSnapshot {
 
     // MARK: Reading
 
-    /// Opens a file. The error has the words of etcd's tools.
+    /// Opens a file. The error has the same text as in etcd's tools.
     static func open(_ path: String, operation: String) throws -> any File {
         do { return try SystemFileSystem().open(path, .readOnly) } catch {
             throw TransferError("\(operation) \(path): \(errorText(error.errno).lowercased())")

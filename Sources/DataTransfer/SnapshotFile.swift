@@ -4,7 +4,7 @@ import IOInterfaces
 /// is complete and synced, and its SHA-256 matches. An unfinished file is removed with this object.
 package final class SnapshotFile {
     package static let partSuffix = ".part"
-    /// One large sync would hold up the log of a member on the same disk.
+    /// The file is synced after this many bytes. One large sync would delay the log of a member on the same disk.
     private static let unsyncedBytesMax = 8 << 20
 
     private let files = SystemFileSystem()

@@ -30,7 +30,7 @@ package final class SnapshotStream {
     /// The estimated size of the remaining chunks without the SHA-256; nil while there is no estimate.
     package var remainingBytes: UInt64? { source?.remainingBytes }
 
-    /// Returns the next bytes, which may be none. Returns nil at the end.
+    /// Returns the next chunk, which may be empty. Returns nil at the end.
     package func nextChunk() throws(SnapshotError) -> Bytes? {
         guard let source else { return nil }
         guard let chunk = try source.nextChunk() else {

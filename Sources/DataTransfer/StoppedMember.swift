@@ -4,7 +4,7 @@ import Primitives
 import StateMachine
 import Synchronization
 
-/// A member outside of a server, with all entries applied and persisted that are known to be committed.
+/// A member that is opened without a server. All entries that are known to be committed are applied and persisted.
 ///
 /// The other entries stay in the log. A majority may have acknowledged them, or the next leader may replace them. So a
 /// conversion must neither drop nor apply them.
@@ -26,7 +26,7 @@ struct StoppedMember {
                 store.persisted(batch)
             }
         }
-        // The commit index on disk lags. The only voter has committed everything in its log.
+        // The commit index on disk may lag. For a sole voter, every entry in the log is committed.
         func isOnlyVoter() -> Bool {
             state.published.withLock { MemberTable(members: $0.members).voters } == [identity.memberID]
         }

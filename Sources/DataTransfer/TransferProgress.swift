@@ -2,7 +2,7 @@
 /// estimate, and is nil if there is none.
 package typealias TransferProgress = (_ step: String, _ doneBytes: Int, _ totalBytes: Int?) -> Void
 
-/// The time that the rest of a step takes at its speed so far; nil if that cannot be told.
+/// Estimates the remaining time of a step from its speed so far. Returns nil if no estimate is possible.
 package func remainingSeconds(done: Int, total: Int?, elapsedSeconds: Double) -> Double? {
     guard let total, done > 0, done <= total else { return nil }
     return elapsedSeconds * Double(total - done) / Double(done)
