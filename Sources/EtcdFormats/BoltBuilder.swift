@@ -46,10 +46,10 @@ struct BoltBuilder {
         key.withUnsafeBytes { key in value.withUnsafeBytes { add(key: key, value: $0, flags: flags) } }
     }
 
-    /// Makes a bucket of the rows since the last one.
+    /// Ends the current bucket, which contains the rows added since the previous bucket ended.
     mutating func endBucket(named name: Bytes) { buckets[name] = endTree() }
 
-    /// Writes the bucket of all buckets, which ends the file.
+    /// Writes the root bucket, which lists all other buckets and ends the file.
     mutating func finish() -> BoltFormat.Header {
         for (name, root) in buckets.sorted(by: <) {
             var value: [UInt8] = []

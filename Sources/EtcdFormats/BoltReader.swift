@@ -9,7 +9,7 @@ struct BoltReader {
     /// Limits the memory that a damaged size can demand.
     private static let nodeBytesMax = 1 << 30
 
-    /// A key and its value, as places in their leaf.
+    /// A key and its value, as byte ranges in their leaf node.
     struct Row {
         let leaf: Bytes
         let keyRange: Range<Int>

@@ -94,7 +94,7 @@ package struct EtcdDirectory {
     /// Writes and syncs the files of a member in two empty directories. etcd 3.4 to 3.7 start on them.
     ///
     /// - Parameters:
-    ///   - state: Everything that it has applied is persisted.
+    ///   - state: The state machine. All its applied entries must be persisted.
     ///   - entries: The rest of the log, in Martlet's encoding.
     package static func write(
         _ state: StateMachine, entries: [Entry], hardState: HardState, snapDirectory: String, logDirectory: String,

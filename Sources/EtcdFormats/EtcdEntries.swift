@@ -83,14 +83,16 @@ struct EtcdEntries {
         let fields = try payload.withUnsafeBytes(ProtoFields.init(decoding:))
         if fields.strings[2] != nil { return try v2Request(fields) }
         guard var request = try Request(payload), try !isRefusedByAlarm(request) else { return Bytes() }
-        // etcd checks the permission for these before it logs them, and not again.
+        // etcd checks the permissions of these requests only before it logs them. Clearing the user avoids a second
+        // check.
         if request.field == Field.compaction || request.field == Field.alarm { request.user = (Bytes(), 0) }
         if request.field == Field.alarm { try noteAlarm(request.body) }
         if Self.passwordChanges.contains(request.field) { request.body = try hashingPassword(request) }
         return request.encoded
     }
 
-    /// A request of the v2 API has method 2, path 3 and value 4. Before etcd 3.6, members publish themselves with one.
+    /// Translates a request of the v2 API, whose fields are method (2), path (3) and value (4). Before etcd 3.6,
+    /// members publish their attributes with such a request.
     private mutating func v2Request(_ fields: ProtoFields) throws -> Bytes {
         guard fields.strings[2] == "PUT" || fields.strings[2] == "POST" else { return Bytes() }
         let path = fields.strings[3]?.text.split(separator: "/") ?? []
@@ -164,7 +166,8 @@ struct EtcdEntries {
             let alarm = try request.body.withUnsafeBytes { try AlarmRequest(decoding: $0) }.alarm
             if alarm == AlarmKind.diskFull.rawValue { return Bytes() }
         } else if passwordChanges.contains(request.field) {
-            // etcd 3.4 ignores the hash, and would set an empty password. It gets one that nobody knows instead.
+            // etcd 3.4 ignores the hash, and would set an empty password. So the request also gets a password that no
+            // user knows: the last 64 bytes of the hash.
             let secret = Bytes(try request.passwordChange().hashedPassword.array.suffix(64))
             request.body = Bytes(request.body.array + ProtoFields(strings: [2: secret]).encoded().array)
         }

@@ -6,26 +6,29 @@ import Wire
 /// etcd's write-ahead log: segments named `SEQUENCE-INDEX.wal`, each a series of frames, then zeros.
 ///
 /// A frame is a little-endian u64, a record, and padding to 8 bytes. The low 56 bits are the record's length. With
-/// padding, the high byte is 0x80 plus its length. A record is a protobuf message: kind 1, checksum 2, data 3. The
-/// checksum is a CRC-32C over the data of all records so far. An entry replaces those with the same or a higher index.
+/// padding, the high byte is 0x80 plus the padding's length. A record is a protobuf message: kind (1), checksum (2),
+/// data (3). The checksum is a CRC-32C over the data of all records so far. An entry replaces those with the same or a
+/// higher index.
 struct EtcdLog {
     private static let sectorBytes = 512
     private static let lengthBytes = 8
 
     private enum Kind: UInt64 {
-        /// Member ID 1, cluster ID 2.
+        /// The fields are the member ID (1) and the cluster ID (2).
         case identity = 1
         case entry = 2
         case hardState = 3
         /// Begins a segment, and repeats the last checksum of the one before.
         case checksum = 4
-        /// Index 1, term 2, `raftpb.ConfState` 3. The store has all entries up to this position.
+        /// The fields are index (1), term (2) and `raftpb.ConfState` (3). The store has all entries up to this
+        /// position.
         case snapshot = 5
     }
 
     private(set) var identity = StateMachine.Identity(clusterID: 0, memberID: .none)
     private(set) var hardState = HardState()
-    /// The positions of the committed snapshots, ascending. A log from its very beginning has one at zero.
+    /// The positions of the committed snapshots, ascending. A log that still has its first segment has a snapshot at
+    /// index 0.
     private(set) var snapshots: [EntryID] = []
 
     private let directory: String
@@ -135,7 +138,7 @@ struct EtcdLog {
         var matchesChecksum = false
         var isIntact = false
 
-        /// Returns nil if the segment ends before the frame's length does.
+        /// Returns nil if the segment ends before the frame's length field is complete.
         init?(_ segment: UnsafeRawBufferPointer, at offset: Int, after previous: UInt32?) {
             let start = offset + lengthBytes
             guard start <= segment.count else { return nil }
@@ -184,7 +187,8 @@ struct EtcdLog {
             ProtoFields(
                 numbers: [1: start.index.rawValue, 2: start.term.rawValue],
                 strings: [3: members.configuration.encoded()]))
-        // etcd names its next segment after the last entry that it has read, also one that the snapshot covers.
+        // Also writes the entry at `start`, although the snapshot covers it. etcd names its next segment after the last
+        // entry that it has read.
         for entry in [Entry(term: start.term, index: start.index)] + entries {
             append(
                 .entry,

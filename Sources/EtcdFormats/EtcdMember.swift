@@ -2,7 +2,8 @@ import Primitives
 import StateMachine
 import Wire
 
-/// A member in etcd's JSON, which is in the store, in changes of the membership, and in two halves in `.snap` files.
+/// A member in etcd's JSON format. etcd uses it in the store, in membership changes and, split in two, in `.snap`
+/// files.
 struct EtcdMember {
     var member = ClusterMember(id: .none, name: "", peerURLs: [])
     /// In a change of the membership: the member is a learner that becomes a voter.
@@ -30,7 +31,7 @@ struct EtcdMember {
         }
     }
 
-    /// All fields. etcd ignores those that it does not expect in a place.
+    /// Encodes all fields. Where etcd expects only some of them, it ignores the others.
     func json() -> Bytes {
         var json = JSONText()
         json.object { json in

@@ -5,8 +5,9 @@ import Wire
 
 /// A file `TERM-INDEX.snap`, from which etcd 3.4 and 3.5 take their members.
 ///
-/// The file is a protobuf message: CRC-32C 1, `raftpb.Snapshot` 2. The snapshot's data is the tree of etcd's v2 API as
-/// JSON. Members are at `/0/members/ID/{raftAttributes,attributes}` and `/0/removed_members/ID`. Keys are below `/1`.
+/// The file is a protobuf message: CRC-32C (1), `raftpb.Snapshot` (2). The snapshot's data is the tree of etcd's v2 API
+/// as JSON. Members are at `/0/members/ID/{raftAttributes,attributes}` and `/0/removed_members/ID`. Keys are below
+/// `/1`.
 struct EtcdMemberSnapshot {
     var members = MemberTable()
     var hasV2Keys = false

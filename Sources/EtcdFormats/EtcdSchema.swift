@@ -3,7 +3,7 @@ import Primitives
 import StateMachine
 import Wire
 
-/// The buckets of etcd's store beside the revisions, and their translation from and to Martlet's meta table.
+/// The buckets of etcd's store other than the revisions, and their translation from and to Martlet's meta table.
 ///
 /// Records of keys, leases, users and roles are the same protobuf messages in both stores. Numbers are big-endian.
 struct EtcdSchema {
@@ -49,7 +49,8 @@ struct EtcdSchema {
         EntryID(term: Term(try number(Key.term) ?? 0), index: LogIndex(try number(Key.index) ?? 0))
     }
 
-    /// An unfinished compaction counts, because etcd has acknowledged it. -1 before the first one.
+    /// The revision of the last compaction; -1 if there was none. An unfinished compaction counts, because etcd has
+    /// acknowledged it.
     func compactRevision() throws -> Int64 {
         try Key.compactions.compactMap(number).map { Int64(bitPattern: $0) }.reduce(-1, max)
     }
@@ -77,7 +78,8 @@ struct EtcdSchema {
         var meta = rows(.lease).map { MetaChange(key: Bytes(MetaKeys.leasePrefix.array + $0.array), value: $1) }
         meta += try alarms().map { MetaChange(key: MetaKeys.alarm($0.kind.rawValue, member: $0.member), value: "") }
         meta += Key.auth.map { MetaChange(key: $0.own, value: self[.auth, $0.etcd]) }
-        // Later users and roles are numbered by the auth revision, which never reaches these numbers.
+        // Imported users and roles are numbered down from the maximum. New ones are numbered by the auth revision, so
+        // the numbers never collide.
         for (place, row) in rows(.authUsers).enumerated() {
             meta.append(MetaChange(key: MetaKeys.authUser(.max - UInt64(place)), value: row.value))
         }
@@ -123,7 +125,7 @@ struct EtcdSchema {
         self[.meta, Key.index] = Bytes(MetaKeys.bigEndian(summary.appliedIndex.rawValue))
         self[.meta, Key.term] = Bytes(MetaKeys.bigEndian(summary.appliedTerm.rawValue))
         self[.meta, Key.storageVersion] = storageVersion.map { Bytes(utf8: $0) }
-        // Compacted records that the sweep has not reached go with etcd's next compaction.
+        // etcd's next compaction removes the compacted records that the sweep has not reached.
         for key in Key.compactions where summary.compactRevision >= 0 {
             self[.meta, key] = EtcdRevisionKey.with(Revision(main: summary.compactRevision)) { Bytes(copying: $0) }
         }

@@ -30,7 +30,7 @@ package struct EtcdStore {
         (schema.rows(.lease).count, schema.rows(.authUsers).count, schema.rows(.authRoles).count)
     }
 
-    /// The 5 of cluster version 3.5; 0 without a version.
+    /// The minor number of the cluster version, such as 5 for 3.5; 0 without a version.
     var minorVersion: Int { clusterVersion.flatMap(Self.minor) ?? 0 }
 
     package static func isStore(_ file: any File) throws -> Bool { try BoltReader.header(of: file) != nil }

@@ -4,8 +4,9 @@ package import Snapshots
 
 /// Writes one image of the store as etcd's bbolt file, chunk by chunk.
 ///
-/// The file begins with the place of its root, which is its last node. So a first pass over the records computes the
-/// layout from their sizes, and a second pass writes the pages. The image stays open until the writer is released.
+/// The file's header names the page of the root, but the root is written last. So a first pass over the records
+/// computes the layout from their sizes, and a second pass writes the pages. The image stays open until the writer is
+/// released.
 package final class EtcdStoreWriter: ImageEncoder {
     /// The size of the records that one call reads in the first and in the second pass.
     private static let measuredBytesMax = 4 << 20
