@@ -185,9 +185,9 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
 
 /// Conditions for changing or deleting an object.
 public struct Preconditions: Sendable, Hashable {
-    /// The uid of the object, which a later object with the same name does not have.
+    /// The required uid. It tells the object from a later one with the same name.
     public var uid: String?
-    /// The version of the object's last change.
+    /// The resource version that the object must have.
     public var resourceVersion: ResourceVersion?
 
     public init(uid: String? = nil, resourceVersion: ResourceVersion? = nil) {

@@ -2,8 +2,6 @@ import Client
 import Transport
 
 /// The error of a failed call.
-///
-/// another client created it first
 public struct ObjectStoreError: Error, Sendable, Hashable, CustomStringConvertible {
     /// The kinds of failure that programs handle differently.
     public enum Code: String, Sendable, Hashable, CaseIterable {
