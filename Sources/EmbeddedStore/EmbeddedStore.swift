@@ -44,7 +44,7 @@ public struct EmbeddedOptions: Sendable {
     /// Addresses at which other programs reach the store, such as `http://127.0.0.1:2379`; port 0 takes a free one.
     /// There is neither TLS nor authentication: use loopback only.
     public var clientURLs: [String] = []
-    /// Limit of live data, bytes; nil for the server's default, 2 GiB.
+    /// The quota of live data, in bytes; nil for the server's default, 2 GiB.
     public var quotaBytes: Int64?
     /// The logger of the server; nil for no log.
     public var logger: Logger?
