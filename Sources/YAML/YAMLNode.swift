@@ -22,7 +22,7 @@ package struct YAMLNode: Sendable {
     package typealias Entry = (key: YAMLNode, value: YAMLNode)
 
     package enum Content: Sendable {
-        /// A scalar that is text by its quotes, block style or tag.
+        /// A scalar whose quotes, block style or tag mark it as a string.
         case string(String)
         /// Any other scalar. The reader decides whether it is a number, a boolean, null or text.
         case plain(String)

@@ -14,7 +14,7 @@ final class YAMLParser {
         var levels = 1
     }
 
-    // libyaml keeps the addresses of both.
+    // The parser and its input are allocated manually, because libyaml keeps pointers to both.
     private let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
     private let input: UnsafeMutableBufferPointer<UInt8>
     private var anchors: [String: Tree] = [:]
