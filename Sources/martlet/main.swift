@@ -2,7 +2,7 @@ import Glibc
 import IOInterfaces
 import Server
 
-// Before any thread exists: the signals that stop the server are for one thread only.
+// This must run before any thread starts, so that only the main thread receives the stop signals.
 ProcessControl.blockStopSignals()
 
 var environment: [String: String] = [:]
