@@ -3,8 +3,8 @@ import NIOEmbedded
 
 @testable import Transport
 
-/// Gives one server connection the bytes of a client, in pieces; a connection that is open at the end is then cut off.
-/// HTTP/2 and gRPC framing, or HTTP/1.1 when the bytes begin like that.
+/// Feeds `bytes` to one server connection in pieces, and then closes the connection if it is still open. The server
+/// detects HTTP/2 with gRPC, or HTTP/1.1, from the first bytes.
 func fuzzConnection(_ bytes: UnsafeRawBufferPointer) {
     guard let pieceBytes = bytes.first.map({ Int($0) + 1 }) else { return }
     let channel = EmbeddedChannel()
@@ -31,7 +31,7 @@ func fuzzConnection(_ bytes: UnsafeRawBufferPointer) {
     precondition(loop.counters.streamsOpened == loop.counters.streamsClosed, "a stream outlives its connection")
 }
 
-/// Methods of every kind that send back what they get.
+/// Serves one echo method for each kind of call.
 private final class EchoDispatcher: RPCDispatcher {
     private static let table = RPCMethodTable([
         ("/f.F/U", .unary), ("/f.F/S", .serverStreaming), ("/f.F/C", .clientStreaming), ("/f.F/B", .bidirectional),

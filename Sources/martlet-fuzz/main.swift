@@ -14,7 +14,7 @@ var count = CommandLine.argc
 var arguments = CommandLine.unsafeArgv
 _ = runFuzzer(&count, &arguments) { bytes, count in
     let input = UnsafeRawBufferPointer(start: bytes, count: count)
-    // The first byte chooses what gets the others.
+    // The first byte selects the fuzz target, and the remaining bytes are its input.
     guard let choice = input.first else { return 0 }
     let rest = UnsafeRawBufferPointer(rebasing: input.dropFirst())
     if choice % 2 == 0 { fuzzHotCodecs(rest) } else { fuzzConnection(rest) }
