@@ -4,7 +4,7 @@ package import Primitives
 /// tombstone. Both numbers have 8 bytes, big-endian.
 package enum EtcdRevisionKey {
     /// Calls `body` with the key.
-    @inlinable package static func with<R>(
+    package static func with<R>(
         _ revision: Revision, isTombstone: Bool = false, _ body: (UnsafeRawBufferPointer) -> R
     ) -> R {
         var space = (UInt64(0), UInt64(0), UInt32(0))

@@ -4,14 +4,12 @@ package import Primitives
 package enum RevisionKey {
     package static let byteCount = 12
 
-    @inlinable
     package static func write(_ revision: Revision, to buffer: UnsafeMutableRawPointer) {
         buffer.storeBytes(of: UInt64(bitPattern: revision.main).bigEndian, as: UInt64.self)
         buffer.storeBytes(of: revision.sub.bigEndian, toByteOffset: 8, as: UInt32.self)
     }
 
     /// Decodes a revision. Returns nil if the length is wrong.
-    @inlinable
     package static func read(_ bytes: UnsafeRawBufferPointer) -> Revision? {
         guard bytes.count == byteCount else { return nil }
         return Revision(

@@ -3,20 +3,18 @@ import Wire
 
 /// A version of a key in the index: its revisions, its version number and the size of its record, but not its value. 32
 /// bytes.
-@frozen
 package struct KeyVersion: Equatable, Sendable {
     /// The revision that wrote this version (`mod_revision`).
     package var main: Int64
     /// The revision that created the key (`create_revision`); 0 for a tombstone.
     package var createRevision: Int64
     /// The version number times two, plus one if the key is attached to a lease.
-    @usableFromInline var versionBits: UInt64
+    var versionBits: UInt64
     /// The position among the changes of revision `main`.
     package var sub: UInt32
     /// The size of the stored record.
     package var recordBytes: UInt32
 
-    @inlinable
     package init(
         main: Int64, sub: UInt32, createRevision: Int64, version: Int64, hasLease: Bool, recordBytes: Int
     ) {
@@ -28,7 +26,6 @@ package struct KeyVersion: Equatable, Sendable {
     }
 
     /// The version that a deletion writes.
-    @inlinable
     package static func tombstone(main: Int64, sub: UInt32, recordBytes: Int) -> KeyVersion {
         KeyVersion(main: main, sub: sub, createRevision: 0, version: 0, hasLease: false, recordBytes: recordBytes)
     }
@@ -36,10 +33,10 @@ package struct KeyVersion: Equatable, Sendable {
     var revision: Revision { Revision(main: main, sub: sub) }
 
     /// 1 for the put that created the key; 0 for a tombstone.
-    @inlinable package var version: Int64 { Int64(bitPattern: versionBits >> 1) }
-    @inlinable package var hasLease: Bool { versionBits & 1 != 0 }
-    @inlinable package var isTombstone: Bool { versionBits == 0 }
+    package var version: Int64 { Int64(bitPattern: versionBits >> 1) }
+    package var hasLease: Bool { versionBits & 1 != 0 }
+    package var isTombstone: Bool { versionBits == 0 }
 
     /// The size of the record as a row of an answer: an element of a repeated message field with a one-byte tag.
-    @inlinable package var rowBytes: Int { 1 + ProtoSize.varint(UInt64(recordBytes)) + Int(recordBytes) }
+    package var rowBytes: Int { 1 + ProtoSize.varint(UInt64(recordBytes)) + Int(recordBytes) }
 }

@@ -7,7 +7,6 @@ package struct ReadPoint: Equatable, Sendable {
     /// Changes of revision `main` are visible if their `sub` is below this number; `.max` for all.
     package var subEnd: UInt32
 
-    @inlinable
     package init(_ main: Int64, subEnd: UInt32 = .max) {
         self.main = main
         self.subEnd = subEnd

@@ -33,7 +33,6 @@ package struct RangeQuery {
     /// The number of the field that contains the rows: 2 in `RangeResponse`.
     package var rowField: UInt32 = 2
 
-    @inlinable
     package init(
         key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer = .init(start: nil, count: 0), limit: Int64 = 0,
         revision: Int64 = 0, keysOnly: Bool = false, countOnly: Bool = false, order: SortOrder = .none,

@@ -5,7 +5,7 @@ package enum RPCKind: UInt8, Sendable {
     case unary, serverStreaming, clientStreaming, bidirectional
 
     /// True if the client sends exactly one message.
-    @inlinable package var takesOneMessage: Bool { self == .unary || self == .serverStreaming }
+    package var takesOneMessage: Bool { self == .unary || self == .serverStreaming }
 }
 
 /// An RPC method as the transport sees it: an index for dispatching and for counters, and its kind.
@@ -16,7 +16,7 @@ package struct RPCMethod: Sendable, Hashable {
     /// The maximum size of a received message of this method, if it is below `HTTP2Limits.receivedMessageBytesMax`.
     package let messageBytesMax: Int
 
-    @inlinable package init(index: Int, kind: RPCKind, messageBytesMax: Int = .max) {
+    package init(index: Int, kind: RPCKind, messageBytesMax: Int = .max) {
         self.index = index
         self.kind = kind
         self.messageBytesMax = messageBytesMax

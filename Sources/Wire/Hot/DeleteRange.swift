@@ -8,7 +8,6 @@ package struct DeleteRangeRequestView: WireEncodable {
     /// True to return the deleted versions (`prev_kv`).
     package var prevKv: Bool = false
 
-    @inlinable
     package init(
         key: UnsafeRawBufferPointer = .empty, rangeEnd: UnsafeRawBufferPointer = .empty,
         prevKv: Bool = false
@@ -18,7 +17,6 @@ package struct DeleteRangeRequestView: WireEncodable {
         self.prevKv = prevKv
     }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -31,13 +29,11 @@ package struct DeleteRangeRequestView: WireEncodable {
         }
     }
 
-    @inlinable
     package var encodedSize: Int {
         ProtoSize.bytes(1, count: key.count) + ProtoSize.bytes(2, count: rangeEnd.count)
             + ProtoSize.bool(3, prevKv)
     }
 
-    @inlinable
     package func write(to writer: inout ProtoWriter) {
         writer.bytes(1, key)
         writer.bytes(2, rangeEnd)
@@ -78,7 +74,6 @@ package struct DeleteRangeResponseView {
     package var deleted: Int64 = 0
     package var previous: [KeyValueView] = []
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {

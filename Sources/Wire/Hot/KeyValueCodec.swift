@@ -2,7 +2,6 @@ package import Primitives
 
 /// A decoded `mvccpb.KeyValue` over borrowed bytes. It is valid only as long as these bytes. If a field occurs twice,
 /// the last occurrence counts. Unknown fields are skipped. Source: etcd's `kv.proto`.
-@frozen
 package struct KeyValueView {
     package var key = UnsafeRawBufferPointer.empty
     package var value = UnsafeRawBufferPointer.empty
@@ -16,10 +15,8 @@ package struct KeyValueView {
     package var lease: Int64 = 0
 
     /// Makes an empty record, which stands for a missing key in comparisons.
-    @inlinable
     package init() {}
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -37,14 +34,12 @@ package struct KeyValueView {
 }
 
 extension KeyValueView: WireEncodable {
-    @inlinable
     package var encodedSize: Int {
         KeyValueCodec.encodedSize(
             keyCount: key.count, createRevision: createRevision, modRevision: modRevision, version: version,
             valueCount: value.count, lease: lease)
     }
 
-    @inlinable
     package func write(to writer: inout ProtoWriter) {
         KeyValueCodec.write(
             to: &writer, key: key, createRevision: createRevision, modRevision: modRevision, version: version,
@@ -52,7 +47,6 @@ extension KeyValueView: WireEncodable {
     }
 
     /// The record without its value, as a range with `keys_only` returns it.
-    @inlinable
     package var withoutValue: KeyValueView {
         var copy = self
         copy.value = .empty
@@ -63,7 +57,6 @@ extension KeyValueView: WireEncodable {
 /// Encodes `mvccpb.KeyValue` as etcd's Go code does: fields are in the order of their numbers, and zero and empty ones
 /// are left out. Stored records have exactly this encoding, so that `HashKV` gives the same hash as etcd.
 package enum KeyValueCodec {
-    @inlinable
     package static func encodedSize(
         keyCount: Int, createRevision: Int64, modRevision: Int64, version: Int64, valueCount: Int, lease: Int64
     ) -> Int {
@@ -72,7 +65,6 @@ package enum KeyValueCodec {
     }
 
     /// Writes `encodedSize(...)` bytes.
-    @inlinable
     package static func write(
         to writer: inout ProtoWriter, key: UnsafeRawBufferPointer, createRevision: Int64, modRevision: Int64,
         version: Int64, value: UnsafeRawBufferPointer, lease: Int64
@@ -85,7 +77,6 @@ package enum KeyValueCodec {
         writer.int64(6, lease)
     }
 
-    @inlinable
     package static func encode(
         key: UnsafeRawBufferPointer, createRevision: Int64, modRevision: Int64, version: Int64,
         value: UnsafeRawBufferPointer, lease: Int64
@@ -102,7 +93,6 @@ package enum KeyValueCodec {
         }
     }
 
-    @inlinable
     package static func encode(
         key: Bytes, createRevision: Int64, modRevision: Int64, version: Int64, value: Bytes, lease: Int64
     ) -> Bytes {

@@ -61,12 +61,10 @@ package struct LeaseRevokeRequest: WireEncodable, Equatable, Sendable {
 package struct LeaseKeepAliveRequest: WireEncodable, Equatable, Sendable {
     package var id: Int64 = 0
 
-    @inlinable
     package init(id: Int64 = 0) {
         self.id = id
     }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -77,12 +75,10 @@ package struct LeaseKeepAliveRequest: WireEncodable, Equatable, Sendable {
         }
     }
 
-    @inlinable
     package var encodedSize: Int {
         ProtoSize.int64(1, id)
     }
 
-    @inlinable
     package func write(to writer: inout ProtoWriter) {
         writer.int64(1, id)
     }

@@ -3,13 +3,12 @@
 ///
 /// The reader never reads outside of the buffer. Every malformed byte sequence is an error (see `WireError`). After an
 /// error the reader must not be used again.
-@frozen
 package struct ProtoReader {
-    @usableFromInline let start: UnsafeRawPointer
-    @usableFromInline let end: UnsafeRawPointer
-    @usableFromInline var cursor: UnsafeRawPointer
+    let start: UnsafeRawPointer
+    let end: UnsafeRawPointer
+    var cursor: UnsafeRawPointer
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package init(_ bytes: UnsafeRawBufferPointer) {
         // An empty buffer may have no address; any will do, it is never read.
         start = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1).unsafelyUnwrapped
@@ -18,15 +17,15 @@ package struct ProtoReader {
     }
 
     /// The number of bytes that were read.
-    @inlinable @inline(__always)
+    @inline(__always)
     package var offset: Int { cursor - start }
 
     /// The number of bytes that are left.
-    @inlinable @inline(__always)
+    @inline(__always)
     package var remaining: Int { end - cursor }
 
     /// Reads the tag of the next field. Returns nil at the end of the message. Throws for the end of a group.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func nextField() throws(WireError) -> FieldTag? {
         if cursor == end { return nil }
         let tag = try anyTag()
@@ -35,7 +34,7 @@ package struct ProtoReader {
     }
 
     /// Reads an unsigned varint of up to 64 bits.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func varint() throws(WireError) -> UInt64 {
         if _fastPath(cursor < end) {
             let byte = cursor.load(as: UInt8.self)
@@ -47,26 +46,26 @@ package struct ProtoReader {
         return try longVarint()
     }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func uint64() throws(WireError) -> UInt64 { try varint() }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func int64() throws(WireError) -> Int64 { Int64(bitPattern: try varint()) }
 
     /// Reads a `uint32`: the low 32 bits of the varint, as protobuf prescribes.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func uint32() throws(WireError) -> UInt32 { UInt32(truncatingIfNeeded: try varint()) }
 
     /// Reads an `int32` or the number of an enum: the low 32 bits of the varint, as protobuf prescribes.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func int32() throws(WireError) -> Int32 { Int32(truncatingIfNeeded: try varint()) }
 
     /// Reads a boolean. Any number but 0 is true.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func bool() throws(WireError) -> Bool { try varint() != 0 }
 
     /// Reads a length and that many bytes, which are borrowed from the buffer.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func bytes() throws(WireError) -> UnsafeRawBufferPointer {
         let count = try varint()
         if _slowPath(count > UInt64(remaining)) { throw .truncated(offset: offset) }
@@ -84,14 +83,14 @@ package struct ProtoReader {
     }
 
     /// Skips the value of an unknown field, whose tag has just been read.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func skip(_ tag: FieldTag) throws(WireError) {
         try skipValue(tag)
     }
 
     // MARK: Slow paths
 
-    @usableFromInline @inline(never)
+    @inline(never)
     mutating func longVarint() throws(WireError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
@@ -112,7 +111,7 @@ package struct ProtoReader {
     }
 
     /// Reads and validates a tag of any wire type.
-    @inlinable @inline(__always)
+    @inline(__always)
     mutating func anyTag() throws(WireError) -> FieldTag {
         let before = offset
         let raw = try varint()
@@ -122,7 +121,7 @@ package struct ProtoReader {
         return FieldTag(checked: UInt32(truncatingIfNeeded: raw))
     }
 
-    @usableFromInline @inline(never)
+    @inline(never)
     mutating func skipValue(_ tag: FieldTag) throws(WireError) {
         switch tag.wireType {
         case .varint: _ = try varint()
@@ -161,6 +160,6 @@ package struct ProtoReader {
 
 extension UnsafeRawBufferPointer {
     /// No bytes. A view has this value for an absent `bytes` field.
-    @inlinable @inline(__always)
+    @inline(__always)
     package static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }

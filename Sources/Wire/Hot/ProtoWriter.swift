@@ -6,12 +6,11 @@ package import Primitives
 /// The methods that are named after a type follow proto3: they do not write zero, false or empty values. Where presence
 /// matters (an embedded message, a oneof, a proto2 scalar), use the methods that have `always` or `message` in their
 /// names.
-@frozen
 package struct ProtoWriter {
-    @usableFromInline let end: UnsafeMutableRawPointer
-    @usableFromInline var cursor: UnsafeMutableRawPointer
+    let end: UnsafeMutableRawPointer
+    var cursor: UnsafeMutableRawPointer
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package init(_ buffer: UnsafeMutableRawBufferPointer) {
         // An empty buffer may have no address; any will do, it is never written.
         cursor = buffer.baseAddress ?? UnsafeMutableRawPointer(bitPattern: 1).unsafelyUnwrapped
@@ -19,18 +18,18 @@ package struct ProtoWriter {
     }
 
     /// The number of bytes that can still be written.
-    @inlinable @inline(__always)
+    @inline(__always)
     package var remaining: Int { end - cursor }
 
     /// Checks that the message has exactly the computed size.
-    @inlinable @inline(__always)
+    @inline(__always)
     package func finish() {
         invariant(cursor == end, "a protobuf message is \(remaining) bytes shorter than computed")
     }
 
     // MARK: Parts
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func varint(_ value: UInt64) {
         if _fastPath(value < 0x80 && cursor < end) {
             cursor.storeBytes(of: UInt8(truncatingIfNeeded: value), as: UInt8.self)
@@ -40,11 +39,11 @@ package struct ProtoWriter {
         }
     }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func tag(_ tag: FieldTag) { varint(UInt64(tag.rawValue)) }
 
     /// Writes bytes unchanged, for example an encoded message after `messageHeader`.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func raw(_ bytes: UnsafeRawBufferPointer) {
         invariant(bytes.count <= remaining, "a protobuf message is longer than computed")
         if let source = bytes.baseAddress, bytes.count > 0 {
@@ -55,14 +54,14 @@ package struct ProtoWriter {
 
     /// Writes the tag and the length of an embedded message, or of bytes that must be present. `count` bytes must
     /// follow.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func messageHeader(_ number: UInt32, count: Int) {
         tag(.bytes(number))
         varint(UInt64(truncatingIfNeeded: count))
     }
 
     /// Writes an embedded message that is already encoded, even if it is empty.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func message(_ number: UInt32, _ encoded: UnsafeRawBufferPointer) {
         messageHeader(number, count: encoded.count)
         raw(encoded)
@@ -70,29 +69,29 @@ package struct ProtoWriter {
 
     // MARK: Fields that are left out when zero
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func uint64(_ number: UInt32, _ value: UInt64) {
         if value != 0 { uint64Always(number, value) }
     }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func int64(_ number: UInt32, _ value: Int64) { uint64(number, UInt64(bitPattern: value)) }
 
     /// Writes an `int32` or the number of an enum. Negative numbers take ten bytes, as protobuf prescribes.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func int32(_ number: UInt32, _ value: Int32) { int64(number, Int64(value)) }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func bool(_ number: UInt32, _ value: Bool) {
         if value { uint64Always(number, 1) }
     }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func bytes(_ number: UInt32, _ value: UnsafeRawBufferPointer) {
         if value.count > 0 { message(number, value) }
     }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func bytes(_ number: UInt32, _ value: Bytes) {
         if !value.isEmpty { value.withUnsafeBytes { message(number, $0) } }
     }
@@ -103,14 +102,14 @@ package struct ProtoWriter {
 
     // MARK: Fields that are always written
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func uint64Always(_ number: UInt32, _ value: UInt64) {
         tag(.varint(number))
         varint(value)
     }
 
     /// Writes an `int32` or the number of an enum, even if it is 0.
-    @inlinable @inline(__always)
+    @inline(__always)
     package mutating func int32Always(_ number: UInt32, _ value: Int32) {
         uint64Always(number, UInt64(bitPattern: Int64(value)))
     }
@@ -122,7 +121,7 @@ package struct ProtoWriter {
 
     // MARK: Slow path
 
-    @usableFromInline @inline(never)
+    @inline(never)
     mutating func longVarint(_ value: UInt64) {
         invariant(ProtoSize.varint(value) <= remaining, "a protobuf message is longer than computed")
         var rest = value
@@ -196,7 +195,6 @@ package protocol WireEncodable {
 
 extension WireEncodable {
     /// Encodes the message into new memory.
-    @inlinable
     package func encoded() -> Bytes {
         Bytes(count: encodedSize) { buffer in
             var writer = ProtoWriter(buffer)
@@ -208,14 +206,12 @@ extension WireEncodable {
 
 extension ProtoWriter {
     /// Writes an embedded message, even if it is empty.
-    @inlinable
     package mutating func message(_ number: UInt32, _ message: some WireEncodable) {
         messageHeader(number, count: message.encodedSize)
         message.write(to: &self)
     }
 
     /// Writes an embedded message that is already encoded, even if it is empty.
-    @inlinable
     package mutating func message(_ number: UInt32, _ encoded: Bytes) {
         encoded.withUnsafeBytes { message(number, $0) }
     }

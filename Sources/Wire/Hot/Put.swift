@@ -13,7 +13,6 @@ package struct PutRequestView: WireEncodable {
     /// True to keep the current lease. The key must then exist.
     package var ignoreLease: Bool = false
 
-    @inlinable
     package init(
         key: UnsafeRawBufferPointer = .empty, value: UnsafeRawBufferPointer = .empty, lease: Int64 = 0,
         prevKv: Bool = false, ignoreValue: Bool = false, ignoreLease: Bool = false
@@ -26,7 +25,6 @@ package struct PutRequestView: WireEncodable {
         self.ignoreLease = ignoreLease
     }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -42,13 +40,11 @@ package struct PutRequestView: WireEncodable {
         }
     }
 
-    @inlinable
     package var encodedSize: Int {
         ProtoSize.bytes(1, count: key.count) + ProtoSize.bytes(2, count: value.count) + ProtoSize.int64(3, lease)
             + ProtoSize.bool(4, prevKv) + ProtoSize.bool(5, ignoreValue) + ProtoSize.bool(6, ignoreLease)
     }
 
-    @inlinable
     package func write(to writer: inout ProtoWriter) {
         writer.bytes(1, key)
         writer.bytes(2, value)
@@ -85,7 +81,6 @@ package struct PutResponseView {
     package var header = ResponseHeader()
     package var previous: KeyValueView?
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {

@@ -14,7 +14,6 @@ package struct RaftEntryView {
     package var index: UInt64 = 0
     package var data: UnsafeRawBufferPointer = .empty
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -32,14 +31,12 @@ package struct RaftEntryView {
 /// Encodes `raftpb.Entry` from separate values, without a record in between.
 package enum RaftEntryCodec {
     /// The size of the entry, without a tag and length before it.
-    @inlinable
     package static func size(type: Int32, term: UInt64, index: UInt64, dataCount: Int) -> Int {
         ProtoSize.int32Always(1, type) + ProtoSize.uint64Always(2, term) + ProtoSize.uint64Always(3, index)
             + ProtoSize.bytes(4, count: dataCount)
     }
 
     /// Writes the entry, without a tag and length before it.
-    @inlinable
     package static func write(
         to writer: inout ProtoWriter, type: Int32, term: UInt64, index: UInt64, data: UnsafeRawBufferPointer
     ) {
@@ -58,7 +55,6 @@ package struct RaftEntryRecord: WireEncodable, Equatable, Sendable {
     package var index: UInt64
     package var data: Bytes
 
-    @inlinable
     package init(type: Int32, term: UInt64, index: UInt64, data: Bytes) {
         self.type = type
         self.term = term
@@ -67,17 +63,14 @@ package struct RaftEntryRecord: WireEncodable, Equatable, Sendable {
     }
 
     /// Copies the data of the view.
-    @inlinable
     package init(_ view: RaftEntryView) {
         self.init(type: view.type, term: view.term, index: view.index, data: Bytes(copying: view.data))
     }
 
-    @inlinable
     package var encodedSize: Int {
         RaftEntryCodec.size(type: type, term: term, index: index, dataCount: data.count)
     }
 
-    @inlinable
     package func write(to writer: inout ProtoWriter) {
         data.withUnsafeBytes {
             RaftEntryCodec.write(to: &writer, type: type, term: term, index: index, data: $0)

@@ -21,7 +21,6 @@ package struct RangeRequestView: WireEncodable {
     package var minCreateRevision: Int64 = 0
     package var maxCreateRevision: Int64 = 0
 
-    @inlinable
     package init(
         key: UnsafeRawBufferPointer = .empty, rangeEnd: UnsafeRawBufferPointer = .empty, limit: Int64 = 0,
         revision: Int64 = 0, sortOrder: Int32 = 0, sortTarget: Int32 = 0, serializable: Bool = false,
@@ -43,7 +42,6 @@ package struct RangeRequestView: WireEncodable {
         self.maxCreateRevision = maxCreateRevision
     }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -66,7 +64,6 @@ package struct RangeRequestView: WireEncodable {
         }
     }
 
-    @inlinable
     package var encodedSize: Int {
         ProtoSize.bytes(1, count: key.count) + ProtoSize.bytes(2, count: rangeEnd.count) + ProtoSize.int64(3, limit)
             + ProtoSize.int64(4, revision) + ProtoSize.int32(5, sortOrder) + ProtoSize.int32(6, sortTarget)
@@ -75,7 +72,6 @@ package struct RangeRequestView: WireEncodable {
             + ProtoSize.int64(12, minCreateRevision) + ProtoSize.int64(13, maxCreateRevision)
     }
 
-    @inlinable
     package func write(to writer: inout ProtoWriter) {
         writer.bytes(1, key)
         writer.bytes(2, rangeEnd)
@@ -96,29 +92,25 @@ package struct RangeRequestView: WireEncodable {
 /// The parts of an `etcdserverpb.RangeResponse`, for rows that are copied from the store directly into the outgoing
 /// buffer. Write the prefix, then each row, then the trailer. Rows are stored records (see `KeyValueCodec`).
 package enum RangeResponseCodec {
-    @inlinable
     package static func prefixSize(header: ResponseHeader) -> Int { ProtoSize.message(1, header) }
 
-    @inlinable
     package static func writePrefix(to writer: inout ProtoWriter, header: ResponseHeader) {
         writer.message(1, header)
     }
 
     /// The size of a row whose record has `recordCount` bytes, tag and length included.
-    @inlinable @inline(__always)
+    @inline(__always)
     package static func rowSize(recordCount: Int) -> Int { ProtoSize.message(2, count: recordCount) }
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package static func writeRow(to writer: inout ProtoWriter, record: UnsafeRawBufferPointer) {
         writer.message(2, record)
     }
 
-    @inlinable
     package static func trailerSize(more: Bool, count: Int64) -> Int {
         ProtoSize.bool(3, more) + ProtoSize.int64(4, count)
     }
 
-    @inlinable
     package static func writeTrailer(to writer: inout ProtoWriter, more: Bool, count: Int64) {
         writer.bool(3, more)
         writer.int64(4, count)
@@ -164,7 +156,6 @@ package struct RangeResponseView {
     package var more = false
     package var count: Int64 = 0
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {

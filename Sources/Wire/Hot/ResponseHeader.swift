@@ -7,7 +7,6 @@ package struct ResponseHeader: WireEncodable, Equatable, Sendable {
     package var revision: Int64 = 0
     package var raftTerm: UInt64 = 0
 
-    @inlinable
     package init(clusterID: UInt64 = 0, memberID: UInt64 = 0, revision: Int64 = 0, raftTerm: UInt64 = 0) {
         self.clusterID = clusterID
         self.memberID = memberID
@@ -15,7 +14,6 @@ package struct ResponseHeader: WireEncodable, Equatable, Sendable {
         self.raftTerm = raftTerm
     }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -29,13 +27,11 @@ package struct ResponseHeader: WireEncodable, Equatable, Sendable {
         }
     }
 
-    @inlinable
     package var encodedSize: Int {
         ProtoSize.uint64(1, clusterID) + ProtoSize.uint64(2, memberID) + ProtoSize.int64(3, revision)
             + ProtoSize.uint64(4, raftTerm)
     }
 
-    @inlinable
     package func write(to writer: inout ProtoWriter) {
         writer.uint64(1, clusterID)
         writer.uint64(2, memberID)

@@ -19,7 +19,6 @@ package struct CompareView: WireEncodable {
     /// If not empty, the condition must hold for every key from `key` up to, but not including, this one.
     package var rangeEnd: UnsafeRawBufferPointer = .empty
 
-    @inlinable
     package init(
         result: Int32 = 0, target: Int32 = 0, key: UnsafeRawBufferPointer = .empty, operand: Operand = .none,
         rangeEnd: UnsafeRawBufferPointer = .empty
@@ -31,7 +30,6 @@ package struct CompareView: WireEncodable {
         self.rangeEnd = rangeEnd
     }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -51,23 +49,18 @@ package struct CompareView: WireEncodable {
     }
 
     /// The operand if it is a version, else 0. Like etcd, a comparison uses 0 if target and operand do not match.
-    @inlinable
     package var version: Int64 { if case .version(let number) = operand { number } else { 0 } }
 
     /// The operand if it is a create revision, else 0.
-    @inlinable
     package var createRevision: Int64 { if case .createRevision(let number) = operand { number } else { 0 } }
 
     /// The operand if it is a mod revision, else 0.
-    @inlinable
     package var modRevision: Int64 { if case .modRevision(let number) = operand { number } else { 0 } }
 
     /// The operand if it is a lease, else 0.
-    @inlinable
     package var lease: Int64 { if case .lease(let number) = operand { number } else { 0 } }
 
     /// The operand if it is a value, else nil. As in etcd, a comparison then uses an empty value.
-    @inlinable
     package var value: UnsafeRawBufferPointer? { if case .value(let bytes) = operand { bytes } else { nil } }
 
     package var encodedSize: Int {
@@ -109,7 +102,6 @@ package enum RequestOpView: WireEncodable {
     case txn(TxnRequestView)
 
     /// - Parameter depth: The number of `TxnRequest` messages around this operation.
-    @usableFromInline
     init(decoding bytes: UnsafeRawBufferPointer, depth: Int) throws(WireError) {
         self = .empty
         var reader = ProtoReader(bytes)
@@ -160,12 +152,10 @@ package struct TxnRequestView: WireEncodable {
         self.failure = failure
     }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         try self.init(decoding: bytes, depth: 1)
     }
 
-    @usableFromInline
     init(decoding bytes: UnsafeRawBufferPointer, depth: Int) throws(WireError) {
         if depth > ProtoLimits.txnDepthMax { throw .nestingTooDeep(offset: 0) }
         var reader = ProtoReader(bytes)

@@ -4,14 +4,12 @@
 /// in bytes. An empty `previous` means that there is no previous record, because no record is empty.
 package enum EventCodec {
     /// The size of the event, without a tag and length before it.
-    @inlinable
     package static func size(isDelete: Bool, recordCount: Int, previousCount: Int) -> Int {
         ProtoSize.bool(1, isDelete) + ProtoSize.message(2, count: recordCount)
             + ProtoSize.bytes(3, count: previousCount)
     }
 
     /// Writes the event, without a tag and length before it.
-    @inlinable
     package static func write(
         to writer: inout ProtoWriter, isDelete: Bool, record: UnsafeRawBufferPointer,
         previous: UnsafeRawBufferPointer
@@ -22,14 +20,12 @@ package enum EventCodec {
     }
 
     /// The size of the event as field 11 of a `WatchResponse`, including tag and length.
-    @inlinable
     package static func fieldSize(isDelete: Bool, recordCount: Int, previousCount: Int) -> Int {
         ProtoSize.message(
             11, count: size(isDelete: isDelete, recordCount: recordCount, previousCount: previousCount))
     }
 
     /// Writes the event as field 11 of a `WatchResponse`. Call it after `WatchResponse.write(to:)`.
-    @inlinable
     package static func writeField(
         to writer: inout ProtoWriter, isDelete: Bool, record: UnsafeRawBufferPointer,
         previous: UnsafeRawBufferPointer
@@ -93,9 +89,8 @@ package struct EventView {
     /// The record before the change, if the watcher asked for it.
     package var previous: KeyValueView?
 
-    @inlinable package var isDelete: Bool { type == 1 }
+    package var isDelete: Bool { type == 1 }
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
@@ -120,7 +115,6 @@ package struct WatchResponseView {
     package var fragment = false
     package var events: [EventView] = []
 
-    @inlinable
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {

@@ -19,7 +19,6 @@ package enum WireError: Error, Equatable, Sendable {
 }
 
 /// The encoding of the bytes after a tag. Source: protobuf encoding, "message structure".
-@frozen
 package enum WireType: UInt8, Sendable {
     case varint = 0
     case fixed64 = 1
@@ -33,31 +32,30 @@ package enum WireType: UInt8, Sendable {
 ///
 /// A `switch` over `.varint(3)`, `.bytes(1)` and so on compiles to integer comparisons. A known number with an
 /// unexpected wire type goes to the default case and is skipped like an unknown field, as protobuf requires.
-@frozen
 package struct FieldTag: Hashable, Sendable {
     /// The tag as on the wire: `number << 3 | wireType`.
     package let rawValue: UInt32
 
-    @inlinable @inline(__always)
+    @inline(__always)
     package init(_ number: UInt32, _ wireType: WireType) { rawValue = number << 3 | UInt32(wireType.rawValue) }
 
     /// Makes a tag from a raw value that has been checked: the number is not 0, and the wire type exists.
-    @inlinable @inline(__always)
+    @inline(__always)
     init(checked rawValue: UInt32) { self.rawValue = rawValue }
 
     /// The field's number.
-    @inlinable @inline(__always)
+    @inline(__always)
     package var number: Int { Int(rawValue >> 3) }
 
     /// The field's wire type.
-    @inlinable @inline(__always)
+    @inline(__always)
     package var wireType: WireType { WireType(rawValue: UInt8(truncatingIfNeeded: rawValue & 7)).unsafelyUnwrapped }
 
     /// The tag of an integer, boolean or enum field.
-    @inlinable @inline(__always)
+    @inline(__always)
     package static func varint(_ number: UInt32) -> FieldTag { FieldTag(number, .varint) }
 
     /// The tag of a bytes, string, embedded message or packed field.
-    @inlinable @inline(__always)
+    @inline(__always)
     package static func bytes(_ number: UInt32) -> FieldTag { FieldTag(number, .lengthDelimited) }
 }
