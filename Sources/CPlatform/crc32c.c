@@ -71,10 +71,9 @@ __attribute__((target("sse4.2"))) static inline uint64_t three_runs(
     return after_zeros(zeros, (uint32_t)c) ^ third;
 }
 
-__attribute__((target("sse4.2"))) static uint32_t by_instruction(uint32_t crc, const uint8_t *p, size_t n) {
-    uint64_t c = crc;
-    for (; n >= 3 * LONG_RUN; p += 3 * LONG_RUN, n -= 3 * LONG_RUN) c = three_runs(c, p, LONG_RUN, after_long_run);
-    for (; n >= 3 * SHORT_RUN; p += 3 * SHORT_RUN, n -= 3 * SHORT_RUN) c = three_runs(c, p, SHORT_RUN, after_short_run);
+__attribute__((target("sse4.2"), always_inline)) static inline uint32_t one_run(
+    uint64_t c, const uint8_t *p, size_t n) {
+#pragma clang loop unroll(disable)
     while (n >= 8) {
         uint64_t word;
         memcpy(&word, p, 8);
@@ -88,15 +87,29 @@ __attribute__((target("sse4.2"))) static uint32_t by_instruction(uint32_t crc, c
         c = _mm_crc32_u32((uint32_t)c, word);
         p += 4;
     }
-    for (n &= 3; n > 0; n--) c = _mm_crc32_u8((uint32_t)c, *p++);
-    return (uint32_t)c;
+    if (n & 2) {
+        c = _mm_crc32_u16((uint32_t)c, (uint16_t)(p[0] | p[1] << 8));
+        p += 2;
+    }
+    return n & 1 ? _mm_crc32_u8((uint32_t)c, *p) : (uint32_t)c;
+}
+
+__attribute__((target("sse4.2"), noinline)) static uint32_t many_runs(uint64_t c, const uint8_t *p, size_t n) {
+    for (; n >= 3 * LONG_RUN; p += 3 * LONG_RUN, n -= 3 * LONG_RUN) c = three_runs(c, p, LONG_RUN, after_long_run);
+    for (; n >= 3 * SHORT_RUN; p += 3 * SHORT_RUN, n -= 3 * SHORT_RUN) c = three_runs(c, p, SHORT_RUN, after_short_run);
+    return one_run(c, p, n);
+}
+
+__attribute__((target("sse4.2"))) static uint32_t by_instruction(
+    uint32_t crc, const void *head, size_t head_count, const void *bytes, size_t count) {
+    crc = one_run(~crc, head, head_count);
+    return ~(count < 3 * SHORT_RUN ? one_run(crc, bytes, count) : many_runs(crc, bytes, count));
 }
 #endif
 
-uint32_t martlet_crc32c(uint32_t crc, const void *bytes, size_t count) {
-    crc = ~crc;
+uint32_t martlet_crc32c(uint32_t crc, const void *head, size_t head_count, const void *bytes, size_t count) {
 #if defined(__x86_64__)
-    if (__builtin_cpu_supports("sse4.2")) return ~by_instruction(crc, bytes, count);
+    if (__builtin_cpu_supports("sse4.2")) return by_instruction(crc, head, head_count, bytes, count);
 #endif
-    return ~by_table(crc, bytes, count);
+    return ~by_table(by_table(~crc, head, head_count), bytes, count);
 }

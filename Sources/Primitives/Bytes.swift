@@ -17,12 +17,16 @@ package struct Bytes: Sendable, Hashable, Comparable {
     package init<E: Error>(
         count: Int, fill: (UnsafeMutableRawBufferPointer) throws(E) -> Void
     ) throws(E) {
-        var failure: E?
-        storage = [UInt8](unsafeUninitializedCapacity: count) { buffer, initialized in
-            do throws(E) { try fill(UnsafeMutableRawBufferPointer(buffer)) } catch { failure = error }
-            initialized = failure == nil ? count : 0
+        storage = Self.uninitialized(count)
+        try storage.withUnsafeMutableBufferPointer { (buffer) throws(E) in
+            try fill(UnsafeMutableRawBufferPointer(buffer))
         }
-        if let failure { throw failure }
+    }
+
+    /// Never inlined: inside a generic caller, each allocation would look up the array's type at run time.
+    @usableFromInline @inline(never)
+    static func uninitialized(_ count: Int) -> [UInt8] {
+        [UInt8](unsafeUninitializedCapacity: count) { _, initialized in initialized = count }
     }
 
     @inlinable package var count: Int { storage.count }

@@ -283,13 +283,15 @@ extension WriteAheadLog {
     }
 }
 
+/// The source of `writeZeros`. A new buffer for each call would cost more in page faults than the write itself.
+private let zeros = Bytes([UInt8](repeating: 0, count: 256 << 10))
+
 extension File {
-    /// Writes zeros, in pieces that limit the memory.
     func writeZeros(_ count: Int, at offset: Int) throws(IOError) {
-        let pieceBytes = 1 << 20
-        for start in stride(from: 0, to: count, by: pieceBytes) {
-            let zeros = Bytes([UInt8](repeating: 0, count: min(pieceBytes, count - start)))
-            try zeros.withUnsafeBytes { bytes throws(IOError) in try write(bytes, at: offset + start) }
+        for start in stride(from: 0, to: count, by: zeros.count) {
+            try zeros.withUnsafeBytes { bytes throws(IOError) in
+                try write(UnsafeRawBufferPointer(rebasing: bytes.prefix(count - start)), at: offset + start)
+            }
         }
     }
 }

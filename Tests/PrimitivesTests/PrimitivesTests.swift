@@ -34,6 +34,10 @@ import Testing
         let whole = bytes.withUnsafeBytes { CRC32C.checksum($0) }
         let first = bytes[..<cut].withUnsafeBytes { CRC32C.checksum($0) }
         #expect(bytes[cut...].withUnsafeBytes { CRC32C.checksum($0, continuing: first) } == whole)
+        let joined = bytes[..<cut].withUnsafeBytes { head in
+            bytes[cut...].withUnsafeBytes { CRC32C.checksum(head: head, $0, continuing: 0) }
+        }
+        #expect(joined == whole)
     }
 }
 

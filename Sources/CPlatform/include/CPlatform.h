@@ -7,7 +7,8 @@
 #include <stdint.h>
 
 /// CRC-32C (Castagnoli, RFC 3720 appendix B.4) of `count` bytes, continuing from `crc` (0 to start).
-uint32_t martlet_crc32c(uint32_t crc, const void *bytes, size_t count);
+/// The checksum covers `head` and then `bytes`. A pointer may be NULL if its count is 0.
+uint32_t martlet_crc32c(uint32_t crc, const void *head, size_t head_count, const void *bytes, size_t count);
 
 /// Prefetches the cache line at an address.
 static inline void martlet_prefetch(const void *address) { __builtin_prefetch(address); }

@@ -28,12 +28,12 @@ package enum RecordChecksum {
     ) -> UInt32 {
         // The revision and the flags, in 16 bytes on the stack.
         var head = (UInt64(0), UInt64(0))
-        let start = withUnsafeMutableBytes(of: &head) { buffer in
+        return withUnsafeMutableBytes(of: &head) { buffer in
             RevisionKey.write(revision, to: buffer.baseAddress.unsafelyUnwrapped)
             buffer[RevisionKey.byteCount] = isTombstone ? tombstoneFlag : 0
-            return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: buffer[..<(RevisionKey.byteCount + 1)]))
+            let bytes = UnsafeRawBufferPointer(rebasing: buffer[...RevisionKey.byteCount])
+            return CRC32C.checksum(head: bytes, record, continuing: 0)
         }
-        return CRC32C.checksum(record, continuing: start)
     }
 
     /// Continues `hash` over the checksums of the tombstones of `keys`, which have consecutive revisions. Does not
@@ -61,7 +61,7 @@ package enum RecordChecksum {
     private static func ofTombstone(_ key: UnsafeRawBufferPointer, sub: UInt32, afterMain: UInt32) -> UInt32 {
         // The sub revision, the flags, and the tag and length of `KeyValue.key`, in 16 bytes on the stack.
         var head = (UInt64(0), UInt64(0))
-        let afterHead = withUnsafeMutableBytes(of: &head) { buffer in
+        return withUnsafeMutableBytes(of: &head) { buffer in
             let start = buffer.baseAddress.unsafelyUnwrapped
             start.storeBytes(of: sub.bigEndian, as: UInt32.self)
             var writer = FieldWriter(position: start + 4)
@@ -69,8 +69,7 @@ package enum RecordChecksum {
             writer.number(0x0a)
             writer.number(Int64(key.count))
             let bytes = UnsafeRawBufferPointer(start: start, count: writer.position - start)
-            return CRC32C.checksum(bytes, continuing: afterMain)
+            return CRC32C.checksum(head: bytes, key, continuing: afterMain)
         }
-        return CRC32C.checksum(key, continuing: afterHead)
     }
 }

@@ -25,19 +25,23 @@ extension KeyIndex {
         if countMax > 1 { for index in path.leafIndex..<leaf.count { leaf.entries[index].prefetchAnnex() } }
         let (main, firstSub) = (tombstones.first.main, tombstones.first.sub + UInt32(tombstones.keys.count))
         var (count, storedBytes, rowBytes) = (0, 0, 0)
-        for index in path.leafIndex..<leaf.count where !leaf.entries[index].isDeleted {
-            martlet_prefetch(next.entries + index)
-            let entry = leaf.entries + index
-            tombstones.keys.append(entry.pointee.key)
-            if !tombstones.isLarge { tombstones.previous.append(entry.pointee.latest) }
-            if entry.pointee.hasLease { tombstones.hasLease = true }
-            let version = KeyVersion.tombstone(
-                main: main, sub: firstSub + UInt32(count), recordBytes: entry.pointee.tombstoneBytes)
-            rowBytes += entry.pointee.rowBytes
-            storedBytes += Int(version.recordBytes)
-            if !entry.pointee.fold(under: version) { entry.pointee.push(version, &pool) }
-            count += 1
-            if count == countMax { break }
+        // One append for the whole leaf keeps calls out of the loop.
+        withUnsafeTemporaryAllocation(of: KeyReference.self, capacity: IndexNode.capacity) { keys in
+            for index in path.leafIndex..<leaf.count where !leaf.entries[index].isDeleted {
+                martlet_prefetch(next.entries + index)
+                let entry = leaf.entries + index
+                keys[count] = entry.pointee.key
+                if !tombstones.isLarge { tombstones.previous.append(entry.pointee.latest) }
+                if entry.pointee.hasLease { tombstones.hasLease = true }
+                let version = KeyVersion.tombstone(
+                    main: main, sub: firstSub + UInt32(count), recordBytes: entry.pointee.tombstoneBytes)
+                rowBytes += entry.pointee.rowBytes
+                storedBytes += Int(version.recordBytes)
+                if !entry.pointee.fold(under: version) { entry.pointee.push(version, &pool) }
+                count += 1
+                if count == countMax { break }
+            }
+            tombstones.keys.append(contentsOf: UnsafeBufferPointer(rebasing: keys[..<count]))
         }
         guard count > 0 else { return }
         tombstones.storedBytes += storedBytes

@@ -20,10 +20,6 @@ extension RPCStatus {
         self.init(code, "etcdserver: " + text)
     }
 
-    /// The error for a request that needs authentication to be enabled.
-    static let authenticationNotEnabled = RPCStatus(
-        .failedPrecondition, "etcdserver: authentication is not enabled")
-
     private static func row(of error: RequestError) -> (RPCCode, String) {
         switch error {
         case .emptyKey: (.invalidArgument, "key is not provided")

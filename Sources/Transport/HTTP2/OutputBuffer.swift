@@ -4,7 +4,8 @@ import NIOCore
 /// socket within one call. The memory is reused if the socket takes all bytes at once, which is usual. Owner: one event
 /// loop.
 package final class OutputBuffer {
-    final var bytes: ByteBuffer
+    /// Accesses cannot overlap, because each one only copies bytes. Each frame makes several.
+    @exclusivity(unchecked) var bytes: ByteBuffer
 
     /// Passes the bytes to `write`. The buffer is empty when `write` is called, so `write` may use it again.
     func flush(_ write: (ByteBuffer) -> Void) {

@@ -11,7 +11,8 @@ final class ServerLoop {
     let gzip = Gzip()
     /// The buffer into which a `SlicedBody` writes.
     var slice: ByteBuffer
-    var counters: ServerCounters
+    /// Accesses cannot overlap, because no change of a counter calls other code. Each message changes some.
+    @exclusivity(unchecked) var counters: ServerCounters
     let memory: ClientMemory
     var memoryTimer: Scheduled<Void>?
     var isReliefQueued = false

@@ -141,8 +141,9 @@ package enum ProtoSize {
     /// The size of a varint, 1 to 10 bytes.
     @inlinable @inline(__always)
     package static func varint(_ value: UInt64) -> Int {
-        // Most lengths have one byte, and counting bits is slow on some processors.
+        // Most lengths have one or two bytes, and counting bits is slow on some processors.
         if value < 0x80 { return 1 }
+        if value < 0x4000 { return 2 }
         // Each byte has seven bits of the value. (bits * 9 + 64) / 64 equals ceil(bits / 7) for 1 to 64 bits.
         return ((64 - value.leadingZeroBitCount) &* 9 &+ 64) / 64
     }
