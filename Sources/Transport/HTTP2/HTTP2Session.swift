@@ -46,6 +46,8 @@ package class HTTP2Session {
         nghttp2_option_set_no_auto_window_update(options, 1)
         // The server checks requests itself. See `RequestHead.isMalformed`.
         if isServer { nghttp2_option_set_no_http_messaging(options, 1) }
+        // The server delays some acknowledgements. See `WindowProbes`.
+        if isServer { nghttp2_option_set_no_auto_ping_ack(options, 1) }
         nghttp2_option_set_max_outbound_ack(options, limits.outboundAcknowledgementsMax)
         nghttp2_option_set_max_continuations(options, limits.continuationsMax)
         // `HTTP2Limits.resetsBurst` limits resets instead, so that the answer can be ENHANCE_YOUR_CALM.
@@ -218,12 +220,17 @@ package class HTTP2Session {
 
     // MARK: The connection
 
-    final func ping(_ payload: UInt64) {
+    final func ping(_ payload: UInt64) { submitPing(payload, NGHTTP2_FLAG_NONE) }
+
+    /// Fails the connection if too many acknowledgements wait.
+    final func acknowledgePing(_ payload: UInt64) { submitPing(payload, NGHTTP2_FLAG_ACK) }
+
+    private final func submitPing(_ payload: UInt64, _ flag: nghttp2_flag) {
         guard let session else { return }
-        withUnsafeBytes(of: payload.bigEndian) {
-            _ = nghttp2_submit_ping(
-                session, UInt8(NGHTTP2_FLAG_NONE.rawValue), $0.bindMemory(to: UInt8.self).baseAddress)
+        let result = withUnsafeBytes(of: payload.bigEndian) {
+            nghttp2_submit_ping(session, UInt8(flag.rawValue), $0.bindMemory(to: UInt8.self).baseAddress)
         }
+        if result < 0 { fail(HTTP2Failure(code: Int(result))) }
     }
 
     /// Announces that no new streams will be accepted soon. Streams that are already on their way are still accepted.

@@ -306,7 +306,7 @@ extension ServerConnection {
         if !resets.take(now: now) { refuseResets() }
     }
 
-    private func noteRejection(_ reason: String) {
+    func noteRejection(_ reason: String) {
         loop.counters.connectionsRefused += 1
         loop.configuration.onRejection?(info.remoteAddress, reason)
     }
@@ -320,14 +320,5 @@ extension ServerConnection {
         guard !controlFrames.take(now: now) else { return }
         noteRejection("too_many_control_frames")
         terminate(code: .enhanceYourCalm, debug: "too_many_control_frames")
-    }
-
-    func notePing(acknowledgement: Bool, payload: UInt64) {
-        if acknowledgement {
-            if payload == Self.shutdownPing, isShuttingDown { sendFinalGoAway() }
-        } else if !strikes.pingReceived(now: now) {
-            noteRejection("too_many_pings")
-            terminate(code: .enhanceYourCalm, debug: "too_many_pings")
-        }
     }
 }

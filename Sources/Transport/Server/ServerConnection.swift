@@ -46,6 +46,7 @@ final class ServerConnection: HTTP2Session {
     var servedResets: TokenBucket
     var controlFrames: TokenBucket
     var strikes: PingStrikes
+    var probes: WindowProbes
     private(set) var keepalive: KeepaliveTimer
     /// The time since which the socket is blocked; nil if it takes bytes.
     private(set) var stalledSince: NIODeadline?
@@ -85,6 +86,7 @@ final class ServerConnection: HTTP2Session {
         controlFrames = TokenBucket(
             burst: limits.controlFramesBurst, perSecond: limits.controlFramesPerSecond, now: now)
         strikes = PingStrikes(loop.configuration.keepalive)
+        probes = WindowProbes(now: now)
         keepalive = KeepaliveTimer(loop.configuration.keepalive, now: now)
         super.init(limits: limits, isServer: true, output: loop.output, now: now)
     }
@@ -138,6 +140,7 @@ final class ServerConnection: HTTP2Session {
                 loop.counters.sentBytes += UInt64(count)
                 transport.write(output)
             }
+            if count >= WindowProbes.largeWriteBytes || outboundBufferedBytes > 0 { noteTightWindow() }
             tellWritable()
             if !more, writableAgain.isEmpty, count < Self.flushBytes {
                 burstBytes = 0
@@ -237,6 +240,7 @@ final class ServerConnection: HTTP2Session {
     func connectionClosed() {
         guard !isClosed else { return }
         isClosed = true
+        probes.timer?.cancel()
         while !streams.isEmpty { end(at: streams.count - 1) }
         headerCall = nil
         borrower = nil
