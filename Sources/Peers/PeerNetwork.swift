@@ -10,9 +10,8 @@ import Transport
 package final class PeerNetwork: Sendable {
     package let configuration: PeerConfiguration
     private let core: PeerCore
-    private let group: any EventLoopGroup
     private let receiving: SnapshotReceiving
-    /// The event loop for work that belongs to no link.
+    /// The event loop of all connections. The answer to a message then leaves without waking a second loop.
     private let home: any EventLoop
 
     /// Creates a network that does not listen yet. `stop()` must be called in the end, even if `start()` has thrown.
@@ -20,7 +19,7 @@ package final class PeerNetwork: Sendable {
     /// certificate.
     ///
     /// - Parameters:
-    ///   - group: The event loops for connections and links. Must outlive `stop()`.
+    ///   - group: Provides the event loop. Must outlive `stop()`.
     ///   - delegate: Retained until `stop()` returns.
     package init(
         configuration: PeerConfiguration, group: any EventLoopGroup, delegate: any PeerDelegate, logger: Logger
@@ -30,7 +29,6 @@ package final class PeerNetwork: Sendable {
             throw PeerError(.configuration, "listening on \(url) needs --peer-cert-file and --peer-key-file")
         }
         self.configuration = configuration
-        self.group = group
         home = group.next()
         core = PeerCore(configuration: configuration, security: security, delegate: delegate, logger: logger)
         receiving = SnapshotReceiving(core: core, timers: home)
@@ -54,7 +52,7 @@ package final class PeerNetwork: Sendable {
             core.logRejection(address, reason)
         }
         do {
-            let server = try await GRPCServer.make(group: group, configuration: serverConfiguration) { _ in
+            let server = try await GRPCServer.make(group: home, configuration: serverConfiguration) { _ in
                 PeerDispatcher(core: core, receiving: receiving, methods: methods)
             }
             core.server.set(server)
@@ -140,7 +138,7 @@ package final class PeerNetwork: Sendable {
                 if let link = links[member] {
                     link.change(urls: urls)
                 } else {
-                    let link = PeerLink(core: core, member: member, urls: urls, eventLoop: group.next())
+                    let link = PeerLink(core: core, member: member, urls: urls, eventLoop: home)
                     links[member] = link
                     started.append(link)
                 }
