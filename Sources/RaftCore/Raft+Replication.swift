@@ -65,10 +65,13 @@ extension Raft {
         } catch {
             return false
         }
+        // An empty append after a heartbeat's answer searches for lost messages, so it needs an answer.
+        let isNotice =
+            configuration.sendsCommitNotices && entries.isEmpty && progress.state == .replicate && progress.probesPaused
         send(
             Message(
                 type: .append, to: tracker.progress.members[position], logTerm: previousTerm, index: previous,
-                commit: log.commit, entries: entries))
+                commit: log.commit, entries: entries, context: isNotice ? Message.commitNoticeContext : Bytes()))
         let bytes = entries.reduce(0) { $0 + $1.sizeBytes }
         tracker.progress[at: position].sentEntries(count: entries.count, bytes: bytes)
         tracker.progress[at: position].sentCommit(log.commit)
@@ -182,6 +185,7 @@ extension Raft {
         if try log.append(after: previous, message.entries) {
             let last = message.index.advanced(by: message.entries.count)
             log.commit(through: min(message.commit, last))
+            if message.context == Message.commitNoticeContext { return }
             send(Message(type: .appendResponse, to: message.from, index: last))
             return
         }

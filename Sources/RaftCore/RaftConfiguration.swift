@@ -35,6 +35,9 @@ package struct RaftConfiguration: Sendable {
     /// others remember. A leader that used such a term again would write other entries at the same index and term,
     /// which log matching cannot tell apart.
     package var firstTermStep: UInt64
+    /// A leader asks for no acknowledgement of an append that only announces the commit index. At light load, that saves
+    /// one of the four messages between the leader and a follower for each write.
+    package var sendsCommitNotices = false
 
     package init(
         id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1, preVote: Bool = true,

@@ -17,6 +17,26 @@ import Testing
         #expect(cluster[3].image.payloads == ["a", "b", "c"])
     }
 
+    @Test func commitNoticesAreNotAcknowledged() {
+        let cluster = TestCluster(voters: 3) { $0.sendsCommitNotices = true }
+        cluster.elect(1)
+        cluster.delivered = []
+        cluster.propose(1, "a")
+        #expect(cluster.nodes.allSatisfy { $0.image.payloads == ["a"] })
+        #expect(cluster.delivered.count { $0.type == .appendResponse } == 2)
+    }
+
+    @Test(arguments: [MessageType.append, .appendResponse]) func commitNoticesHideNoLoss(of type: MessageType) {
+        let cluster = TestCluster(voters: 3) { $0.sendsCommitNotices = true }
+        cluster.elect(1)
+        cluster.filter = { $0.type != type }
+        cluster.propose(1, "a")
+        #expect(cluster[1].image.payloads == [])
+        cluster.heal()
+        cluster.tick([1])
+        #expect(cluster.nodes.allSatisfy { $0.image.payloads == ["a"] })
+    }
+
     @Test func p53_aMinorityCommitsNothing() {
         let cluster = TestCluster(voters: 5)
         cluster.elect(1)

@@ -43,6 +43,7 @@ final class Simulation {
         let ids = (1...UInt64(total)).map { MemberID($0) }
         var options = RaftConfiguration(id: MemberID(1))
         options.electionTicks = [3, 5, 10][random.next(in: 0..<3)]
+        options.sendsCommitNotices = seed % 2 == 0
         options.preVote = !random.chance(oneIn: 4)
         options.checkQuorum = !random.chance(oneIn: 4)
         options.messageBytesMax = [40, 200, 1 << 20][random.next(in: 0..<3)]

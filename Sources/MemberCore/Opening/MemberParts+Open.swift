@@ -255,9 +255,10 @@ struct Opening {
         var random = random
         let table: MemberTable
         do { table = try StateMachine.members(in: store) } catch { throw StartError("\(backend.path): \(error)") }
-        let configuration = RaftConfiguration(
+        var configuration = RaftConfiguration(
             id: identity.memberID, electionTicks: options.electionTicks, heartbeatTicks: options.heartbeatTicks,
             preVote: options.preVote, firstTermStep: isFirstStart ? 1 : termStep(&random))
+        configuration.sendsCommitNotices = options.sendsCommitNotices
         var terms = log.termRuns
         if terms.isEmpty || terms[0].index > store.appliedIndex {
             terms.insert(EntryID(term: store.appliedTerm, index: store.appliedIndex), at: 0)

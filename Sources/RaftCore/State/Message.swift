@@ -57,7 +57,7 @@ package struct Message: Sendable, Hashable {
     /// image it really streams.
     package var snapshot: SnapshotMetadata?
     /// `heartbeat`, `heartbeatResponse`: the read round, echoed. `vote`, `preVote`: `Message.transferContext` when
-    /// the election is forced by a leadership transfer.
+    /// the election is forced by a leadership transfer. `append`: `Message.commitNoticeContext`, or empty.
     package var context: Bytes
     /// `nonce` identifies the sender's process. `echo` is the last nonce that the sender got from the receiver. 0 means
     /// unknown. Raft ignores both; its caller uses them to detect forged messages.
@@ -87,4 +87,6 @@ package struct Message: Sendable, Hashable {
 
     /// The context of a vote request that a leadership transfer caused: it is not subject to the leader's lease.
     package static let transferContext: Bytes = "CampaignTransfer"
+    /// Marks an append that only announces the commit index. A follower that accepts it sends no answer.
+    static let commitNoticeContext = Bytes([1])
 }
