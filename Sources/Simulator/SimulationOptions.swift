@@ -20,7 +20,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// 6: users and roles that change. 7: large stores and damaged catalogs; members publish themselves before they
     /// serve, and compare compactions; idle owners rest. 8: quiescence and failover; auto-compaction; clients ask for
     /// the remaining time of leases. 9: lists of leases, updates of members, strict membership checks, the
-    /// comparison at a start, declined snapshots, full inboxes, events that wake nobody.
+    /// comparison at a start, declined snapshots, full inboxes, events that wake nobody, commit notices.
     package let generation: Int
     package static let newestGeneration = 9
 
@@ -283,6 +283,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         if generation >= 2 { driver.quota = SpaceQuota(bytes: quotaBytes) }
         driver.rests = generation >= 7
         if generation >= 8 { driver.quiescenceTicks = 3 }
+        if generation >= 9 { driver.storePollMillisecondsMax = 100 }
         driver.honoursWakeUps = generation >= 9
         if hasSmallInbox { driver.replicaEventsMax = 1 }
         if compactsItself { driver.autoCompaction = seed % 8 == 1 ? .periodic(seconds: 2) : .revisions(20) }

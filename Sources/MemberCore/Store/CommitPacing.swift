@@ -22,18 +22,27 @@ struct CommitPacing {
     /// The longest time that fewer than `commitBytes` wait for a commit, unless a rest lasts longer. This delay and the
     /// tail's limit bound the replay after a restart.
     let delay: UInt64
+    /// The longest sleep while bytes wait.
+    private let pollMillisecondsMax: Int
     private var waitingSince: UInt64?
     /// The unpersisted bytes at the last check.
     private var waitingBytes = 0
     private var restsUntil: UInt64 = 0
 
-    init(delay: UInt64 = 1_000_000_000) { self.delay = delay }
+    init(delay: UInt64 = 1_000_000_000, pollMillisecondsMax: Int = 100) {
+        self.delay = delay
+        self.pollMillisecondsMax = pollMillisecondsMax
+    }
 
     /// The time that the owner may sleep before it looks again, in milliseconds.
     func patienceMilliseconds(now: UInt64) -> Int {
-        guard waitingSince != nil else { return 100 }
+        guard let waitingSince else { return 100 }
         if restsUntil > now { return Int((restsUntil - now + 999_999) / 1_000_000) }
-        return waitingBytes >= Self.commitBytes ? 0 : 20
+        if waitingBytes >= Self.commitBytes { return 0 }
+        // Sleeps until a commit is due if the writes keep their rate.
+        let waited = Int((now - min(now, waitingSince)) / 1_000_000)
+        let untilFull = waited * (Self.commitBytes - waitingBytes) / max(1, waitingBytes)
+        return max(20, min(untilFull, Int(delay / 1_000_000) - waited, pollMillisecondsMax))
     }
 
     /// Records that there is nothing to commit.

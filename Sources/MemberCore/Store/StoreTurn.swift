@@ -90,16 +90,17 @@ package struct StoreTurn {
 
     /// - Parameters:
     ///   - commitDelay: the longest wait of a few bytes for their commit, in nanoseconds.
+    ///   - pollMillisecondsMax: the longest sleep while bytes wait; at least 20.
     ///   - fault: nil in production.
     package init(
         store: Store, writer: BackendWriter, room: StoreRoom = StoreRoom(), commitDelay: UInt64 = 1_000_000_000,
-        fault: Fault? = nil
+        pollMillisecondsMax: Int = 100, fault: Fault? = nil
     ) {
         self.store = store
         self.writer = writer
         self.room = room
         self.fault = fault
-        pacing = CommitPacing(delay: commitDelay)
+        pacing = CommitPacing(delay: commitDelay, pollMillisecondsMax: pollMillisecondsMax)
     }
 
     /// The time that the owner may sleep, unless a caller wakes it.

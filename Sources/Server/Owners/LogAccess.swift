@@ -26,7 +26,7 @@ final class LogAccess {
     func adopt() { own?.adopt() }
 
     /// The number of entries that the replica thread applies itself, as a guest. More are left to the apply thread,
-    /// which then works during the next sync. Guests and rests together saved 15 % under a real API server.
+    /// which then works during the next sync. Under a real API server, guests and rests saved 15 % of the CPU time.
     var guestEntriesMax: Int { own == nil ? 0 : 8 }
 
     /// The time that the replica thread may sleep without an event; nil if the log has its own thread.

@@ -64,6 +64,7 @@ package final class MemberDriver {
         var room = StoreRoom()
         /// The longest time that a small amount of data waits for a commit, nanoseconds.
         var commitDelay: UInt64 = 0
+        var storePollMillisecondsMax = 20
         /// The longest duration of a commit, nanoseconds.
         var commitNanosecondsMax = 0
         /// The time between two checks of all stored records, nanoseconds.
@@ -181,7 +182,7 @@ package final class MemberDriver {
         core.backendWriter.fault = bug == .forgetFailedCommits ? .forgetsFailedCommits : nil
         persister = StoreTurn(
             store: core.store, writer: core.backendWriter, room: options.room, commitDelay: options.commitDelay,
-            fault: bug == .keepDiskFull ? .staysFull : nil)
+            pollMillisecondsMax: options.storePollMillisecondsMax, fault: bug == .keepDiskFull ? .staysFull : nil)
         scrubbing = ScrubPacing(now: now, isVerified: core.store.opening.isVerified, passPeriod: options.scrubPeriod)
         comparison = StateComparison(ignoresDifferences: bug == .ignoreDifferences)
     }

@@ -106,6 +106,7 @@ package final class Simulation {
                 core.store.largeDeletionKeysMin = 2
             }
             if options.generation < 5 || options.bug == .reuseTerms { core.firstTermStepMax = 1 }
+            core.sendsCommitNotices = options.generation >= 9
             core.replica.recentEntriesBytesMax = [0, 2000, 32 << 20][random.next(in: 0..<3)]
             core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]
             // Few runs are without a leader for the default seven seconds.

@@ -127,4 +127,11 @@ private struct DiskModel {
         pacing.postponed(now: 10)
         #expect(pacing.patienceMilliseconds(now: 10) == Int(CommitPacing.restMax / 1_000_000))
     }
+
+    @Test(arguments: [(1000, 20, 100), (1000, 950, 50), (1 << 20, 40, 40), (1 << 20, 5, 20)])
+    func slowWritesArePolledSeldom(bytes: Int, waitedMilliseconds: Int, patience: Int) {
+        var pacing = CommitPacing()
+        let isDue = pacing.mustCommit(bytes: bytes, isUrgent: false, now: 0)
+        #expect(!isDue && pacing.patienceMilliseconds(now: UInt64(waitedMilliseconds) * 1_000_000) == patience)
+    }
 }
