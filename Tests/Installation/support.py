@@ -69,7 +69,9 @@ class Case(unittest.TestCase):
             process.wait()
 
 
-assert os.getpid() == 1, "run these tests with scripts/test-installation"
+# The commands below must not change the machine's own mounts and network.
+isolated = os.getpid() == 1 and os.readlink("/proc/self") == "1" and not run("ip link show up")
+assert isolated, "run these tests with scripts/test-installation"
 os.environ["PATH"] = f"{ROOT}/.build/release:{CACHE}/kubernetes/bin:{os.environ['PATH']}"
 os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
 run("""
