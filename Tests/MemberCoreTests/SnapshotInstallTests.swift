@@ -60,6 +60,7 @@ import WriteAheadLog
         #expect(receiver().refusal(clusterID: 7, appliedIndex: LogIndex(258)) == nil)
         #expect(receiver().refusal(clusterID: 8, appliedIndex: LogIndex(258)) == .otherCluster)
         #expect(receiver().refusal(clusterID: 7, appliedIndex: LogIndex(259)) == .notAsOffered)
+        #expect(receiver(commit: 258).refusal(clusterID: 7, appliedIndex: LogIndex(258)) == .notNews)
         var meta = [MetaChange(key: "a", value: "b"), MetaChange(key: MetaKeys.installed, value: "old")]
         #expect(receiver(commit: 258).accept(&meta) == .notNews)
         #expect(receiver().accept(&meta) == nil)

@@ -168,8 +168,8 @@ extension StoreReader {
             try planSorted(query, &state, &summary)
         } else {
             state.mode = .natural
-            // The counted size covers the first keys in ascending order. It is valid if the answer has exactly these
-            // keys, or all keys of the range.
+            // The size that was counted above belongs to the range's first keys. Only an answer with exactly these
+            // keys, or with the whole range, can use that size.
             if isPlain || !(query.hasFilters || query.keysOnly || summary.count > limit) {
                 summary.rowCount = min(summary.count, limit)
                 summary.more = summary.count > limit

@@ -55,7 +55,7 @@ package struct LogTurn {
     private let writer: LogWriter
     private let fault: Fault?
     private var waiting: [AppendBatch] = []
-    /// Batches that `Fault.reportsUnwritten` has yet to write.
+    /// Batches that are reported as durable but not written yet. Only `Fault.reportsUnwritten` makes them.
     private var postponed: [AppendBatch] = []
     private var cut: LogIndex?
     private var read: LogRead?

@@ -139,7 +139,8 @@ package struct AutoCompactor {
         return compact(to: max(expendable, compacted + (kept + 1) / 2), .lastResort)
     }
 
-    /// An early compaction waits for the end of a sweep or of an interval. The replica hears of neither.
+    /// An early compaction waits for the end of a sweep or of an interval. No event reports either. History that
+    /// leaves its retention is noticed at the next sample.
     private func nextEarlyChance(now: UInt64, _ space: HistorySpace) -> UInt64 {
         guard space.isLarge else { return .max }
         guard space.isSwept else { return 0 }

@@ -78,7 +78,7 @@ private func withSession<R>(_ user: UnsafeMutableRawPointer?, _ body: (HTTP2Sess
     Unmanaged<HTTP2Session>.fromOpaque(user!)._withUnsafeGuaranteedRef(body)
 }
 
-/// The header with which every frame begins, without a copy of the whole union.
+/// Reads a frame's header without copying the whole union `nghttp2_frame`.
 @inline(__always)
 private func frameHeader(_ frame: UnsafePointer<nghttp2_frame>?) -> nghttp2_frame_hd {
     UnsafeRawPointer(frame!).assumingMemoryBound(to: nghttp2_frame_hd.self).pointee

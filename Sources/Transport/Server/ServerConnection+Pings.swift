@@ -4,6 +4,9 @@
 // been acknowledged. At light load, prompt acknowledgements therefore add a wake-up, a read and a write to each call.
 // The server delays the acknowledgement of frequent probes while the windows limit nothing. RFC 9113, section 6.7,
 // recommends a prompt answer but sets no deadline. All other pings are acknowledged at once.
+//
+// The client takes the delay for the time of a round trip. Its window may therefore grow to two seconds of traffic, at
+// most 16 MiB, and may grow a few round trips late for a large answer.
 
 import NIOCore
 

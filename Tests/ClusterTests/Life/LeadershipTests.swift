@@ -41,14 +41,12 @@ extension ClusterTests {
             }
         }
 
-        @Test("after kill -9 of the leader another one leads before the election timeout")
+        @Test("after kill -9 of the leader another one leads before the election timeout", .soak)
         func killedLeaderInRealTime() async throws {
             try await withCluster(3, TestCluster.rareElections) { cluster in
                 let (leader, followers) = try await cluster.roles()
                 await leader.server.killHard()
-                // Only `make soak` checks the time.
-                let limit = Soak.isOn ? TestCluster.rareElection : .seconds(60)
-                let successor = try await cluster.leader(among: followers, within: limit)
+                let successor = try await cluster.leader(among: followers, within: TestCluster.rareElection)
                 try await surely { try await successor.client.put("after", "1") }
             }
         }

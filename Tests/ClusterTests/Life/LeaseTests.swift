@@ -3,6 +3,7 @@ import EtcdAPI
 import Foundation
 import TestSupport
 import Testing
+import Transport
 
 extension ClusterTests {
     @Suite("leases") struct Leases {
@@ -94,9 +95,13 @@ extension ClusterTests {
                 #expect(ContinuousClock.now - renewed + .seconds(told.ttl + 1) >= .seconds(600))
                 grant.ttl = 1
                 ask.id = try await surely { try await followers[0].client.leaseGrant(grant).id }
+                // A put goes through the log, so its refusal shows that the follower has applied the revocation.
+                let (client, lease) = (followers[1].client, ask.id)
                 try await eventually("a lease expires without renewals") {
-                    try await followers[1].client.leaseTimeToLive(ask).ttl == -1
+                    await failure { _ = try await client.put("short", Data(), lease: lease) }?.code == .notFound
                 }
+                #expect(try await client.leaseTimeToLive(ask).ttl == -1)
+                #expect(try await client.get("short").kvs.isEmpty)
             }
         }
 

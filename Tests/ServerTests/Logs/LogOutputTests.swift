@@ -18,7 +18,7 @@ import Testing
     }
     private func lines(_ numbers: Range<Int>) -> [String] { numbers.map { "line \(1000 + $0)\n" } }
 
-    /// Writes lines of ten bytes, and waits for the work on backups.
+    /// Writes lines of ten bytes. The file's `deinit` waits until the rotated files are tidied.
     private func write(_ numbers: Range<Int>, _ rotation: LogRotation, to name: String = "m.log") throws {
         let file = try RotatingLogFile(path: folder.path(name), rotation, format: .json)
         file.write(lines(numbers).map { LogRecord(level: .info, text: $0) })

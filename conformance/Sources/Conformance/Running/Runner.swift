@@ -25,7 +25,7 @@ package struct RunOptions: Sendable {
     /// True to leave out the cases that need a private server.
     package var isSharedOnly = false
     package var stopsAtFirstFailure = false
-    /// The minimum time limit for events that must happen; zero to use the limits in the cases.
+    /// A case waits at least this long for an event that must happen. Zero keeps each case's own limit.
     package var patience: Duration = .seconds(60)
     /// The accepted failures, with their reasons.
     package var deviations = Deviations()
