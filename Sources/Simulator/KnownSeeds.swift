@@ -47,4 +47,7 @@ package let knownSeeds: [KnownSeed] = [
     KnownSeed(
         seed: 3165, steps: 12_000, members: nil, generation: 8,
         what: "a large history kept an idle cluster from pausing, although the retention allowed no compaction"),
+    KnownSeed(
+        seed: 150_402, steps: 12_000, members: nil, generation: 9,
+        what: "an election outlasted a write while the simulator had switched off the timeouts of requests"),
 ]

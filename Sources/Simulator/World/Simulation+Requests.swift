@@ -128,10 +128,12 @@ extension Simulation {
         watchBacklog(machine)
     }
 
-    /// Ends the requests whose time is over, at every tick of the member. It does nothing while there are no faults, so
-    /// that `AnswerChecker` sees whether the owners answer by themselves.
+    /// Ends the requests whose time is over, at every tick of the member. Does nothing while there are no faults and a
+    /// leader is known, so that `AnswerChecker` sees whether the owners answer by themselves. An election can outlast a
+    /// request even without faults, and then only the timeout ends a write that the old leader has received.
     func expireRequests(_ machine: Machine) throws(Violation) {
-        guard !isHealthy, let driver = machine.driver else { return }
+        guard let driver = machine.driver, !isHealthy || options.generation >= 9 && driver.raft.leader == .none
+        else { return }
         while let (waiter, error) = machine.front?.pending.nextExpired(now: driver.now) {
             try end(waiter, .failed(error), at: machine)
         }
