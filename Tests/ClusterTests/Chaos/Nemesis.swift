@@ -48,7 +48,7 @@ struct Nemesis {
     private let first: [Fault]
     /// A description of each fault, with its time.
     private(set) var timeline: [String] = []
-    /// How often each fault has occurred. A link fault counts only if it affected traffic.
+    /// The number of faults of each kind. A link fault counts only if it affected traffic.
     private(set) var made: [Fault: Int] = [:]
 
     /// - Parameter first: faults that occur whatever the deadline is. The seed decides their order.
