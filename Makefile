@@ -34,7 +34,7 @@ build: libraries
 	$(BUILD) martletctl
 
 # The server embeds the console's plot library. SwiftPM does not notice that a missing one has been installed.
-EMBEDDER := Sources/CConsolePage/files.c
+EMBEDDER := Sources/Server/CConsolePage/files.c
 libraries:
 	@./scripts/dependencies $(PACKAGES)
 	@find /usr/share/javascript/dygraphs/dygraph.min.js -cnewer $(EMBEDDER) -exec touch $(EMBEDDER) \;

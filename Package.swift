@@ -22,10 +22,16 @@ let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let collections: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 
+/// `folder` is the folder of the target's layer.
 func library(
-    _ name: String, _ dependencies: [Target.Dependency], path: String? = nil, exclude: [String] = []
+    _ name: String, _ dependencies: [Target.Dependency], in folder: String, exclude: [String] = []
 ) -> Target {
-    .target(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: settings)
+    .target(
+        name: name, dependencies: dependencies, path: "\(folder)/\(name)", exclude: exclude, swiftSettings: settings)
+}
+
+func system(_ name: String, package: String? = nil) -> Target {
+    .systemLibrary(name: name, path: "Sources/System/C/\(name)", providers: package.map { [.apt([$0])] })
 }
 
 /// The core's random tests compute for minutes. `MARTLET_OPTIMISE=1`, which `make test` sets, makes them several times as
@@ -39,12 +45,12 @@ let optimised: [SwiftSetting] =
     ] : []
 
 /// A target without I/O of its own, clock and threads.
-func core(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .target(name: name, dependencies: dependencies, swiftSettings: settings + optimised)
+func core(_ name: String, _ dependencies: [Target.Dependency], in folder: String = "Sources/Core") -> Target {
+    .target(name: name, dependencies: dependencies, path: "\(folder)/\(name)", swiftSettings: settings + optimised)
 }
 
-func executable(_ name: String, _ dependencies: [Target.Dependency], path: String? = nil) -> Target {
-    .executableTarget(name: name, dependencies: dependencies, path: path, swiftSettings: settings)
+func executable(_ name: String, _ dependencies: [Target.Dependency], in folder: String = "Sources/Programs") -> Target {
+    .executableTarget(name: name, dependencies: dependencies, path: "\(folder)/\(name)", swiftSettings: settings)
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency], resources: [Resource] = []) -> Target {
@@ -72,15 +78,15 @@ let package = Package(
     ],
     targets: [
         // System libraries.
-        .systemLibrary(name: "CLMDB", providers: [.apt(["liblmdb-dev"])]),
-        .systemLibrary(name: "CLibYAML", providers: [.apt(["libyaml-dev"])]),
-        .systemLibrary(name: "CNghttp2", providers: [.apt(["libnghttp2-dev"])]),
-        .systemLibrary(name: "COpenSSL", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CResolver"),
-        .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
-        .target(name: "CPlatform", linkerSettings: [.linkedLibrary("crypt")]),
-        .target(name: "CCurl"),
-        .target(name: "CConsolePage", exclude: ["Page"]),
+        system("CLMDB", package: "liblmdb-dev"),
+        system("CLibYAML", package: "libyaml-dev"),
+        system("CNghttp2", package: "libnghttp2-dev"),
+        system("COpenSSL", package: "libssl-dev"),
+        system("CResolver"),
+        system("CZlib", package: "zlib1g-dev"),
+        .target(name: "CPlatform", path: "Sources/System/C/CPlatform", linkerSettings: [.linkedLibrary("crypt")]),
+        .target(name: "CCurl", path: "Sources/System/C/CCurl"),
+        .target(name: "CConsolePage", path: "Sources/Server/CConsolePage", exclude: ["Page"]),
 
         // The core: no I/O of its own, no clock, no threads.
         core("Primitives", ["CPlatform"]),
@@ -94,8 +100,10 @@ let package = Package(
         core("Leasing", ["Primitives", "MVCC", heap]),
         core("Auth", ["Primitives", "Wire"]),
         core("StateMachine", ["Primitives", "Wire", "RaftCore", "MVCC", "Leasing", "Auth"]),
-        core("EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"]),
-        core("Diagnosis", ["Primitives", "Wire", "MVCC", collections]),
+        core(
+            "EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"],
+            in: "Sources/Server"),
+        core("Diagnosis", ["Primitives", "Wire", "MVCC", collections], in: "Sources/Server"),
         // The decisions of a member: run by the server's threads and by the simulator alike.
         core(
             "MemberCore",
@@ -110,41 +118,44 @@ let package = Package(
             [
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Snapshots",
                 "Leasing", "Auth", "StateMachine", "MemberCore", collections, heap,
-            ]),
+            ], in: "Sources/Testing"),
         executable("martlet-simulate", ["Simulator", "IOInterfaces", "Primitives", arguments]),
 
         // The shell: sockets, threads, configuration.
-        library("YAML", ["CLibYAML"]),
-        library("TransportSecurity", ["Primitives", "COpenSSL", "CPlatform", nio, posix, concurrencyHelpers]),
+        library("YAML", ["CLibYAML"], in: "Sources/System"),
+        library(
+            "TransportSecurity", ["Primitives", "COpenSSL", "CPlatform", nio, posix, concurrencyHelpers],
+            in: "Sources/Network"),
         library(
             "Transport",
             [
                 "Primitives", "CNghttp2", "CPlatform", "CResolver", "CZlib", "TransportSecurity", nio, posix, http1,
                 concurrencyHelpers, collections,
-            ]),
+            ], in: "Sources/Network"),
         library(
             "DataTransfer",
             [
                 "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots", "Leasing", "StateMachine",
                 "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform",
-            ]),
+            ], in: "Sources/Server"),
         // The messages of the API as swift-protobuf types. The server does not link them.
-        library("EtcdAPI", [protobuf], exclude: ["Protos"]),
+        library("EtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),
         library(
             "Client",
             [
                 "Primitives", "EtcdAPI", "Wire", "Transport", "TransportSecurity", nio, posix, http1,
                 concurrencyHelpers, protobuf,
-            ]),
+            ], in: "Sources/Libraries"),
         library(
             "Peers",
             [
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "Transport",
                 "TransportSecurity", nio, posix, logging, concurrencyHelpers, collections,
-            ]),
+            ], in: "Sources/Network"),
         library(
             "Console",
-            ["Primitives", "MVCC", "Diagnosis", "Transport", "TransportSecurity", "CConsolePage", nio, collections]),
+            ["Primitives", "MVCC", "Diagnosis", "Transport", "TransportSecurity", "CConsolePage", nio, collections],
+            in: "Sources/Server"),
         library(
             "Server",
             [
@@ -152,18 +163,23 @@ let package = Package(
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
                 "DataTransfer", "Console", "Diagnosis", "CCurl", "CZlib",
                 "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections, concurrencyHelpers,
-            ]),
+            ], in: "Sources/Server"),
         executable("martlet", ["Server", "IOInterfaces"]),
 
         // Libraries and tools for clients.
         library(
             "ResourceStore",
-            ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", "YAML", nio, posix]),
+            ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", "YAML", nio, posix],
+            in: "Sources/Libraries"),
         library(
             "EmbeddedStore",
-            ["IOInterfaces", "ResourceStore", "Server", "Client", "Transport", nio, posix, logging]),
-        library("ServerProcesses", ["IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix]),
-        library("ToolSupport", ["Primitives", "ResourceStore", "Transport", "YAML", arguments]),
+            ["IOInterfaces", "ResourceStore", "Server", "Client", "Transport", nio, posix, logging],
+            in: "Sources/Libraries"),
+        library(
+            "ServerProcesses", ["IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
+            in: "Sources/Testing"),
+        library(
+            "ToolSupport", ["Primitives", "ResourceStore", "Transport", "YAML", arguments], in: "Sources/Programs"),
         executable(
             "martletctl",
             [
@@ -185,11 +201,11 @@ let package = Package(
                 "ServerProcesses", "Client", "EtcdAPI", "Wire", "Primitives", "IOInterfaces", "Transport",
                 "TransportSecurity", "YAML", nio, posix, protobuf,
             ],
-            path: "conformance/Sources/Conformance"),
+            in: "conformance/Sources"),
         executable(
             "martlet-conformance",
             ["Conformance", "ServerProcesses", "Client", "TransportSecurity", "IOInterfaces", arguments],
-            path: "conformance/Sources/martlet-conformance"),
+            in: "conformance/Sources"),
 
         tests("PrimitivesTests", ["Primitives"]),
         tests("WireTests", ["Wire", "EtcdAPI", "Primitives", protobuf]),
@@ -255,7 +271,7 @@ let package = Package(
         // Processes, clients and folders for the tests from outside.
         library(
             "TestSupport", ["ServerProcesses", "Client", "Transport", "EtcdAPI", nio, posix, concurrencyHelpers],
-            path: "Tests/TestSupport"),
+            in: "Tests"),
         tests(
             "ServerTests",
             [
@@ -276,4 +292,9 @@ let package = Package(
 if Context.environment["MARTLET_FUZZ"] == "1" {
     package.targets.append(
         executable("martlet-fuzz", ["Wire", "Transport", nio, embedded]))
+}
+
+// `MARTLET_TESTS=MVCCTests,WatchTests` leaves out the other test targets, so that only what these need is built.
+if let names = Context.environment["MARTLET_TESTS"]?.split(separator: ","), !names.isEmpty {
+    package.targets.removeAll { $0.isTest && !names.contains($0.name[...]) }
 }

@@ -11,9 +11,9 @@ import Testing
         ])
     func avoids(_ code: String, reason: String) throws {
         let sources = DocumentTests.root.path + "/Sources/"
-        let exempt = ["ServerProcesses/", "martlet-", "EtcdAPI/Generated/", "Transport/Tasks/Pause.swift"]
+        let exempt = ["Testing/ServerProcesses/", "Programs/martlet-", "/Generated/", "Transport/Tasks/Pause.swift"]
         let paths = try FileManager.default.subpathsOfDirectory(atPath: sources)
-            .filter { $0.hasSuffix(".swift") && !exempt.contains(where: $0.hasPrefix) }
+            .filter { $0.hasSuffix(".swift") && !exempt.contains(where: $0.contains) }
         #expect(paths.count > 100)
         let users = try paths.filter { try String(contentsOfFile: sources + $0, encoding: .utf8).contains(code) }
         #expect(users == [], "\(reason)")

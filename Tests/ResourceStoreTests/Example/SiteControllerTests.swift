@@ -58,7 +58,7 @@ extension ResourceStoreTests {
             // The declaration of a package is not part of the compared code.
             var isPackage = false
             var count = 0
-            for line in try lines("../../../Sources/\(library)/Documentation.docc/\(article).md") {
+            for line in try lines("../../../Sources/Libraries/\(library)/Documentation.docc/\(article).md") {
                 if line.hasPrefix("```") {
                     isCode.toggle()
                     isPackage = false

@@ -1,4 +1,4 @@
-// Written by scripts/schema from Sources/EtcdAPI/Protos. Do not edit.
+// Written by scripts/schema from Sources/Libraries/EtcdAPI/Protos. Do not edit.
 
 extension APISchema {
     static let text = """
