@@ -66,6 +66,7 @@ let package = Package(
         .executable(name: "martlet-simulate", targets: ["martlet-simulate"]),
         .executable(name: "martlet-conformance", targets: ["martlet-conformance"]),
         .library(name: "ResourceStore", targets: ["ResourceStore"]),
+        .library(name: "RemoteStore", targets: ["RemoteStore"]),
         .library(name: "EmbeddedStore", targets: ["EmbeddedStore"]),
     ],
     dependencies: [
@@ -168,29 +169,30 @@ let package = Package(
 
         // Libraries and tools for clients.
         library(
-            "ResourceStore",
+            "RemoteStore",
             ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", "YAML", nio, posix],
             in: "Sources/Libraries"),
         library(
             "EmbeddedStore",
-            ["IOInterfaces", "ResourceStore", "Server", "Client", "Transport", nio, posix, logging],
+            ["IOInterfaces", "RemoteStore", "Server", "Client", "Transport", nio, posix, logging],
             in: "Sources/Libraries"),
+        library("ResourceStore", ["RemoteStore", "EmbeddedStore"], in: "Sources/Libraries"),
         library(
             "ServerProcesses", ["IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
             in: "Sources/Testing"),
         library(
-            "ToolSupport", ["Primitives", "ResourceStore", "Transport", "YAML", arguments], in: "Sources/Programs"),
+            "ToolSupport", ["Primitives", "RemoteStore", "Transport", "YAML", arguments], in: "Sources/Programs"),
         executable(
             "martletctl",
             [
-                "ToolSupport", "ResourceStore", "Client", "EtcdAPI", "Transport", "TransportSecurity", "MemberCore",
+                "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport", "TransportSecurity", "MemberCore",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
                 "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
             ]),
         executable(
             "martlet-bench",
             [
-                "ToolSupport", "ServerProcesses", "ResourceStore", "Client", "EtcdAPI", "Wire", "Primitives",
+                "ToolSupport", "ServerProcesses", "RemoteStore", "Client", "EtcdAPI", "Wire", "Primitives",
                 "Transport", "TransportSecurity", arguments, nio, posix, concurrencyHelpers, protobuf,
             ]),
 
@@ -254,18 +256,32 @@ let package = Package(
             ["Conformance", "Client", "Transport", "Wire", "EtcdAPI", "Primitives", nio, posix, protobuf]),
         tests(
             "ResourceStoreTests",
-            ["TestSupport", "ServerProcesses", "ResourceStore", "EmbeddedStore", "Client", "EtcdAPI", "Primitives"]),
-        tests("EmbeddedStoreTests", ["TestSupport", "EmbeddedStore", "ResourceStore"]),
+            [
+                "TestSupport", "ServerProcesses", "ResourceStore", "RemoteStore", "EmbeddedStore", "Client", "EtcdAPI",
+                "Primitives",
+            ]),
+        // Programs as users write them: with the default settings, and only the products that they import.
+        .target(name: "ProgramOfRelease1", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease1"),
+        .target(
+            name: "ProgramOfRelease2", dependencies: ["ResourceStore", "EmbeddedStore"],
+            path: "Tests/Programs/ProgramOfRelease2"),
+        .target(name: "ManualExamples", dependencies: ["ResourceStore"], path: "Tests/Programs/ManualExamples"),
+        tests(
+            "EmbeddedStoreTests",
+            [
+                "TestSupport", "EmbeddedStore", "ResourceStore", "ProgramOfRelease1", "ProgramOfRelease2",
+                "ManualExamples",
+            ]),
         tests(
             "ClientTests",
             [
-                "martletctl", "ToolSupport", "Client", "ResourceStore", "Transport", "EtcdAPI", "Primitives",
+                "martletctl", "ToolSupport", "Client", "RemoteStore", "Transport", "EtcdAPI", "Primitives",
                 "DataTransfer", "Diagnosis", arguments, protobuf,
             ]),
         tests(
             "BenchTests",
             [
-                "martlet-bench", "TestSupport", "ServerProcesses", "ToolSupport", "ResourceStore", "Client", "EtcdAPI",
+                "martlet-bench", "TestSupport", "ServerProcesses", "ToolSupport", "RemoteStore", "Client", "EtcdAPI",
                 "Primitives", arguments, protobuf, nio,
             ]),
         // Processes, clients and folders for the tests from outside.

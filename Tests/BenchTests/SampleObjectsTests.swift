@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import ResourceStore
+import RemoteStore
 import Testing
 import ToolSupport
 

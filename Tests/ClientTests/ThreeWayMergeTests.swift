@@ -1,4 +1,4 @@
-import ResourceStore
+import RemoteStore
 import Testing
 import ToolSupport
 

@@ -3,7 +3,7 @@ import FoundationEssentials
 import IOInterfaces
 import Logging
 import NIOCore
-import ResourceStore
+import RemoteStore
 import Server
 import Transport
 

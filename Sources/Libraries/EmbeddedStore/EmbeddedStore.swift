@@ -1,11 +1,11 @@
-// EmbeddedStore: an `ObjectStore` (see `ResourceStore`) whose server runs in the same process.
+// EmbeddedStore: an `ObjectStore` (see `RemoteStore`) whose server runs in the same process.
 //
 // Owner thread: none. All types may be used from any task.
 
 import Client
 public import Logging
 import NIOPosix
-public import ResourceStore
+public import RemoteStore
 
 extension ObjectStore {
     /// Starts a Martlet in this process, in memory unless the options name a directory. Closing the store stops it.
@@ -20,7 +20,7 @@ extension ObjectStore {
         let client = EtcdClient(
             EtcdClient.Configuration(endpoints: [server.endpoint]), group: MultiThreadedEventLoopGroup.singleton)
         return ObjectStore(
-            client: client, prefix: options.prefix, endpoints: server.clientURLs,
+            client: client, prefix: options.prefix, endpoints: server.clientURLs, clientURLs: server.clientURLs,
             onClose: {
                 await client.close()
                 await server.stop()

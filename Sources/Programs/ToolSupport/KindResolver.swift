@@ -1,4 +1,4 @@
-package import ResourceStore
+package import RemoteStore
 
 /// Finds the resource for a kind or for a name that the user typed. Searches the built-in kinds and the custom resource
 /// definitions in the manifests and the store. Falls back to the English plural of the kind.

@@ -1,5 +1,5 @@
 import FoundationEssentials
-package import ResourceStore
+package import RemoteStore
 import YAML
 
 /// An object of a manifest, with its position in the file.

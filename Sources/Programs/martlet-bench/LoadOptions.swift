@@ -2,7 +2,7 @@ import ArgumentParser
 import Client
 import NIOCore
 import Primitives
-import ResourceStore
+import RemoteStore
 import ToolSupport
 import TransportSecurity
 

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// Tests the keys of objects, their headers, and selectors.

@@ -3,7 +3,7 @@ import Primitives
 import Testing
 import YAML
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// Tests for reading and writing JSON and YAML.

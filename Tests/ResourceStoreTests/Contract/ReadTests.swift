@@ -3,7 +3,7 @@ import EtcdAPI
 import Foundation
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ObjectStore {
     /// Compacts the history before a version.

@@ -4,7 +4,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// Tests of watches. Source: docs/kubernetes-contract.md, sections 3 and 9.

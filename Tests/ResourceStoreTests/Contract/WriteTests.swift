@@ -4,7 +4,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// Tests of creating, changing and deleting objects. Source: docs/kubernetes-contract.md, section 2, and the API

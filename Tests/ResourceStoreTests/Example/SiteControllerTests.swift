@@ -43,8 +43,8 @@ extension ResourceStoreTests {
             "the documentation has the same code",
             arguments: [
                 ("ResourceStore", "Controller", "SiteController", 40),
-                ("ResourceStore", "Documentation", "Snippets", 8),
-                ("ResourceStore", "UseTheLibrary", "Snippets", 9), ("EmbeddedStore", "Documentation", "Snippets", 3),
+                ("ResourceStore", "UseTheLibrary", "../../Programs/ManualExamples/Snippets", 13),
+                ("EmbeddedStore", "Documentation", "../../Programs/ManualExamples/Snippets", 2),
             ])
         func documentation(_ library: String, _ article: String, _ file: String, _ linesMin: Int) throws {
             let here = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
@@ -63,7 +63,7 @@ extension ResourceStoreTests {
                     isCode.toggle()
                     isPackage = false
                 } else if isCode, !line.isEmpty {
-                    isPackage = isPackage || line == "// Package.swift"
+                    isPackage = isPackage || line.hasPrefix("// swift-tools-version")
                     if isPackage { continue }
                     count += 1
                     #expect(source.contains(line), "not in the source: \(line)")

@@ -2,7 +2,7 @@ import EmbeddedStore
 import TestSupport
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 /// The kind of store for a test. The shared tests run on all of them.
 enum Backing: String, CaseIterable, Sendable, CustomTestStringConvertible {

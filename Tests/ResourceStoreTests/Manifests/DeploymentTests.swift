@@ -3,7 +3,7 @@ import ServerProcesses
 import TestSupport
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// Runs the deployments of the manifests with their flags and certificates, on ports and in folders of the test.

@@ -1,7 +1,7 @@
 import Foundation
 import ServerProcesses
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 /// The exported metrics on a page: the type of each family, and the labels of its samples.
 struct ExportedMetrics {

@@ -2,7 +2,7 @@ import Foundation
 import ServerProcesses
 import TestSupport
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 /// The files of the project's `manifests` folder.
 enum ManifestFiles {

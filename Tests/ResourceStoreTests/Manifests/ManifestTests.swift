@@ -3,7 +3,7 @@ import ServerProcesses
 import TestSupport
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// Checks that the manifests are correct: they are parsed, and run as far as possible.

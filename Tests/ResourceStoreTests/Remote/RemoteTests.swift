@@ -3,7 +3,7 @@ import ServerProcesses
 import TestSupport
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// Tests that need a store in another process or on disk.

@@ -3,7 +3,7 @@ import ServerProcesses
 import TestSupport
 import Testing
 
-@testable import ResourceStore
+@testable import RemoteStore
 
 extension ResourceStoreTests {
     /// `martletctl resource get`, `describe`, `delete`, `du` and `top`.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// A workload of a comparison. It runs on new servers.

@@ -1,4 +1,4 @@
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// The comparison as a table for the terminal, and as JSON.

@@ -1,6 +1,6 @@
 import NIOCore
 import Primitives
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// The server's CPU time and memory during a run.

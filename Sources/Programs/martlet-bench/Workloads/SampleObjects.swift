@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// Keys and values for `KubeSource` from manifests. Each object has its own name, namespace and uid. An annotation pads

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Client
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// Creates or updates objects from manifests, by three-way merge.

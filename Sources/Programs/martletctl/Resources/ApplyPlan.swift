@@ -1,7 +1,7 @@
 import Client
 import EtcdAPI
 import FoundationEssentials
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// The changes that a set of manifests makes to the stored objects, computed before anything is written.

@@ -2,7 +2,7 @@ import ArgumentParser
 import Client
 import EtcdAPI
 import FoundationEssentials
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// Prints an object and the metadata of its record.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// Shows the changes that `apply` would make. The exit code is 0 without changes, 1 with changes, and greater after an

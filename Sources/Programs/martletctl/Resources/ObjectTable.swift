@@ -1,5 +1,5 @@
 import FoundationEssentials
-import ResourceStore
+import RemoteStore
 
 /// A table in kubectl's form: cells aligned to the left with three blanks between columns.
 struct ObjectTable {

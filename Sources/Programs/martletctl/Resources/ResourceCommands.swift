@@ -1,6 +1,6 @@
 import ArgumentParser
 import Client
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// Commands on resource objects, which are stored under `/registry`.

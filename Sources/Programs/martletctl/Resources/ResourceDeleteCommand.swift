@@ -1,5 +1,5 @@
 import ArgumentParser
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// Deletes objects by name, by labels, or from manifests.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ResourceStore
+import RemoteStore
 import ToolSupport
 
 /// The output formats for objects.

@@ -1,4 +1,4 @@
-import ResourceStore
+import RemoteStore
 
 /// Merges a manifest into the stored object and keeps fields that others have set. The merge compares the manifest that
 /// was applied last, the new manifest, and the stored object.

@@ -1,7 +1,7 @@
 import Client
 import Diagnosis
 import Primitives
-import ResourceStore
+import RemoteStore
 import ToolSupport
 import Transport
 

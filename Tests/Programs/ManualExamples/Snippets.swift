@@ -1,19 +1,8 @@
-import EmbeddedStore
 import ResourceStore
 
 /// The short examples of the documentation. They compile here, and a test compares the texts.
 enum Snippets {
-    static func overview() async throws {
-        let store = try ObjectStore.remote("https://store.example.com:2379")
-        let widgets = store.objects(of: Widget.self)
-
-        var widget = try await widgets.create(Widget("first", namespace: "default", size: 3))
-        widget.size = 4
-        // swift-format-ignore
-        try await widgets.update(widget)                      // fails with `conflict` after another write
-        // swift-format-ignore
-        try await widgets.guaranteedUpdate("first", namespace: "default") { $0.size += 1 }   // retries instead
-
+    static func watch(_ widgets: ObjectCollection<TypedCodec<Widget>>) async throws {
         for try await event in widgets.watch() {
             print(event)
         }

@@ -4,7 +4,7 @@ extension ObjectCollection {
     /// Without a time to live the object does not expire.
     ///
     /// ```swift
-    /// try await widgets.guaranteedUpdate("first", namespace: "default") { $0.spec.size += 1 }
+    /// try await widgets.guaranteedUpdate("first", namespace: "default") { $0.size += 1 }
     /// ```
     ///
     /// `change` may run several times. An error that it throws ends the update. Throws `notFound` if the object does

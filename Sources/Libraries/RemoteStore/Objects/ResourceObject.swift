@@ -7,9 +7,7 @@
 ///     var apiVersion = "example.com/v1"
 ///     var kind = "Widget"
 ///     var metadata: ObjectMetadata
-///     var spec: Spec
-///
-///     struct Spec: Codable, Sendable { var size: Int }
+///     var size: Int
 /// }
 /// ```
 ///

@@ -1,0 +1,46 @@
+import Foundation
+import ProgramOfRelease1
+import ProgramOfRelease2
+import ResourceStore
+import TestSupport
+import Testing
+
+@testable import ManualExamples
+
+/// Runs the programs in Tests/Programs. Each is a target of its own, so it sees only what it imports.
+@Suite(.timeLimit(.minutes(5))) struct ProgramTests {
+    @Test("a program of 0.1.0 runs")
+    func firstRelease() async throws {
+        #expect(try await runInventory() == ["conflict", "client URLs: 1, 0", "bolt: 2", "watched: 2"])
+    }
+
+    @Test("a program of 0.2.0 runs")
+    func secondRelease() async throws {
+        let folder = try TemporaryFolder("program")
+        defer { folder.remove() }
+        #expect(try await runSettings(in: folder.path("data")) == "red")
+    }
+
+    @Test("the manual's Widget example is a whole file that runs")
+    func widget() async throws {
+        let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: "../..")
+        func text(_ path: String) throws -> String {
+            try String(contentsOf: root.appending(path: path), encoding: .utf8)
+        }
+        let source = try text("Tests/Programs/ManualExamples/Widget.swift")
+        let manual = try text("Sources/Libraries/ResourceStore/Documentation.docc/Documentation.md")
+        #expect(manual.contains("```swift\n\(source)```"))
+        let store = try await ObjectStore.embedded()
+        #expect(try await growWidget(in: store).size == 5)
+        await store.close()
+    }
+
+    @Test("martletctl, which imports RemoteStore, links no server")
+    func noServer() throws {
+        func hasServer(_ path: String) throws -> Bool {
+            try Data(contentsOf: URL(fileURLWithPath: path)).range(of: Data("MartletServer".utf8)) != nil
+        }
+        #expect(try hasServer(Binaries.martlet()))
+        #expect(try !hasServer(Binaries.martlet() + "ctl"))
+    }
+}
