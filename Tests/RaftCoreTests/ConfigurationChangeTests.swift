@@ -4,10 +4,12 @@ import Testing
 
 /// Data-driven tests of membership changes, and rules for any sequence of changes.
 @Suite struct ConfigurationChangeTests {
-    @Test(arguments: [
-        "joint_autoleave", "joint_idempotency", "joint_learners_next", "joint_safety", "simple_idempotency",
-        "simple_promote_demote", "simple_safety", "update", "zero",
-    ])
+    @Test(
+        DataFile.needsForeignFolder,
+        arguments: [
+            "joint_autoleave", "joint_idempotency", "joint_learners_next", "joint_safety", "simple_idempotency",
+            "simple_promote_demote", "simple_safety", "update", "zero",
+        ])
     func dataDriven(_ name: String) throws {
         let cases = try DataFile.cases("confchange", name)
         #expect(!cases.isEmpty)
@@ -29,6 +31,42 @@ import Testing
             }
             #expect(output == item.expected, "\(name).txt line \(item.line)")
         }
+    }
+
+    /// Each history begins with the voters 1 to 3. `v`, `l`, `r` and `u` add a voter or learner, remove, and update.
+    @Test(
+        "a history of changes ends in these members, or is refused",
+        arguments: [
+            ("simple l4; simple v4", "voters=(1 2 3 4)"),
+            ("simple l3 l5 l6", "voters=(1 2) learners=(3 5 6)"),
+            ("simple v3 r7 u2 u8", "voters=(1 2 3)"),
+            ("simple v4 r4 l4", "voters=(1 2 3) learners=(4)"),
+            ("simple v4 r1", nil),
+            ("simple r1; simple r2; simple l3", nil),
+            ("enter r1 v4 v5", "voters=(2 3 4 5)&&(1 2 3)"),
+            ("enter l1 l4", "voters=(2 3)&&(1 2 3) learners=(4) learners_next=(1)"),
+            ("enter l1 l4; leave", "voters=(2 3) learners=(1 4)"),
+            ("enter l1 v1 l2 r2; leave", "voters=(1 3)"),
+            ("auto r3", "voters=(1 2)&&(1 2 3) autoleave"),
+            ("auto r3; leave", "voters=(1 2)"),
+            ("enter r1 r2 r3", nil),
+            ("enter v4; simple v5", nil),
+            ("enter v4; enter v5", nil),
+            ("leave", nil),
+        ] as [(String, String?)])
+    func history(_ history: String, members: String?) throws {
+        var tracker: ProgressTracker? = ProgressTracker(inflightMessagesMax: 10, inflightBytesMax: 1000)
+        for step in ("simple v1; simple v2; simple v3; " + history).split(separator: ";") {
+            let changer = Changer(tracker: try #require(tracker, "only the last step may fail"), lastIndex: .zero)
+            let words = step.split(separator: " ")
+            let changes = try words.dropFirst().map(parse)
+            switch words[0] {
+            case "simple": tracker = try? changer.simple(changes)
+            case "leave": tracker = try? changer.leaveJoint()
+            default: tracker = try? changer.enterJoint(autoLeave: words[0] == "auto", changes)
+            }
+        }
+        #expect(tracker.map { String(describe($0).prefix { $0 != "\n" }) } == members)
     }
 
     private func parse(_ token: Substring) throws -> ConfigurationChange.Single {

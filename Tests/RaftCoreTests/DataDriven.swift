@@ -18,8 +18,13 @@ struct DataCase {
 /// Reads files with cases. Each case has a command, optional input, `----`, the output and a blank line. Comments begin
 /// with `#`.
 enum DataFile {
+    /// The test files of etcd-io/raft, which are not in this repository: a folder with `quorum` and `confchange`.
+    static let foreignFolder = ProcessInfo.processInfo.environment["RAFT_TESTDATA"]
+    static let needsForeignFolder = ConditionTrait.enabled(if: foreignFolder != nil, "RAFT_TESTDATA is not set")
+
+    /// The cases of a file below `foreignFolder`.
     static func cases(_ folder: String, _ name: String) throws -> [DataCase] {
-        cases(in: try text(folder, name))
+        cases(in: try String(contentsOfFile: "\(try #require(foreignFolder))/\(folder)/\(name).txt", encoding: .utf8))
     }
 
     /// The text of a file from the test bundle.

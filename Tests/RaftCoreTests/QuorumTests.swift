@@ -4,7 +4,7 @@ import Testing
 
 /// Data-driven tests of quorums, and a comparison with a slow implementation.
 @Suite struct QuorumTests {
-    @Test(arguments: ["majority_commit", "majority_vote", "joint_commit", "joint_vote"])
+    @Test(DataFile.needsForeignFolder, arguments: ["majority_commit", "majority_vote", "joint_commit", "joint_vote"])
     func dataDriven(_ name: String) throws {
         let cases = try DataFile.cases("quorum", name)
         #expect(cases.count > 15)
@@ -61,6 +61,26 @@ import Testing
             text += " \(column)    (id=\(member.rawValue))\n"
         }
         return text
+    }
+
+    @Test("a joint quorum decides only what both of its majorities decide")
+    func joint() {
+        let sets = (0..<16).map { bits in (0..<4).filter { bits >> $0 & 1 == 1 }.map { MemberID(UInt64($0 + 1)) } }
+        // Each of four members has one of three answers: none, no or index 1, yes or index 2.
+        for answers in 0..<81 {
+            func answer(_ member: MemberID) -> Int { answers / [1, 3, 9, 27][Int(member.rawValue) - 1] % 3 }
+            for (incoming, outgoing) in sets.flatMap({ one in sets.map { (one, $0) } }) {
+                let halves = [incoming, outgoing].filter { !$0.isEmpty }
+                func bothHave(_ holds: (Int) -> Bool) -> Bool {
+                    halves.allSatisfy { half in 2 * half.count { holds(answer($0)) } > half.count }
+                }
+                let quorum = JointQuorum(incoming: MajorityQuorum(incoming), outgoing: MajorityQuorum(outgoing))
+                let result = quorum.result { answer($0) == 0 ? nil : answer($0) == 2 }
+                #expect(result == (bothHave { $0 == 2 } ? .won : bothHave { $0 != 1 } ? .pending : .lost))
+                let index: UInt64 = halves.isEmpty ? .max : bothHave { $0 == 2 } ? 2 : bothHave { $0 > 0 } ? 1 : 0
+                #expect(quorum.committed { answer($0) == 0 ? nil : UInt64(answer($0)) } == index)
+            }
+        }
     }
 
     @Test(arguments: 0..<50 as Range<UInt64>)
