@@ -120,6 +120,10 @@ let package = Package(
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Snapshots",
                 "Leasing", "Auth", "StateMachine", "MemberCore", collections, heap,
             ], in: "Sources/Testing"),
+        core(
+            "FileFuzzing",
+            ["Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing", "StateMachine", "EtcdFormats"],
+            in: "Sources/Testing"),
         executable("martlet-simulate", ["Simulator", "IOInterfaces", "Primitives", arguments]),
 
         // The shell: sockets, threads, configuration.
@@ -223,6 +227,7 @@ let package = Package(
             ]),
         tests("EtcdFormatsTests", ["EtcdFormats", "IOInterfaces", "Primitives", "StateMachine", "Wire"]),
         tests("DataTransferTests", ["DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
+        tests("FileFuzzingTests", ["FileFuzzing", "Primitives"]),
         tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
         tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),
@@ -296,6 +301,9 @@ let package = Package(
                 "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,
             ]),
         tests(
+            "ReleaseTests", ["TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", nio, protobuf],
+            resources: [.copy("Data")]),
+        tests(
             "ClusterTests",
             [
                 "TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", "Primitives", "Wire", nio, posix,
@@ -307,7 +315,7 @@ let package = Package(
 // The fuzzer has libFuzzer's main function, so it is a part of the package only when `make fuzz` asks for it.
 if Context.environment["MARTLET_FUZZ"] == "1" {
     package.targets.append(
-        executable("martlet-fuzz", ["Wire", "Transport", nio, embedded]))
+        executable("martlet-fuzz", ["Wire", "Transport", "FileFuzzing", nio, embedded]))
 }
 
 // `MARTLET_TESTS=MVCCTests,WatchTests` leaves out the other test targets, so that only what these need is built.

@@ -1,6 +1,7 @@
+import FileFuzzing
 import Wire
 
-// A coverage-guided fuzzer of everything that reads a client's bytes; built by `make fuzz` only, which links libFuzzer.
+// A coverage-guided fuzzer of what reads a client's bytes or files; built by `make fuzz` only, which links libFuzzer.
 
 /// libFuzzer's entry for programs that have a main function of their own. Source: LLVM, `FuzzerInterface.h`.
 @_silgen_name("LLVMFuzzerRunDriver")
@@ -17,6 +18,10 @@ _ = runFuzzer(&count, &arguments) { bytes, count in
     // The first byte selects the fuzz target, and the remaining bytes are its input.
     guard let choice = input.first else { return 0 }
     let rest = UnsafeRawBufferPointer(rebasing: input.dropFirst())
-    if choice % 2 == 0 { fuzzHotCodecs(rest) } else { fuzzConnection(rest) }
+    switch choice % 4 {
+    case 0: fuzzHotCodecs(rest)
+    case 1: fuzzConnection(rest)
+    default: fuzzFiles(rest)
+    }
     return 0
 }
