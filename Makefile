@@ -13,17 +13,17 @@ RELEASE        := .build/release
 TESTED         := .build/tested
 
 # SwiftPM passes the defines of package traits in the order of a set. Without this every second build compiles
-# swift-protobuf, and all that imports it, again.
-export SWIFT_DETERMINISTIC_HASHING := 1
+# swift-protobuf, and all that imports it, again. Only the compiler gets it: servers and tests keep random hashing.
+SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
-.PHONY: libraries screenshots run build install package image cluster test test-programs downloads lint bench bench-program bench-cluster conformance soak fuzz reference clean
+.PHONY: libraries screenshots run build install package image cluster check test upgrade test-programs downloads format lint bench bench-program bench-cluster conformance soak fuzz reference clean
 
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
 # SMALL lets the linker drop unused functions and symbols. Line tables suffice for backtraces and profiles.
 SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables-only -function-sections -internalize-at-link)) \
     $(addprefix -Xlinker ,--no-export-dynamic --build-id=sha1 -z pack-relative-relocs)
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
-BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) --product
+BUILD := $(SWIFT_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) --product
 
 run: libraries
 	$(BUILD) martlet
@@ -64,22 +64,30 @@ $(CURDIR)/.build/minio/bin/minio:
 
 # Groups run one after another, so that tests that compute for minutes do not slow down those that wait for sockets,
 # processes and disks.
-NETWORK := TransportTests|TransportSecurityTests|PeersTests|ClientTests|BenchTests
+NETWORK := TransportTests|TransportSecurityTests|PeersTests|ClientTests|BenchTests|ReleaseTests
 SUITES  := ConformanceTests|ResourceStoreTests|EmbeddedStoreTests
 SERVERS := ServerTests|ClusterTests
 # Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
 PROGRAMS = for product in martletPackageTests martlet-bench martlet-simulate; do \
-    swift build -debug-info-format none -Xswiftc -use-ld=lld --product $$product || exit; done
+    $(SWIFT_BUILD) -debug-info-format none -Xswiftc -use-ld=lld --product $$product || exit; done
 TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
 
 # The core's random tests compute: see Package.swift.
-test soak: export MARTLET_OPTIMISE := 1
+check test soak upgrade: export MARTLET_OPTIMISE := 1
+COMPUTING = computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
+
+# The format, and the tests that need no root, network or other program.
+check: libraries format
+	$(SWIFT_BUILD) -debug-info-format none -Xswiftc -use-ld=lld --product martletPackageTests
+	./scripts/test $(COMPUTING)
+
 test: lint reference
 	@./scripts/dependencies $(PACKAGES) $(TEST_PACKAGES)
 	@./scripts/clients .build/clients
 	@$(MAKE) --no-print-directory --jobs 2 test-programs downloads
 	@$(MAKE) --no-print-directory package image
-	$(TEST) computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
+	$(TEST) $(COMPUTING)
+	./scripts/surface check $(TESTED)
 	$(TEST) network --no-parallel --filter '^($(NETWORK))\.'
 	$(TEST) suites --filter '^($(SUITES))\.'
 	$(TEST) servers --filter '^($(SERVERS))\.'
@@ -100,7 +108,10 @@ test-programs: build
 downloads: $(MINIO)
 	@./scripts/test-installation --prepare
 
-lint:
+lint: format
+	./scripts/lint
+
+format:
 	swift format lint --strict --parallel --recursive Package.swift \
 	    $$(git ls-files 'Sources/*.swift' 'Tests/*.swift' 'conformance/*.swift' | grep -v /Generated/)
 
@@ -150,11 +161,22 @@ conformance: reference $(OLD_REFERENCE)/usr/bin/etcd build
 	    "etcd $(ETCD_VERSION)=$(REPORTS)/etcd.json" "etcd $(OLD_VERSION)=$(REPORTS)/etcd-old.json" \
 	    --append conformance/mutations.md --output conformance/REPORT.md
 
+# A cluster of the previous release is upgraded one member at a time. Building that release takes minutes.
+PREVIOUS_COMMIT := 19a6115
+PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
+.build-previous/$(PREVIOUS_COMMIT)/.build/release/martlet:
+	mkdir -p .build-previous/$(PREVIOUS_COMMIT)
+	git archive $(PREVIOUS_COMMIT) | tar -x -C .build-previous/$(PREVIOUS_COMMIT)
+	cd .build-previous/$(PREVIOUS_COMMIT) && $(BUILD) martlet
+
+upgrade: $(PREVIOUS)/martlet test-programs
+	MARTLET_PREVIOUS=$(abspath $(PREVIOUS)) $(TEST) upgrade --filter RollingUpgradeTests
+
 # Until a failure or Ctrl-C: the long forms of the random tests, kill -9 and faults with real processes for hours, then
 # simulated clusters from new seeds.
 soak: TESTED := $(RELEASE)
 soak: export MARTLET_SOAK := 1
-soak: reference build bench-program
+soak: reference build bench-program upgrade
 	$(BUILD) martlet-simulate
 	$(PROGRAMS)
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
@@ -165,11 +187,11 @@ soak: reference build bench-program
 	./scripts/test-console -k test_troubled_cluster
 	$(RELEASE)/martlet-simulate --seeds $$(date +%s)000.. --jobs 2
 
-# Coverage-guided fuzzing of the codecs and of a connection's framing. FUZZ_SECONDS=60 limits it; else until Ctrl-C.
+# Coverage-guided fuzzing of codecs, connections and files. FUZZ_SECONDS=60 limits it; else until Ctrl-C.
 FUZZ_SECONDS := 0
 fuzz:
 	@./scripts/dependencies $(PACKAGES)
-	MARTLET_FUZZ=1 swift build -c release --scratch-path .build-fuzz --product martlet-fuzz \
+	MARTLET_FUZZ=1 $(SWIFT_BUILD) -c release --scratch-path .build-fuzz --product martlet-fuzz \
 	    -Xswiftc -sanitize=fuzzer,address -Xswiftc -enable-testing -Xswiftc -use-ld=lld
 	mkdir -p .build-fuzz/corpus
 	.build-fuzz/release/martlet-fuzz -max_len=4096 -max_total_time=$(FUZZ_SECONDS) .build-fuzz/corpus
