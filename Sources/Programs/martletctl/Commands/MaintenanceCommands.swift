@@ -164,7 +164,7 @@ struct VersionCommand: ParsableCommand {
 /// The versions that the tool prints.
 enum Versions {
     /// Martlet's own version.
-    static let product = "0.2.0"
+    static let product = "0.3.0"
     /// The version of etcd's API.
     static let api = "3.7"
 }

@@ -5,5 +5,5 @@ package enum ProductVersion {
     /// The cluster version that belongs to `api`.
     static let cluster = MinorVersion(major: 3, minor: 7)
     /// The version of Martlet.
-    package static let product = "0.2.0"
+    package static let product = "0.3.0"
 }
