@@ -1,7 +1,7 @@
 /// A value of a YAML text, with its position. The system's libyaml parses the text.
 ///
-/// Scalars stay text, because configuration files, manifests and conformance cases type them by different rules. An alias
-/// shares the memory of its anchor.
+/// Scalars keep their text, because conformance cases type them by their own rules. `scalar` and `members()` read nodes as
+/// etcd and kubectl do. An alias shares the memory of its anchor.
 package struct YAMLNode: Sendable {
     /// A position in the text. Lines and columns begin at 1.
     package struct Position: Sendable, Hashable {
@@ -22,7 +22,7 @@ package struct YAMLNode: Sendable {
     package typealias Entry = (key: YAMLNode, value: YAMLNode)
 
     package enum Content: Sendable {
-        /// A scalar whose quotes, block style or tag mark it as a string.
+        /// A scalar whose quotes, block style or tag mark it as a string. `!!binary` is decoded.
         case string(String)
         /// Any other scalar. The reader decides whether it is a number, a boolean, null or text.
         case plain(String)
@@ -34,7 +34,8 @@ package struct YAMLNode: Sendable {
     package let content: Content
     package let position: Position
 
-    /// Reads all documents of a text. A document has at most 500,000 nodes in 512 levels, with its aliases expanded.
+    /// Reads all documents of a text. A document has at most 500,000 nodes in 512 levels, with its aliases expanded. The
+    /// aliases of the whole text repeat at most 500,000 nodes and 16 MiB.
     package static func documents(in text: String) throws(SyntaxError) -> [YAMLNode] {
         try YAMLParser(text).documents()
     }
@@ -48,8 +49,15 @@ package struct YAMLNode: Sendable {
     }
 
     /// True for a plain scalar that stands for no value.
-    package var isNull: Bool {
-        if case .plain(let text) = content { ["", "null", "~"].contains(text.lowercased()) } else { false }
+    package var isNull: Bool { scalar == .null }
+
+    /// The typed value of a scalar.
+    package var scalar: YAMLScalar? {
+        switch content {
+        case .string(let text): .string(text)
+        case .plain(let text): YAMLScalar(plain: text)
+        case .sequence, .mapping: nil
+        }
     }
 
     /// The elements of a sequence.
