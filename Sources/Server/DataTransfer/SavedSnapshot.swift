@@ -1,5 +1,5 @@
 import EtcdFormats
-import IOInterfaces
+package import IOInterfaces
 package import MVCC
 package import MemberCore
 import Primitives
@@ -14,6 +14,7 @@ package struct SavedSnapshot {
         case etcd(EtcdStore)
         /// A store file of Martlet. If the file is in a data directory, the second value is that directory's lock.
         case store(LMDBBackend, (any FileLock)?)
+        case foreign((any Backend, DataDirectoryRestore.Adjustment) throws -> Void)
     }
 
     private static let pieceBytes = 1 << 20
@@ -27,6 +28,15 @@ package struct SavedSnapshot {
     private let progress: TransferProgress
 
     package var hasEtcdFormat: Bool { if case .etcd = content { true } else { false } }
+
+    /// Describes the data of another store, which `fill` reads from `file`. See `DataDirectoryRestore.run`.
+    package init(
+        file: any File, image: DataDirectoryRestore.Image, progress: @escaping TransferProgress,
+        fill: @escaping (any Backend, DataDirectoryRestore.Adjustment) throws -> Void
+    ) {
+        (self.file, self.image, self.progress) = (file, image, progress)
+        (content, checksHash) = (.foreign(fill), false)
+    }
 
     /// - Parameter checksHash: False to accept a missing or wrong SHA-256. The format's own checks always run.
     package init(path: String, checksHash: Bool, progress: @escaping TransferProgress = { _, _, _ in }) throws {
@@ -105,6 +115,7 @@ package struct SavedSnapshot {
         defer { progress("opening the store", 0, nil) }
         try Self.naming(file.path) {
             switch content {
+            case .foreign(let fill): try fill(backend, adjust)
             case .etcd(let store):
                 try store.copy(into: backend, progress: { progress("copying", $0, store.sizeBytes) }, adjusting: adjust)
             case .store(let source, _):

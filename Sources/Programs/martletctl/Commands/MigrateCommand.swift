@@ -4,9 +4,9 @@ import ToolSupport
 
 struct MigrateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "migrate", abstract: "Convert a data directory for etcd",
-        discussion: "The other direction needs no command: martlet converts etcd's data directory when it starts.",
-        subcommands: [MigrateToEtcdCommand.self])
+        commandName: "migrate", abstract: "Move data to etcd, or from kine",
+        discussion: "The move from etcd needs no command: martlet converts etcd's data directory when it starts.",
+        subcommands: [MigrateToEtcdCommand.self, MigrateFromKineCommand.self])
 }
 
 struct MigrateToEtcdCommand: ParsableCommand {

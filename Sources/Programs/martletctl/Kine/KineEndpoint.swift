@@ -1,0 +1,171 @@
+import Client
+import DataTransfer
+import EtcdAPI
+import FoundationEssentials
+import Glibc
+import IOInterfaces
+import NIOCore
+import Primitives
+import Transport
+
+/// The keys of a running kine. They arrive in key order and are stored in revision order, so they wait in a file.
+final class KineEndpoint: KineSource {
+    private typealias KeyRange = (start: Data, end: Data)
+
+    /// The position of a record in `file`.
+    private struct Place {
+        let revision: Int64
+        let ttlSeconds: Int64
+        let offset: Int
+        let count: Int
+    }
+
+    /// An API server renews its leases every 10 seconds, so it cannot be silent for this long.
+    private static let silence = Duration.seconds(12)
+    /// A database may need long for a page, because kine counts the remaining keys for each.
+    private static let pageTimeout = GoDuration.seconds(120)
+    private static let pageBytes = 8 << 20
+    private static let pageBytesMax = 24 << 20
+    /// The number of keys in a page. Each page may repeat a key and the compaction marker.
+    private static let pageKeys: ClosedRange<Int64> = 4...10_000
+    /// Ranges that may have all keys. Before 0.16.3 kine lists only below a prefix that ends with a slash. MySQL compares
+    /// names only with ASCII, and SQLite's older schema takes the end "0" for a number.
+    private static let ranges: [KeyRange] = [("/", "0"), ("\u{1}", "\u{7f}"), ("\u{1}", "\u{10ffff}")].map {
+        (Data($0.utf8), Data($1.utf8))
+    }
+
+    let file: any File
+    private(set) var revision: Int64 = 0
+    private let endpoint: String
+    private let progress: ProgressDisplay
+    private var places: [Place] = []
+    private var fileBytes = 0
+
+    var hasNewestWrite: Bool { places.last?.revision == revision }
+
+    /// - Parameter directory: The file is made on the disk of this directory, which need not exist yet. /tmp may be memory.
+    init(_ endpoint: String, beside directory: String, progress: ProgressDisplay) throws {
+        let files = SystemFileSystem()
+        var folder = directory
+        while try !files.exists(folder), folder != parentDirectory(of: folder) { folder = parentDirectory(of: folder) }
+        let path = "\(folder)/kine-import.\(getpid())"
+        file = try files.open(path, .createExclusive)
+        try files.remove(path)
+        (self.endpoint, self.progress) = (endpoint, progress)
+    }
+
+    /// Reads all keys. Throws if anything writes to kine meanwhile.
+    func download(_ global: GlobalOptions) async throws {
+        let start = ContinuousClock.now
+        revision = try await global.session(endpoints: [endpoint]) { try await currentRevision($0) }
+        var options = global
+        options.maxRecvBytes = Self.pageBytesMax
+        if options.commandTimeout.nanoseconds < Self.pageTimeout.nanoseconds {
+            options.commandTimeout = Self.pageTimeout
+        }
+        try await options.session(endpoints: [endpoint]) { client in
+            let (range, count) = try await widestRange(client)
+            try await list(range, count: count, client)
+            // Newer versions of kine answer with the marker as the API server sees it.
+            let marker = try await get(KineRecord.storedMarkerKey, client).kvs
+            for pair in marker { try keep(pair) }
+            progress.update("making sure that nothing writes")
+            repeat {
+                try await Task.pause(for: .milliseconds(500))
+                try await checkUnmoved(client)
+            } while ContinuousClock.now - start < Self.silence
+        }
+        places.sort { $0.revision < $1.revision }
+    }
+
+    func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
+        for place in places {
+            let encoded = try file.read(count: place.count, at: place.offset)
+            try body(KineRecord(revision: place.revision, ttlSeconds: place.ttlSeconds, encoded: encoded))
+        }
+    }
+
+    // MARK: Revisions
+
+    private func get(_ key: Bytes, _ client: EtcdClient) async throws -> Etcdserverpb_RangeResponse {
+        var request = Etcdserverpb_RangeRequest()
+        request.key = Data(key.array)
+        return try await client.range(request)
+    }
+
+    /// Reads the key that kine makes at its start. For a missing key, kine may answer with a revision from its cache.
+    private func currentRevision(_ client: EtcdClient) async throws -> Int64 {
+        let header = try await get("/registry/health", client).header
+        guard header.clusterID == 0, header.memberID == 0, header.revision > 0 else {
+            throw TransferError("\(endpoint) is not kine. For etcd and Martlet, use snapshot save and snapshot restore")
+        }
+        return header.revision
+    }
+
+    private func checkUnmoved(_ client: EtcdClient) async throws {
+        let now = try await currentRevision(client)
+        guard now != revision else { return }
+        throw TransferError(
+            "the revision of \(endpoint) still moves, from \(revision) to \(now): stop every k3s server and all else "
+                + "that writes, and try again")
+    }
+
+    // MARK: Keys
+
+    private func widestRange(_ client: EtcdClient) async throws -> (KeyRange, count: Int64) {
+        var widest = (Self.ranges[0], count: Int64(0))
+        for range in Self.ranges {
+            var request = Etcdserverpb_RangeRequest()
+            (request.key, request.rangeEnd, request.countOnly) = (range.start, range.end, true)
+            do throws(ClientError) {
+                let count = try await client.range(request).count
+                if count > widest.count { widest = (range, count) }
+            } catch {
+                // Only the last range may be beyond the database.
+                guard range.end == Self.ranges.last?.end, !error.isTemporary else { throw error }
+            }
+        }
+        return widest
+    }
+
+    /// Each page starts at the last key of the page before. Versions of kine differ in whether they repeat that key, and
+    /// databases in how they treat the zero byte that usually follows it. Old versions list in revision order.
+    private func list(_ range: KeyRange, count: Int64, _ client: EtcdClient) async throws {
+        var request = Etcdserverpb_RangeRequest()
+        (request.key, request.rangeEnd, request.revision, request.limit) = (range.start, range.end, revision, 16)
+        var seen = Set<Int64>()
+        while true {
+            progress.update("reading", done: seen.count, total: Int(count), unit: "keys")
+            try await checkUnmoved(client)
+            let page: Etcdserverpb_RangeResponse
+            do throws(ClientError) { page = try await client.range(request) } catch {
+                guard error.code == .resourceExhausted, request.limit > Self.pageKeys.lowerBound else { throw error }
+                request.limit = max(Self.pageKeys.lowerBound, request.limit / 8)
+                continue
+            }
+            let before = (count: seen.count, bytes: fileBytes)
+            for pair in page.kvs where seen.insert(pair.modRevision).inserted {
+                let key = Bytes(Array(pair.key))
+                if key != KineRecord.markerKey, key != KineRecord.storedMarkerKey { try keep(pair) }
+            }
+            guard page.more, seen.count > before.count, let last = page.kvs.last else { break }
+            request.key = last.key
+            let fitting = request.limit * Int64(Self.pageBytes) / Int64(max(1, fileBytes - before.bytes))
+            request.limit = max(Self.pageKeys.lowerBound, min(fitting, 4 * request.limit, Self.pageKeys.upperBound))
+        }
+        try await checkUnmoved(client)
+        guard seen.count == count, count > 0 else {
+            throw TransferError("\(endpoint) has listed \(seen.count) keys, but counts \(count)")
+        }
+    }
+
+    private func keep(_ pair: Mvccpb_KeyValue) throws {
+        let record = try KineRecord(
+            key: Bytes(Array(pair.key)), value: pair.value.withUnsafeBytes { Bytes(copying: $0) },
+            createRevision: pair.createRevision, revision: pair.modRevision, version: pair.version, lease: pair.lease)
+        try record.encoded.withUnsafeBytes { try file.write($0, at: fileBytes) }
+        let count = record.encoded.count
+        places.append(Place(revision: record.revision, ttlSeconds: record.ttlSeconds, offset: fileBytes, count: count))
+        fileBytes += count
+    }
+}

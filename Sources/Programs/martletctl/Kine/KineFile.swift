@@ -1,0 +1,155 @@
+import DataTransfer
+import Glibc
+import IOInterfaces
+import Primitives
+
+/// The SQLite file of a stopped kine, with the writes in its write-ahead file.
+struct KineFile: KineSource {
+    /// A table of rows, and the SQL expressions for the parts of a row.
+    private struct Table {
+        var name: String
+        var isDeleted = "deleted"
+        /// The row that creates a key does not know its own revision.
+        var createRevision = "CASE WHEN created THEN id ELSE create_revision END"
+        var lease = "lease"
+    }
+
+    private static let magic = Array("SQLite format 3\0".utf8)
+    private static let endings = ["", "-wal", "-shm", "-journal"]
+
+    let file: any File
+    let revision: Int64
+    let hasNewestWrite: Bool
+    private let reader: SQLiteReader
+    private let table: Table
+    private let stamps: [Int]
+
+    /// Opens and verifies the file.
+    init(path given: String, progress: ProgressDisplay) throws {
+        // SQLite keeps its other files beside the target of a link.
+        guard let resolved = realpath(given, nil) else {
+            throw TransferError("open \(given): \(errorText(errno).lowercased())")
+        }
+        let path = String(cString: resolved)
+        free(resolved)
+        let files = SystemFileSystem()
+        file = try files.open(path, .readOnly)
+        try Self.checkUnused(path)
+        stamps = Self.stamps(path)
+        guard try file.read(count: Self.magic.count, at: 0).array == Self.magic else {
+            throw TransferError("\(path) is not kine's: it is not a SQLite file")
+        }
+        if let journal = try Self.companion(path + "-journal"), try journal.read(count: 1, at: 0) != Bytes([0]) {
+            throw TransferError("\(journal.path) has an unfinished write: start and stop kine once, which undoes it")
+        }
+        let log = try Self.companion(path + "-wal")
+        if let log {
+            let sizeBytes = try log.size()
+            try SQLiteLogCheck.run(log) { progress.update("verifying the log", done: $0, total: sizeBytes) }
+        }
+        progress.update("verifying")
+        let reader = try SQLiteReader(path: path, hasLog: log != nil)
+        let table = try Self.table(reader, path)
+        try reader.run("PRAGMA integrity_check(1)") { row in
+            guard row.text(0) != "ok" else { return }
+            throw TransferError("\(path) is damaged: \(row.text(0).split(separator: "\n").last ?? "")")
+        }
+        var revision = try reader.number("SELECT MAX(id) FROM \(table.name)")
+        if try !reader.columns(of: "sqlite_sequence").isEmpty {
+            // A compaction may have removed the newest rows.
+            revision = max(revision, try reader.number("SELECT seq FROM sqlite_sequence WHERE name = '\(table.name)'"))
+        }
+        guard revision > 0 else { throw TransferError("\(path) is damaged: it has no valid revision") }
+        hasNewestWrite =
+            try reader.number("SELECT NOT \(table.isDeleted) FROM \(table.name) WHERE id = \(revision)") != 0
+        (self.reader, self.table, self.revision) = (reader, table, revision)
+    }
+
+    func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
+        let query = """
+            SELECT name, value, \(table.createRevision), id, \(table.lease) FROM \(table.name)
+            WHERE id IN (SELECT MAX(id) FROM \(table.name) GROUP BY name) AND NOT IFNULL(\(table.isDeleted), 0)
+            ORDER BY id
+            """
+        try reader.run(query) { row in
+            let key = row.bytes(0)
+            if key == KineRecord.markerKey { return }
+            try body(
+                try KineRecord(
+                    key: key, value: row.bytes(1), createRevision: row.number(2), revision: row.number(3),
+                    lease: row.number(4)))
+        }
+        try Self.checkUnused(file.path)
+        guard Self.stamps(file.path) == stamps else {
+            throw TransferError("\(file.path) has changed while it was read: stop k3s or kine first")
+        }
+    }
+
+    /// Finds the table with the data. Like kine, falls back on the table of its predecessor.
+    private static func table(_ reader: SQLiteReader, _ path: String) throws -> Table {
+        for name in ["kine", "key_value"] {
+            let columns = try reader.columns(of: name)
+            guard columns.isSuperset(of: ["id", "name", "value"]),
+                try reader.number("SELECT EXISTS (SELECT 1 FROM \(name))") != 0
+            else { continue }
+            if columns.isSuperset(of: ["created", "deleted", "create_revision", "lease"]) { return Table(name: name) }
+            guard name == "key_value", columns.contains("ttl") else { break }
+            // kine gives 15 seconds to the keys of this table that expire.
+            return Table(
+                name: name, isDeleted: columns.contains("del") ? "del" : "0", createRevision: "id",
+                lease: "CASE WHEN ttl > 0 THEN 15 ELSE 0 END")
+        }
+        throw TransferError(
+            "\(path) is not kine's: it has no table \"kine\" with rows. A copy needs the file with the ending -wal, too"
+        )
+    }
+
+    /// Opens a file that SQLite keeps beside the database; nil if it is missing or empty.
+    private static func companion(_ path: String) throws -> (any File)? {
+        let files = SystemFileSystem()
+        return try files.exists(path) && files.size(path) > 0 ? try files.open(path, .readOnly) : nil
+    }
+
+    // MARK: Other processes
+
+    private static func checkUnused(_ path: String) throws {
+        guard let user = lockHolder(path) ?? lockHolder(path + "-shm") ?? opener(path) else { return }
+        throw TransferError(
+            "\(path) is open in \(user > 0 ? "process \(user)" : "another process"): stop k3s or kine first")
+    }
+
+    /// The process that has locked a part of the file. SQLite holds such a lock as long as it uses a write-ahead file.
+    private static func lockHolder(_ path: String) -> pid_t? {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        var lock = flock()
+        lock.l_type = Int16(F_WRLCK)
+        return fcntl(descriptor, F_GETLK, &lock) == 0 && lock.l_type != Int16(F_UNLCK) ? lock.l_pid : nil
+    }
+
+    /// Another process that has opened the file for writing. Without a write-ahead file, an idle kine holds no lock.
+    private static func opener(_ path: String) -> pid_t? {
+        let files = SystemFileSystem()
+        let name = path.utf8.map { CChar(truncatingIfNeeded: $0) }
+        var target = [CChar](repeating: 0, count: name.count + 1)
+        return ((try? files.list("/proc")) ?? []).compactMap { pid_t($0) }.first { process in
+            ((try? files.list("/proc/\(process)/fd")) ?? []).contains { descriptor in
+                let link = "/proc/\(process)/fd/\(descriptor)"
+                var about = stat()
+                // The link's permissions tell how the file was opened.
+                return readlink(link, &target, name.count + 1) == name.count && target.starts(with: name)
+                    && lstat(link, &about) == 0 && about.st_mode & S_IWUSR != 0
+            }
+        }
+    }
+
+    /// The sizes and modification times of the database and of the files beside it.
+    private static func stamps(_ path: String) -> [Int] {
+        endings.flatMap { ending -> [Int] in
+            var about = stat()
+            guard stat(path + ending, &about) == 0 else { return [-1] }
+            return [Int(about.st_size), Int(about.st_mtim.tv_sec), Int(about.st_mtim.tv_nsec)]
+        }
+    }
+}

@@ -1,0 +1,126 @@
+// Makes a member from the data of kine, the default store of k3s.
+//
+// kine keeps one row for each revision. The newest row of a name is the key's current value, unless it is marked as deleted.
+// The rows with which kine fills gaps between revisions are marked so, too. Only current values are copied, and the member
+// starts with its history compacted. Source: pkg/logstructured and pkg/server of kine 0.1 to 0.16.
+
+import DataTransfer
+import IOInterfaces
+import Leasing
+import MVCC
+import MemberCore
+import Primitives
+import StateMachine
+import Wire
+
+/// The current value of a key, as Martlet stores it.
+struct KineRecord {
+    /// The API server's name for its compaction marker. kine has a row of its own under this name.
+    static let markerKey: Bytes = "compact_rev_key"
+    /// The name under which kine keeps the API server's marker.
+    static let storedMarkerKey: Bytes = "compact_rev_key_apiserver"
+
+    var revision: Int64
+    /// 0 for a key that does not expire.
+    var ttlSeconds: Int64
+    /// The `mvccpb.KeyValue`.
+    var encoded: Bytes
+}
+
+extension KineRecord {
+    /// Converts a row. A key's lease in kine is its time to live, and remains the lease's ID here.
+    ///
+    /// - Parameter version: 0 if kine does not know it, which is the rule. It then only tells new keys from changed ones.
+    init(key: Bytes, value: Bytes, createRevision: Int64, revision: Int64, version: Int64 = 0, lease: Int64) throws {
+        guard !key.isEmpty, revision > 0, createRevision <= revision else {
+            throw TransferError("kine's data is damaged: revision \(revision) is not a valid record")
+        }
+        let createRevision = createRevision > 0 ? createRevision : revision
+        var (key, value, version) = (key, value, version)
+        if key == Self.storedMarkerKey {
+            // The value is VERSION|REVISION, or in older files only the version.
+            let parts = value.array.split(separator: UInt8(ascii: "|"), maxSplits: 1, omittingEmptySubsequences: false)
+            key = Self.markerKey
+            version = Int64(String(decoding: parts[0], as: UTF8.self)) ?? 0
+            value = parts.count > 1 ? Bytes(Array(parts[1])) : "0"
+        }
+        if version <= 0 { version = createRevision == revision ? 1 : 2 }
+        let ttlSeconds = min(max(lease, 0), LessorConfiguration().ttlSecondsMax)
+        let encoded = KeyValueCodec.encode(
+            key: key, createRevision: createRevision, modRevision: revision, version: version, value: value,
+            lease: ttlSeconds)
+        self.init(revision: revision, ttlSeconds: ttlSeconds, encoded: encoded)
+    }
+}
+
+/// The data of a kine that does not change.
+protocol KineSource {
+    /// The file that the records are read from.
+    var file: any File { get }
+    /// kine's current revision.
+    var revision: Int64 { get }
+    /// True if the write of `revision` is one of the records.
+    var hasNewestWrite: Bool { get }
+    /// Passes the records to `body` in revision order.
+    func forEachRecord(_ body: (KineRecord) throws -> Void) throws
+}
+
+/// See the head of this file.
+final class KineImport {
+    /// The size of the records in one commit.
+    private static let commitBytes = 8 << 20
+
+    private let source: any KineSource
+    private(set) var keyCount = 0
+    private(set) var expiringKeyCount = 0
+
+    init(_ source: any KineSource) { self.source = source }
+
+    /// Creates the data directory. Leaves no files behind if it fails.
+    func run(_ plan: DataDirectoryRestore.Plan, progress: ProgressDisplay) throws -> DataDirectoryRestore.Result {
+        var plan = plan
+        plan.marksCompacted = true
+        // A watch may begin at the compacted revision. It must not silently miss a deletion that happened there.
+        plan.revisionBump = source.hasNewestWrite ? 0 : 1
+        let image = DataDirectoryRestore.Image(
+            clusterID: 0, memberID: .none, appliedIndex: .zero, appliedTerm: .zero, currentRevision: source.revision,
+            compactRevision: -1)
+        let snapshot = SavedSnapshot(file: source.file, image: image, progress: progress.transfer) { backend, adjust in
+            try self.copy(into: backend, progress, adjusting: adjust)
+        }
+        return try snapshot.restore(plan)
+    }
+
+    private func copy(
+        into backend: any Backend, _ progress: ProgressDisplay, adjusting adjust: DataDirectoryRestore.Adjustment
+    ) throws {
+        var batch = PersistBatch()
+        var ttls = Set<Int64>()
+        var copiedBytes = 0
+        try source.forEachRecord { record in
+            keyCount += 1
+            if record.ttlSeconds > 0 {
+                expiringKeyCount += 1
+                ttls.insert(record.ttlSeconds)
+            }
+            batch.imageRecords.append(
+                ImageRecord(
+                    revision: Revision(main: record.revision), isTombstone: false, frame: record.encoded, start: 0,
+                    count: record.encoded.count))
+            batch.recordBytes += record.encoded.count
+            guard batch.recordBytes >= Self.commitBytes else { return }
+            try backend.commit(batch)
+            copiedBytes += batch.recordBytes
+            progress.update("copying", done: copiedBytes)
+            batch = PersistBatch()
+        }
+        // Every key has its whole time to live again, as after a restart of kine.
+        batch.meta = ImageRestart.firstEntries
+        for ttl in ttls.sorted() {
+            let lease = LeaseRecord(id: LeaseID(ttl), ttlSeconds: ttl)
+            batch.meta.append(MetaChange(key: MetaKeys.lease(lease.id), value: lease.encoded()))
+        }
+        adjust(&batch.meta)
+        try backend.commit(batch)
+    }
+}

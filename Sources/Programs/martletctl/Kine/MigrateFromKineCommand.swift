@@ -1,0 +1,118 @@
+import ArgumentParser
+import Client
+import DataTransfer
+import Glibc
+import MemberCore
+import Primitives
+import StateMachine
+import ToolSupport
+import Transport
+import TransportSecurity
+
+struct MigrateFromKineCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "from-kine", abstract: "Make a data directory from the data of kine, the default store of k3s",
+        usage: "martletctl migrate from-kine SOURCE --data-dir DIRECTORY [<options>]",
+        discussion: """
+            Stop k3s first. Keys keep their values, revisions and times to live. Their history is not copied, and the \
+            source is not changed. An endpoint is reached with --cacert, --cert and --key, and must see no write for \
+            12 seconds.
+
+            For a cluster, run the command for every member with the same source, each with its own --name, \
+            --data-dir and --initial-advertise-peer-urls.
+            """)
+
+    @Argument(
+        help: ArgumentHelp(
+            "kine's SQLite file, state.db, or the endpoint of a running kine, such as unix://kine.sock.",
+            valueName: "source"))
+    var source: String
+
+    @Option(help: "Path to the new data directory.")
+    var dataDir: String
+
+    @Option(help: "Path to the new WAL directory, if the member has a separate one.")
+    var walDir = ""
+
+    @Option(help: "The name of the member.")
+    var name = "default"
+
+    @Option(help: "The names and peer URLs of all members; this member alone unless given.")
+    var initialCluster = ""
+
+    @Option(help: "The token of the new cluster.")
+    var initialClusterToken = "etcd-cluster"
+
+    @Option(name: .customLong("initial-advertise-peer-urls"), help: "The member's peer URLs.")
+    var initialAdvertisePeerURLs = "http://localhost:2380"
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() async throws {
+        let plan = try plan()
+        let progress = ProgressDisplay(global)
+        defer { progress.end() }
+        do {
+            let copy = KineImport(try await openSource(progress))
+            let result = try copy.run(plan, progress: progress)
+            progress.print(
+                "\(plan.dataDirectory) has kine's \(copy.keyCount) keys, \(copy.expiringKeyCount) of them with a time "
+                    + "to live, at revision \(result.currentRevision).\n"
+                    + "Start martlet with --data-dir \(plan.dataDirectory)\n")
+        } catch {
+            throw error as? CommandError ?? CommandError.failure("\(error)")
+        }
+    }
+
+    private func plan() throws -> DataDirectoryRestore.Plan {
+        guard !dataDir.isEmpty else { throw CommandError.badArguments("--data-dir is empty") }
+        let advertised = try ServerURL.list(initialAdvertisePeerURLs)
+        let alone = advertised.map { "\(name)=\($0)" }.joined(separator: ",")
+        let cluster = try InitialCluster(parsing: initialCluster.isEmpty ? alone : initialCluster)
+        try cluster.validate(own: name, advertised: advertised)
+        func member(_ name: String, _ urls: [ServerURL]) -> ClusterMember {
+            let urls = urls.map(\.description).sorted()
+            let id = ClusterIdentity.memberID(peerURLs: urls, token: initialClusterToken, sha1: Digest.sha1)
+            return ClusterMember(id: id, name: name, peerURLs: urls)
+        }
+        var plan = DataDirectoryRestore.Plan(
+            dataDirectory: Self.withoutSlashes(dataDir), members: cluster.members.map(member),
+            memberID: member(name, cluster.urls(of: name) ?? []).id, revisionBump: 0, marksCompacted: true,
+            salt: .random(in: 0...UInt64.max))
+        plan.walDirectory = Self.withoutSlashes(walDir)
+        return plan
+    }
+
+    private static func withoutSlashes(_ path: String) -> String {
+        var path = path
+        while path.count > 1, path.hasSuffix("/") { path.removeLast() }
+        return path
+    }
+
+    private func openSource(_ progress: ProgressDisplay) async throws -> any KineSource {
+        guard let address = try endpoint() else { return try KineFile(path: source, progress: progress) }
+        let endpoint = try KineEndpoint(address, beside: dataDir, progress: progress)
+        try await endpoint.download(global)
+        return endpoint
+    }
+
+    /// The endpoint that the source names; nil for a file.
+    private func endpoint() throws -> String? {
+        var about = stat()
+        if stat(source, &about) == 0 {
+            switch about.st_mode & S_IFMT {
+            case S_IFREG: return nil
+            case S_IFSOCK: return "unix://" + source
+            default: throw TransferError("\(source) is not a file: name kine's state.db")
+            }
+        }
+        guard let colon = source.firstIndex(of: ":") else { return nil }
+        if ServerURL.scheme(of: source) == nil, source[colon...].hasPrefix("://") {
+            // The rest of a database's URL may have a password.
+            throw TransferError(
+                "\(source[..<colon]):// is neither a file nor an endpoint: name state.db, or start kine on the "
+                    + "database and name kine's endpoint")
+        }
+        return source.hasPrefix("/") || Endpoint(source) == nil ? nil : source
+    }
+}

@@ -1,0 +1,77 @@
+import DataTransfer
+import IOInterfaces
+import Primitives
+
+/// Finds damage in SQLite's write-ahead file. SQLite takes a damaged frame for the end of the file, and silently drops all
+/// later transactions. Source: "The Write-Ahead Log" in SQLite's description of its file format.
+enum SQLiteLogCheck {
+    private static let headerBytes = 32
+    private static let frameHeaderBytes = 24
+    /// The lowest bit is set if the checksums read big-endian words.
+    private static let magic: UInt32 = 0x377f_0682
+
+    private struct Checksum {
+        let isBigEndian: Bool
+        private var sums: (UInt32, UInt32) = (0, 0)
+
+        init(isBigEndian: Bool) { self.isBigEndian = isBigEndian }
+
+        mutating func add(_ bytes: Bytes, _ range: Range<Int>) {
+            let swaps = isBigEndian != (UInt32(1).bigEndian == 1)
+            sums = bytes.withUnsafeBytes { [sums] buffer in
+                var (first, second) = sums
+                var offset = range.lowerBound
+                while offset < range.upperBound {
+                    let one = buffer.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
+                    let other = buffer.loadUnaligned(fromByteOffset: offset + 4, as: UInt32.self)
+                    first &+= (swaps ? one.byteSwapped : one) &+ second
+                    second &+= (swaps ? other.byteSwapped : other) &+ first
+                    offset += 8
+                }
+                return (first, second)
+            }
+        }
+
+        func isStored(in bytes: Bytes, at offset: Int) -> Bool {
+            sums == (SQLiteLogCheck.word(bytes, offset), SQLiteLogCheck.word(bytes, offset + 4))
+        }
+    }
+
+    /// Throws if the header is damaged, or if a commit follows a damaged frame. A torn last transaction is accepted.
+    static func run(_ file: any File, progress: (_ doneBytes: Int) -> Void) throws {
+        let header = try file.read(count: headerBytes, at: 0)
+        guard header.count == headerBytes else { return }
+        var checksum = Checksum(isBigEndian: word(header, 0) & 1 == 1)
+        checksum.add(header, 0..<24)
+        let pageBytes = Int(word(header, 8))
+        guard word(header, 0) & ~1 == magic, checksum.isStored(in: header, at: 24), (512...65536).contains(pageBytes),
+            pageBytes.nonzeroBitCount == 1
+        else { throw damage(file, at: 0) }
+        let frameBytes = frameHeaderBytes + pageBytes
+        var end: Int?
+        for offset in stride(from: headerBytes, through: try file.size() - frameBytes, by: frameBytes) {
+            progress(offset)
+            let frame = try file.read(count: frameBytes, at: offset)
+            guard frame.count == frameBytes else { throw damage(file, at: offset) }
+            // Frames with another salt remain from an earlier use of the file.
+            let isCurrent = word(frame, 8) == word(header, 16) && word(frame, 12) == word(header, 20)
+            if let end {
+                if isCurrent, word(frame, 4) != 0 { throw damage(file, at: end) }
+                continue
+            }
+            checksum.add(frame, 0..<8)
+            checksum.add(frame, frameHeaderBytes..<frameBytes)
+            if !isCurrent || !checksum.isStored(in: frame, at: 16) { end = offset }
+        }
+    }
+
+    private static func word(_ bytes: Bytes, _ offset: Int) -> UInt32 {
+        bytes.withUnsafeBytes { UInt32(bigEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt32.self)) }
+    }
+
+    private static func damage(_ file: any File, at offset: Int) -> TransferError {
+        TransferError(
+            "\(file.path) is damaged at offset \(offset), and the writes after it are lost. To go on without them, "
+                + "start and stop kine once")
+    }
+}

@@ -1,0 +1,109 @@
+import DataTransfer
+import Glibc
+import Primitives
+
+/// Runs queries on a SQLite file, and changes neither it nor the files beside it.
+///
+/// libsqlite3 is loaded at run time, so that `martletctl` starts on a host without it. The reader takes no locks: no other
+/// process may write the file. The connection is never closed, because SQLite would then try to move the write-ahead file's
+/// content into the database, and remove that file.
+final class SQLiteReader {
+    private typealias Handle = OpaquePointer?
+    private typealias Text = UnsafePointer<CChar>?
+    private typealias Result = UnsafeMutablePointer<OpaquePointer?>?
+
+    /// The current row of a query.
+    struct Row {
+        fileprivate let reader: SQLiteReader
+        fileprivate let statement: OpaquePointer?
+
+        func number(_ column: Int32) -> Int64 { reader.columnNumber(statement, column) }
+
+        /// The column's bytes. A number gives its digits, and NULL gives no bytes.
+        func bytes(_ column: Int32) -> Bytes {
+            let start = reader.columnBytes(statement, column)
+            let count = start == nil ? 0 : Int(reader.columnCount(statement, column))
+            return Bytes(copying: UnsafeRawBufferPointer(start: start, count: count))
+        }
+
+        func text(_ column: Int32) -> String { String(decoding: bytes(column).array, as: UTF8.self) }
+    }
+
+    // These numbers belong to the ABI of libsqlite3.so.0.
+    private static let (corrupt, notADatabase, hasRow, isDone): (Int32, Int32, Int32, Int32) = (11, 26, 100, 101)
+    private static let readOnlyByURI: Int32 = 0x01 | 0x40
+
+    private let path: String
+    private let connection: Handle
+    private let prepare: @convention(c) (Handle, Text, Int32, Result, UnsafeRawPointer?) -> Int32
+    private let step: @convention(c) (Handle) -> Int32
+    private let finalize: @convention(c) (Handle) -> Int32
+    private let message: @convention(c) (Handle) -> Text
+    private let columnNumber: @convention(c) (Handle, Int32) -> Int64
+    private let columnBytes: @convention(c) (Handle, Int32) -> UnsafeRawPointer?
+    private let columnCount: @convention(c) (Handle, Int32) -> Int32
+
+    /// - Parameters:
+    ///   - path: An absolute path without links.
+    ///   - hasLog: True if the write-ahead file has content.
+    init(path: String, hasLog: Bool) throws {
+        let missing = TransferError("reading kine's file needs libsqlite3.so.0: install libsqlite3-0 or sqlite-libs")
+        guard let library = dlopen("libsqlite3.so.0", RTLD_NOW | RTLD_LOCAL) else { throw missing }
+        func find<Function>(_ name: String) throws -> Function {
+            guard let address = dlsym(library, "sqlite3_" + name) else { throw missing }
+            return unsafeBitCast(address, to: Function.self)
+        }
+        let open: @convention(c) (Text, Result, Int32, Text) -> Int32 = try find("open_v2")
+        prepare = try find("prepare_v2")
+        step = try find("step")
+        finalize = try find("finalize")
+        message = try find("errmsg")
+        columnNumber = try find("column_int64")
+        columnBytes = try find("column_blob")
+        columnCount = try find("column_bytes")
+        self.path = path
+        // Unless the file is immutable, SQLite creates a missing write-ahead file. If it is, SQLite ignores that file.
+        let uri = "file:" + path.utf8.map { "%" + $0.hex(width: 2) }.joined() + (hasLog ? "" : "?immutable=1")
+        var opened: Handle = nil
+        let code = open(uri, &opened, Self.readOnlyByURI, "unix-none")
+        connection = opened
+        guard code == 0 else { throw failure(code) }
+        // In this mode the index of the write-ahead file is in memory, and not in a file with the ending -shm.
+        try run("PRAGMA locking_mode = EXCLUSIVE") { _ in }
+        try run("PRAGMA cache_size = -16384") { _ in }
+    }
+
+    /// Passes each row of a query to `body`.
+    func run(_ query: String, _ body: (Row) throws -> Void) throws {
+        var statement: Handle = nil
+        var code = prepare(connection, query, -1, &statement, nil)
+        guard code == 0 else { throw failure(code) }
+        defer { _ = finalize(statement) }
+        while true {
+            code = step(statement)
+            if code == Self.isDone { return }
+            guard code == Self.hasRow else { throw failure(code) }
+            try body(Row(reader: self, statement: statement))
+        }
+    }
+
+    /// The first column of a query's last row; 0 without rows.
+    func number(_ query: String) throws -> Int64 {
+        var result: Int64 = 0
+        try run(query) { result = $0.number(0) }
+        return result
+    }
+
+    /// The names of a table's columns; none if the table does not exist.
+    func columns(of table: String) throws -> Set<String> {
+        var names = Set<String>()
+        try run("PRAGMA table_info(\(table))") { names.insert($0.text(1)) }
+        return names
+    }
+
+    private func failure(_ code: Int32) -> TransferError {
+        let reason = message(connection).map { String(cString: $0) } ?? "error \(code)"
+        let isDamage = code == Self.corrupt || code == Self.notADatabase
+        return TransferError(isDamage ? "\(path) is damaged: \(reason)" : "cannot read \(path): \(reason)")
+    }
+}

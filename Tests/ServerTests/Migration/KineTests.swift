@@ -1,0 +1,254 @@
+import Client
+import EtcdAPI
+import Foundation
+import ServerProcesses
+import SwiftProtobuf
+import Synchronization
+import TestSupport
+import Testing
+
+extension ServerTests {
+    @Suite("migrate from-kine") struct Kine {
+        private static func schema(_ table: String = "kine", name: String = "TEXT") -> String {
+            """
+            CREATE TABLE \(table) (id INTEGER PRIMARY KEY AUTOINCREMENT, name \(name), created INTEGER, deleted INTEGER,
+                create_revision INTEGER, prev_revision INTEGER, lease INTEGER, value BLOB, old_value BLOB);
+            CREATE INDEX names ON \(table) (name, id);
+
+            """
+        }
+
+        /// Each row is a transaction. Row 5 was compacted, and row 8 fills a gap.
+        private static func history(_ table: String = "kine") -> String {
+            [
+                "1, 'compact_rev_key', 1, 0, 0, 5, 0, ''", "2, '/a', 1, 0, 0, 1, 0, 'first'",
+                "3, '/gone', 1, 0, 0, 2, 0, 'x'", "4, '/again', 1, 0, 0, 3, 0, 'old'",
+                "6, '/a', 0, 0, 2, 2, 0, x'00ff41'", "7, '/gone', 0, 1, 3, 3, 0, 'x'",
+                "8, 'gap-8', 0, 1, 0, 0, 0, NULL", "9, '/again', 0, 1, 4, 4, 0, 'old'",
+                "10, '/again', 1, 0, 0, 9, 0, NULL", "11, 'compact_rev_key_apiserver', 0, 0, 5, 5, 0, '7|9'",
+                "12, '42', 1, 0, 0, 0, 0, 'number'", "13, '/event', 1, 0, 0, 0, 3660, 'e'",
+            ].map { "INSERT INTO \(table) VALUES (\($0), NULL);\n" }.joined()
+        }
+
+        /// Key, value, create revision, modification revision, version and lease after `history`.
+        private static let expected = [
+            "/a \u{0}\u{fffd}A 2 6 2 0", "/again  10 10 1 0", "/event e 13 13 1 3660", "42 number 12 12 1 0",
+            "compact_rev_key 9 5 11 7 0",
+        ]
+
+        /// A program that runs SQL on a file, and then `ending`.
+        private static func python(_ path: String, _ script: String, ending: String) -> [String] {
+            let start =
+                "import os, sqlite3, sys, time; db = sqlite3.connect(sys.argv[1]); db.executescript(sys.argv[2])"
+            return ["/usr/bin/python3", "-c", "\(start); \(ending)", path, script]
+        }
+
+        /// Makes a file in a folder of its own. A killed process leaves its writes in the write-ahead file.
+        private func make(_ script: String, in folder: TemporaryFolder, isKilled: Bool = true) async throws -> String {
+            let directory = folder.path("db ?#%\(UUID().uuidString)")
+            try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+            let path = directory + "/state.db"
+            let ending = isKilled ? "os._exit(0)" : "db.close()"
+            let result = try await Shell.run(Self.python(path, "PRAGMA journal_mode = WAL;" + script, ending: ending))
+            try #require(result.exitStatus == 0, "\(result.errors)")
+            return path
+        }
+
+        private func files(beside path: String) throws -> [String: Data] {
+            let folder = URL(filePath: path).deletingLastPathComponent()
+            let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
+            return try names.reduce(into: [:]) { $0[$1] = try Data(contentsOf: folder.appending(path: $1)) }
+        }
+
+        private func flip(_ path: String, at offset: Int) throws {
+            var bytes = try Data(contentsOf: URL(filePath: path))
+            bytes[offset] ^= 0x55
+            try bytes.write(to: URL(filePath: path))
+        }
+
+        /// Moves the source to new members, starts them, and returns all keys.
+        private func move(_ source: String, to members: PlannedMembers) async throws -> Etcdserverpb_RangeResponse {
+            for place in members.servers.indices {
+                try await Tool.succeed(["migrate", "from-kine", source] + members.restoreFlags(place))
+            }
+            try await members.start()
+            let client = try members.servers[0].client()
+            let all = try await client.range(.with { ($0.key, $0.rangeEnd) = (Data([0]), Data([0])) })
+            await client.close()
+            return all
+        }
+
+        private func lines(_ pairs: [Mvccpb_KeyValue]) -> [String] {
+            pairs.map { pair in
+                let texts = [pair.key, pair.value].map { String(decoding: $0, as: UTF8.self) }
+                let numbers = [pair.createRevision, pair.modRevision, pair.version, pair.lease].map { "\($0)" }
+                return (texts + numbers).joined(separator: " ")
+            }
+        }
+
+        private func expectRefusal(_ source: String, _ text: String, in folder: TemporaryFolder) async throws {
+            let result = try await Tool.run(["migrate", "from-kine", source, "--data-dir", folder.path("refused")])
+            #expect(result.exitStatus == 1 && result.errors.contains(text), "\(result.errors)")
+            #expect(!FileManager.default.fileExists(atPath: folder.path("refused")))
+        }
+
+        @Test(
+            "every schema keeps values, revisions and times to live, and its files stay as they are",
+            arguments: [("kine", "TEXT", true), ("kine", "INTEGER", false), ("key_value", "INTEGER", true)])
+        func file(table: String, nameType: String, isKilled: Bool) async throws {
+            try await withPlanned(count: table == "kine" ? 1 : 3) { members in
+                let script = Self.schema(table, name: nameType) + Self.history(table)
+                let path = try await make(script, in: members.folder, isKilled: isKilled)
+                if table != "kine" { try FileManager.default.removeItem(atPath: path + "-shm") }
+                let before = try files(beside: path)
+                #expect((before["state.db-wal"] != nil) == isKilled)
+                let all = try await move(path, to: members)
+                #expect(try files(beside: path) == before)
+                #expect(lines(all.kvs) == Self.expected && all.header.revision == 13)
+                let client = try members.servers[0].client()
+                let lease = try await client.leaseTimeToLive(.with { ($0.id, $0.keys) = (3660, true) })
+                #expect(lease.grantedTtl == 3660 && lease.ttl > 3000 && lease.keys == [Data("/event".utf8)])
+                let old = await failure { _ = try await client.get("/a", revision: 12) }
+                #expect(old?.message.contains("compacted") == true)
+                #expect(try await client.put("/a", "next") == 14)
+                await client.close()
+            }
+        }
+
+        @Test("the revision does not go back after a compaction has removed the newest row, and keys expire")
+        func compactedEnd() async throws {
+            try await withPlanned(count: 1) { members in
+                let rows = """
+                    INSERT INTO kine VALUES (14, '/brief', 1, 0, 0, 0, 1, 'x', NULL);
+                    INSERT INTO kine VALUES (5000000000, '/late', 0, 1, 0, 0, 0, NULL, NULL);
+                    DELETE FROM kine WHERE name = '/late';
+                    """
+                let path = try await make(Self.schema() + Self.history() + rows, in: members.folder)
+                #expect(try await move(path, to: members).header.revision > 5_000_000_000)
+                let client = try members.servers[0].client()
+                try await eventually("the key has expired") { try await client.get("/brief").kvs.isEmpty }
+                #expect(try await client.get("/event").count == 1)
+                await client.close()
+            }
+        }
+
+        @Test("the table of kine's predecessor is read while kine's own is empty")
+        func predecessor() async throws {
+            try await withPlanned(count: 1) { members in
+                let rows = """
+                    CREATE TABLE key_value (name INTEGER, value BLOB, ttl INTEGER, del INTEGER, id INTEGER PRIMARY KEY);
+                    INSERT INTO key_value VALUES ('/a', 'first', 0, 0, 1), ('/b', 'old', 0, 0, 2), ('/c', 'x', 0, 0, 3),
+                        ('/c', 'x', 0, 1, 4), ('/b', 'new', 1570000000, 0, 5);
+                    """
+                let all = try await move(try await make(Self.schema() + rows, in: members.folder), to: members)
+                #expect(lines(all.kvs) == ["/a first 1 1 1 0", "/b new 5 5 1 15"])
+            }
+        }
+
+        @Test("a file that is damaged or not kine's is refused")
+        func badFiles() async throws {
+            try await withPlanned(count: 1) { members in
+                let (folder, script) = (members.folder, Self.schema() + Self.history())
+                try await expectRefusal(folder.path("missing"), "no such file", in: folder)
+                try await expectRefusal(folder.root, "is not a file", in: folder)
+                try await expectRefusal("postgres://k3s:secret@127.0.0.1/k3s", "Error: postgres:// is", in: folder)
+                try Data("text".utf8).write(to: URL(filePath: folder.path("text")))
+                try await expectRefusal(folder.path("text"), "not a SQLite file", in: folder)
+                let other = try await make("CREATE TABLE kine (id, name); INSERT INTO kine VALUES (1, 2);", in: folder)
+                try await expectRefusal(other, "is not kine's", in: folder)
+
+                let killed = try await make(script, in: folder)
+                for offset in [13, 30_000] {
+                    try flip(killed + "-wal", at: offset)
+                    try await expectRefusal(killed, "state.db-wal is damaged at offset", in: folder)
+                    try flip(killed + "-wal", at: offset)
+                }
+                try FileManager.default.removeItem(atPath: killed + "-wal")
+                try await expectRefusal(killed, "needs the file with the ending -wal", in: folder)
+
+                let closed = try await make(script, in: folder, isKilled: false)
+                let bytes = try Data(contentsOf: URL(filePath: closed))
+                try flip(closed, at: try #require(bytes.range(of: Data("/event".utf8))).lowerBound + 1)
+                try await expectRefusal(closed, "is damaged", in: folder)
+                try bytes.dropLast(4096).write(to: URL(filePath: closed))
+                try await expectRefusal(closed, "is damaged", in: folder)
+                try bytes.write(to: URL(filePath: closed))
+                try Data([0xd9, 0xd5]).write(to: URL(filePath: closed + "-journal"))
+                try await expectRefusal(closed, "unfinished write", in: folder)
+            }
+        }
+
+        @Test("a write that was torn at the end of the write-ahead file is left out")
+        func tornWrite() async throws {
+            try await withPlanned(count: 1) { members in
+                let torn = "INSERT INTO kine VALUES (14, '/torn', 1, 0, 0, 0, 0, 'x', NULL);"
+                let path = try await make(Self.schema() + Self.history() + torn, in: members.folder)
+                try flip(path + "-wal", at: try Data(contentsOf: URL(filePath: path + "-wal")).count - 1)
+                #expect(lines(try await move(path, to: members).kvs) == Self.expected)
+            }
+        }
+
+        @Test("a file that another process has open is refused", arguments: ["WAL", "DELETE"])
+        func openFile(journal: String) async throws {
+            try await withPlanned(count: 1) { members in
+                let (path, log) = (members.folder.path("state.db"), members.folder.path("log"))
+                let script = "PRAGMA journal_mode = \(journal);" + Self.schema() + Self.history()
+                let kine = try ChildProcess(
+                    Self.python(path, script, ending: "print('ready', flush=True); time.sleep(300)"), output: log,
+                    errors: log)
+                defer { kine.signal(SIGKILL) }
+                try await eventually("the file is written") { Shell.read(log).contains("ready") }
+                try await expectRefusal(path, "is open in process \(kine.pid)", in: members.folder)
+            }
+        }
+
+        // MARK: Endpoints
+
+        private static func row(_ key: String, _ value: String, _ revision: Int, lease: Int64 = 0) -> Mvccpb_KeyValue {
+            .with {
+                ($0.key, $0.value, $0.lease) = (Data(key.utf8), Data(value.utf8), lease)
+                ($0.createRevision, $0.modRevision) = (Int64(revision), Int64(revision))
+            }
+        }
+
+        @Test("every release's way of listing gives each key once", arguments: KineStandIn.Release.allCases)
+        func endpoint(release: KineStandIn.Release) async throws {
+            var keys = (0..<150).map {
+                Self.row("/registry/k\($0)", "v\($0)", 1000 - 3 * $0, lease: Int64($0 % 2 * 900))
+            }
+            if release == .anyRange {
+                // Large values follow small ones, so that a page exceeds its limit.
+                keys += (0..<26).map { Self.row("large\($0)", String(repeating: "x", count: 1 << 20), 10 + $0) }
+            }
+            let own = [Self.row("compact_rev_key", "", 1), Self.row("compact_rev_key_apiserver", "7|9", 2)]
+            let expected = (keys + [Self.row("compact_rev_key", "9", 2)]).map { row in
+                var row = row
+                row.version = row.modRevision == 2 ? 7 : 1
+                return row
+            }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+            try await KineStandIn(release, rows: own + keys, revision: 1000).serving { endpoint in
+                try await withPlanned(count: 1) { members in
+                    let all = try await move(endpoint, to: members)
+                    let isEqual = all.kvs == expected
+                    #expect(isEqual && all.header.revision == 1000, "\(all.count) keys")
+                }
+            }
+        }
+
+        @Test("a kine that is still written, and a server that is not kine, are refused")
+        func badEndpoints() async throws {
+            try await withServer { server in
+                try await expectRefusal(server.endpoint, "is not kine", in: server.folder)
+                let kine = KineStandIn(.afterKey, rows: [Self.row("/registry/health", "x", 2)], revision: 2)
+                let writer = Task {
+                    while true {
+                        try await Task.sleep(for: .seconds(2))
+                        kine.revision.add(1, ordering: .relaxed)
+                    }
+                }
+                defer { writer.cancel() }
+                try await kine.serving { try await expectRefusal($0, "still moves", in: server.folder) }
+            }
+        }
+    }
+}
