@@ -3,7 +3,7 @@
 PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
 TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3-yaml curl iproute2 procps mmdebstrap \
-    systemd-container $(CONSOLE_PACKAGES)
+    systemd-container age $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
 OLD_VERSION    := 3.4.23
 REFERENCE      := .build/reference
@@ -43,13 +43,13 @@ PREFIX := /usr/local
 install: build
 	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(RELEASE)/martlet $(RELEASE)/martletctl
 
-# A Debian package, a tarball and an image in .build/packages. S3=1 adds libcurl to the image, for backups to S3.
+# A Debian package, a tarball and an image in .build/packages.
 package: build
 	@./scripts/dependencies build-essential debhelper help2man python3
 	@./scripts/package .build/packages
 
 image: build
-	@./scripts/dependencies umoci skopeo $(if $(S3),libcurl4 ca-certificates)
+	@./scripts/dependencies umoci skopeo libcurl4 ca-certificates
 	@./scripts/image .build/packages
 
 # Three members with TLS on loopback. CHECK=1 writes and reads once and stops.
