@@ -14,7 +14,7 @@ extension StateMachine {
         } catch {
             throw .refused(RequestError(error))
         }
-        store.setMeta(MetaKeys.lease(record.id), record.encoded())
+        store.setMeta(MetaKeys.lease(record.id), record.encoded(), isRoutine: true)
         return LeaseGrantResponse(
             header: header(revision: store.currentRevision), id: record.id.rawValue,
             timeToLiveSeconds: record.ttlSeconds
@@ -27,7 +27,7 @@ extension StateMachine {
         let id = LeaseID(request.id)
         let keys: DeletedKeys
         do throws(LeaseError) { keys = try lessor.revoke(id: id) } catch { throw .refused(RequestError(error)) }
-        store.setMeta(MetaKeys.lease(id), nil)
+        store.setMeta(MetaKeys.lease(id), nil, isRoutine: true)
         defer { closeTally() }
         tally.deletes += keys.count
         try store.write { (transaction) throws(ApplyFailure) in
@@ -41,7 +41,7 @@ extension StateMachine {
         for checkpoint in request.checkpoints {
             let id = LeaseID(checkpoint.id)
             if let record = lessor.checkpoint(id: id, remainingSeconds: checkpoint.remainingSeconds) {
-                store.setMeta(MetaKeys.lease(id), record.encoded())
+                store.setMeta(MetaKeys.lease(id), record.encoded(), isRoutine: true)
             }
         }
         return Bytes()

@@ -18,7 +18,7 @@ private struct StoreRun {
 
     init() throws {
         fixture = try TurnFixture()
-        turn = StoreTurn(store: fixture.store, writer: fixture.writer)
+        turn = StoreTurn(store: fixture.store, writer: fixture.writer, lazyDelay: StoreTurn.lazyDelay)
     }
 
     func apply(_ entry: Entry) throws {
@@ -44,6 +44,13 @@ private struct StoreRun {
         }
     }
 
+    /// Persists a first entry, which records the term and the founding.
+    mutating func begin() throws {
+        try apply(fixture.put())
+        try run(milliseconds: 0)
+        try #require(isPersisted && commits == 1)
+    }
+
     var isPersisted: Bool { fixture.store.numbers().persistedIndex == fixture.store.appliedIndex }
 }
 
@@ -51,16 +58,77 @@ private struct StoreRun {
     @Test("A small amount of data waits for the delay, unless a caller waits for it")
     func delay() throws {
         var run = try StoreRun()
+        try run.begin()
         try run.apply(run.fixture.put())
-        try run.run(milliseconds: 900)
+        try run.run(milliseconds: 59_900)
         #expect(!run.isPersisted)
         try run.run(milliseconds: 300)
-        #expect(run.isPersisted && run.commits == 1)
+        #expect(run.isPersisted && run.commits == 2)
         try run.apply(run.fixture.put())
         run.turn.hasten()
         #expect(run.turn.patienceMilliseconds(now: run.now) == 0)
         try run.run(milliseconds: 1)
-        #expect(run.isPersisted && run.commits == 2)
+        #expect(run.isPersisted && run.commits == 3)
+    }
+
+    @Test("A write of 1 KB a second, with its leases, costs one commit a minute")
+    func idleControlPlane() throws {
+        var run = try StoreRun()
+        try run.begin()
+        for second in 0..<300 {
+            try run.apply(run.fixture.put(bytes: 1000))
+            if second % 10 == 0 { try run.apply(run.fixture.entry(.grant(id: Int64(second + 1), ttlSeconds: 15))) }
+            try run.run(milliseconds: 999)
+        }
+        #expect((5...6).contains(run.commits))
+    }
+
+    @Test("A compaction and its removals, a new member, and 2 MiB are committed at once")
+    func pressingChanges() throws {
+        var run = try StoreRun()
+        try run.begin()
+        for _ in 0..<3 { try run.apply(run.fixture.put()) }
+        try run.apply(run.fixture.entry(.compact(4)))
+        try run.run(milliseconds: 0)
+        #expect(run.isPersisted)
+        while run.fixture.store.sweepStep(maxKeys: 10) == .more {}
+        #expect(run.fixture.store.numbers().pendingDeletions == 2)
+        try run.run(milliseconds: 0)
+        #expect(run.fixture.store.numbers().pendingDeletions == 0)
+
+        let member = ClusterMember(id: MemberID(0xb2), name: "b", peerURLs: ["http://b:2380"])
+        let change = run.fixture.change(.add(member, learnersMax: 1))
+        _ = try run.fixture.stateMachine.applyChange(
+            index: change.index, term: change.term, kind: change.kind, payload: change.payload, now: 0)
+        try run.run(milliseconds: 0)
+        #expect(run.isPersisted)
+
+        try run.apply(run.fixture.put(bytes: 1 << 20))
+        try run.run(milliseconds: 5000)
+        #expect(!run.isPersisted)
+        try run.apply(run.fixture.put(bytes: 1 << 20))
+        try run.run(milliseconds: 0)
+        #expect(run.fixture.store.numbers().unpersistedBytes < CommitPacing.commitBytes)
+    }
+
+    @Test("Many entries wait only for a second, even if they change nothing")
+    func manyEntries() throws {
+        var run = try StoreRun()
+        try run.begin()
+        for _ in 0..<StoreTurn.lazyEntriesMax { try run.apply(run.fixture.entry(.compact(100))) }
+        #expect(run.fixture.store.numbers().unpersistedBytes == 0)
+        try run.run(milliseconds: 1100)
+        #expect(run.isPersisted)
+    }
+
+    @Test("The reported sizes include the writes that wait")
+    func sizes() throws {
+        var run = try StoreRun()
+        try run.begin()
+        let before = run.fixture.store.backendSizes
+        try run.apply(run.fixture.put(bytes: 100_000))
+        let after = run.fixture.store.backendSizes
+        #expect(after.inUseBytes >= before.inUseBytes + 100_000 && after.fileBytes >= after.inUseBytes)
     }
 
     @Test("A catalog that is behind catches up without writes, once the disk has room to spare")

@@ -169,7 +169,9 @@ extension Store {
 
     /// Sets an entry of the meta table, or removes it if `value` is nil. The change is persisted together with the
     /// entry that `entryApplied` marks next. Keys must not begin with `store/`. Apply thread.
-    package func setMeta(_ key: Bytes, _ value: Bytes?) {
+    ///
+    /// - Parameter isRoutine: True for frequent changes, which wait for the next commit. Others ask for one.
+    package func setMeta(_ key: Bytes, _ value: Bytes?, isRoutine: Bool = false) {
         applyOwner.check("the store's write side")
         invariant(!Self.isOwnMeta(key), "meta entry \(key) is the store's own")
         let growth = Self.metaCost(key, value) - Self.metaCost(key, applier.pointee.meta[key])
@@ -178,6 +180,7 @@ extension Store {
         withState { state in
             state.pendingMeta.append(change)
             state.metaChanges += 1
+            if !isRoutine { state.askForCommit() }
             state.metaBytes += growth
             state.tailBytesAdded += key.count + (value?.count ?? 0) + 96
             noteTailSize(state)

@@ -32,6 +32,7 @@ extension Store {
         if revision > current { throw .futureRevision(currentRevision: current) }
         withState { state in
             state.compact = revision
+            state.askForCommit()
             if options.hashesCompactions {
                 state.addUnhashed(UnhashedCompaction(revision: revision, previous: compact))
             }

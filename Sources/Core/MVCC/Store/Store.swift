@@ -100,12 +100,17 @@ package final class Store: @unchecked Sendable {
                 liveBytes: state.liveBytes,
                 metaBytes: state.metaBytes,
                 rowBytes: state.index.totals.liveRowBytes, tailBytes: state.tail.bytes,
-                unpersistedBytes: state.unpersistedBytes, pendingDeletions: state.pendingDeletions)
+                unpersistedBytes: state.unpersistedBytes, pendingDeletions: state.pendingDeletions,
+                wantsCommit: state.persistedIndex < state.pressingIndex)
         }
     }
 
-    /// Sizes of the backend's file.
-    package var backendSizes: BackendSizes { backend.sizes }
+    /// Sizes of the backend's file, as they will be after the next commit. Clients expect them to grow with each write.
+    package var backendSizes: BackendSizes {
+        let sizes = backend.sizes
+        let inUseBytes = sizes.inUseBytes + withState { $0.unpersistedBytes }
+        return BackendSizes(fileBytes: max(sizes.fileBytes, inUseBytes), inUseBytes: inUseBytes)
+    }
 
     /// The number of existing keys in a range, and the size of their rows, at the current revision. `end` is as in
     /// `RangeQuery`. O(log n).

@@ -50,6 +50,8 @@ package struct StoreNumbers: Equatable, Sendable {
     package var unpersistedBytes: Int
     /// Removals that wait for the backend.
     package var pendingDeletions: Int
+    /// True while a compaction, or a change of the meta table that is not routine, waits for the backend.
+    package var wantsCommit: Bool
 
     /// True if no compaction waits for its sweep. A compaction up to revision 1 has nothing to remove.
     package var isSwept: Bool { compactRevision <= max(sweptRevision, 1) }
@@ -92,6 +94,8 @@ struct StoreState: ~Copyable {
     var persistedIndex = LogIndex.zero
     var appliedIndex = LogIndex.zero
     var appliedTerm = Term.zero
+    /// The last entry that has asked for a commit.
+    var pressingIndex = LogIndex.zero
 
     /// Points where a batch may end, oldest first.
     var marks = Deque<PersistMark>()
@@ -127,6 +131,9 @@ struct StoreState: ~Copyable {
     var liveBytes: Int { index.recordBytes + index.versionCount * Store.versionOverheadBytes + metaBytes }
 
     var unpersistedBytes: Int { tailBytesAdded - tailBytesPersisted }
+
+    /// Asks that the entry that is being applied is persisted soon.
+    mutating func askForCommit() { pressingIndex = appliedIndex.advanced(by: 1) }
 
     /// The oldest pinned revision; `Int64.max` if none is pinned.
     var oldestPin: Int64 {

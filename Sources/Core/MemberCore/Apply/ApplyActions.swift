@@ -98,9 +98,11 @@ package struct ApplyUpkeep {
     package var hasMore = false
     /// Everything is persisted and swept, and space is not short. Only an item or a full disk brings new work.
     package var isSettled = false
+    /// Like `isSettled`, but entries may wait for the store's next commit, which needs nothing of the apply thread.
+    package var mayRest = false
 
     /// The time that the owner may sleep without an item, unless `hasMore` is set.
     package var patienceNanoseconds: UInt64 {
-        isSettled ? Self.restNanoseconds : min(sweepPauseNanoseconds ?? .max, Self.pollNanoseconds)
+        mayRest ? Self.restNanoseconds : min(sweepPauseNanoseconds ?? .max, Self.pollNanoseconds)
     }
 }

@@ -148,9 +148,8 @@ package struct ApplyTurn {
         spaceAlarms.watch(numbers, published, view, now: now, into: &upkeep)
         if now >= nextSweep { sweep(versions: numbers.versions, now: now, into: &upkeep) }
         if now < nextSweep { upkeep.sweepPauseNanoseconds = nextSweep - now }
-        upkeep.isSettled =
-            numbers.persistedIndex == numbers.appliedIndex && numbers.pendingDeletions == 0
-            && numbers.isSwept && spaceAlarms.isQuiet
+        upkeep.mayRest = numbers.pendingDeletions == 0 && numbers.isSwept && spaceAlarms.isQuiet
+        upkeep.isSettled = upkeep.mayRest && numbers.persistedIndex == numbers.appliedIndex
         return upkeep
     }
 

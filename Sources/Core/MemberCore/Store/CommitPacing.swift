@@ -21,7 +21,7 @@ struct CommitPacing {
 
     /// The longest time that fewer than `commitBytes` wait for a commit, unless a rest lasts longer. This delay and the
     /// tail's limit bound the replay after a restart.
-    let delay: UInt64
+    var delay: UInt64
     /// The longest sleep while bytes wait.
     private let pollMillisecondsMax: Int
     private var waitingSince: UInt64?

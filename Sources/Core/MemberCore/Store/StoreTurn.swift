@@ -74,9 +74,18 @@ package struct StoreTurn {
         case staysFull
     }
 
+    /// The longest wait of a few writes for their commit. The log makes them durable, and each commit writes about 20 KB
+    /// of pages beside its records, which wears a flash disk.
+    package static let lazyDelay: UInt64 = 60_000_000_000
+    /// From this many waiting entries on, a commit costs little beside their syncs. Entries that change nothing have no
+    /// waiting bytes, so this limits the log that a restart applies again.
+    static let lazyEntriesMax: UInt64 = 256
+
     private let store: Store
     private let writer: BackendWriter
     private let room: StoreRoom
+    private let commitDelay: UInt64
+    private let lazyDelay: UInt64?
     private let fault: Fault?
     private var pacing: CommitPacing
     private var releasing = SpaceReleasing()
@@ -89,16 +98,19 @@ package struct StoreTurn {
     package var notes: [StoreNote] = []
 
     /// - Parameters:
-    ///   - commitDelay: the longest wait of a few bytes for their commit, in nanoseconds.
+    ///   - commitDelay: the longest wait for a commit while space is short or many entries wait, in nanoseconds.
+    ///   - lazyDelay: the longest wait otherwise. With nil, everything waits for `commitDelay`.
     ///   - pollMillisecondsMax: the longest sleep while bytes wait; at least 20.
     ///   - fault: nil in production.
     package init(
         store: Store, writer: BackendWriter, room: StoreRoom = StoreRoom(), commitDelay: UInt64 = 1_000_000_000,
-        pollMillisecondsMax: Int = 100, fault: Fault? = nil
+        lazyDelay: UInt64? = nil, pollMillisecondsMax: Int = 100, fault: Fault? = nil
     ) {
         self.store = store
         self.writer = writer
         self.room = room
+        self.commitDelay = commitDelay
+        self.lazyDelay = lazyDelay
         self.fault = fault
         pacing = CommitPacing(delay: commitDelay, pollMillisecondsMax: pollMillisecondsMax)
     }
@@ -129,6 +141,7 @@ package struct StoreTurn {
             pacing.nothingWaits()
             return nil
         }
+        pacing.delay = delay(numbers, view)
         guard pacing.mustCommit(bytes: waitingBytes(numbers), isUrgent: urgentThrough != nil, now: now) else {
             return nil
         }
@@ -136,6 +149,17 @@ package struct StoreTurn {
             return StoreCommit(bytesMax: room.commitBytes, usesLastReserve: false)
         }
         return commitOnFullDisk(numbers, view, now: now)
+    }
+
+    /// The time for which the waiting changes may stay in memory.
+    private func delay(_ numbers: StoreNumbers, _ view: StoreView) -> UInt64 {
+        guard let lazyDelay else { return commitDelay }
+        // A full disk is noticed at a commit, and only commits let the log be cut.
+        let isShort = isFull || view.isLogFull || view.freeBytes < 8 * room.reserveBytes
+        // A compaction frees nothing before it is persisted, and a new member needs a snapshot that names it.
+        if numbers.wantsCommit || (numbers.isSwept && hasRemovals(numbers)) { return 0 }
+        let entries = numbers.appliedIndex.rawValue - numbers.persistedIndex.rawValue
+        return isShort || hasRemovals(numbers) || entries >= Self.lazyEntriesMax ? commitDelay : lazyDelay
     }
 
     /// Small commits go on while the disk is full. They let the log be cut, and removals make room. Below the reserve

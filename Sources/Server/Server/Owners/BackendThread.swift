@@ -33,7 +33,10 @@ final class BackendThread {
         self.dataDirectory = dataDirectory
         self.logger = logger
         self.failStop = failStop
-        turn = StoreTurn(store: store, writer: writer)
+        // The apply thread wakes this one soon after each write.
+        turn = StoreTurn(
+            store: store, writer: writer, lazyDelay: StoreTurn.lazyDelay,
+            pollMillisecondsMax: StoreTurn.restMilliseconds)
     }
 
     /// Returns once the server stops.
