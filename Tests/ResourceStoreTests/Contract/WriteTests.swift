@@ -228,15 +228,18 @@ extension ResourceStoreTests {
                 let changes = Task {
                     defer { onRunning.finish() }
                     var count = 0
-                    while (try? await widgets.guaranteedUpdate("a", namespace: "default") { $0.size += 1 }) != nil {
-                        count += 1
-                        if count == 10 { onRunning.finish() }
-                    }
-                    return count
+                    do {
+                        while true {
+                            try await widgets.guaranteedUpdate("a", namespace: "default") { $0.size += 1 }
+                            count += 1
+                            if count == 10 { onRunning.finish() }
+                        }
+                    } catch let error as ObjectStoreError where error.code == .notFound { return count }
                 }
                 for await _ in running {}
                 let last = try await widgets.delete("a", namespace: "default")
-                #expect(await changes.value == last.size, "every change that was acknowledged is in the last state")
+                #expect(last.size >= 10)
+                #expect(try await changes.value == last.size, "every change that was acknowledged is in the last state")
             }
         }
 
