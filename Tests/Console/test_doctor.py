@@ -171,12 +171,12 @@ class StoppedMembers(DoctorCase):
         self.assertIn("not a data directory", martletctl("doctor", f"--data-dir={self.folder}").stderr)
 
     def test_damaged_store(self):
-        self.damage("store/data.mdb")
+        self.damage("member/snap/db")
         self.says(self.member, "CRITICAL: The store is damaged: revision 3: *", "* restore BACKUP *", self.flag)
 
     def test_unusable_catalog(self):
         # Damages only the catalog: there the key is followed by its revision, but in a record by a protobuf tag.
-        store = self.member.directory / "store/data.mdb"
+        store = self.member.directory / "member/snap/db"
         store.write_bytes(store.read_bytes().replace(b"/needle\x03", b"/noodle\x03"))
         self.says(self.member, "WARNING: The store's catalog cannot be used: its block at revision * is damaged.",
                   "martletctl member remove *", self.flag)
@@ -187,12 +187,12 @@ class StoppedMembers(DoctorCase):
         self.assertEqual(self.rules(self.member, self.flag), set())
 
     def test_log_in_another_place(self):
-        (self.member.directory / "wal").rename(self.member.directory / "moved")
+        (self.member.directory / "member/wal").rename(self.member.directory / "moved")
         self.assertIn("name a separate log with --wal-dir", martletctl("doctor", self.flag).stderr)
         self.assertEqual(self.rules(self.member, self.flag, f"--wal-dir={self.member.directory}/moved"), set())
 
     def test_damaged_log(self):
-        self.damage("wal/*.wal")
+        self.damage("member/wal/*.wal")
         before = self.files()
         self.says(self.member, "CRITICAL: The log cannot be used: *", "* --skip-hash-check --data-dir NEW", self.flag)
         self.assertEqual(self.files(), before)

@@ -1,109 +1,95 @@
-import Glibc
 import IOInterfaces
 import Primitives
 import Testing
 
 @testable import DataTransfer
 
-/// A data directory whose store and log each consist of one word.
-private struct Fixture {
-    let root: TemporaryDirectory
-    let files = SystemFileSystem()
-    let direction: DirectorySwitch.Direction
-    let logDirectory: String
-    var directory: String { root.path("data") }
-
-    init(_ direction: DirectorySwitch.Direction, hasSeparateLog: Bool) throws {
-        root = try TemporaryDirectory()
-        self.direction = direction
-        logDirectory = hasSeparateLog ? root.path("log") : ""
-        try files.createDirectory(directory)
-        if direction == .fromEtcd { try files.createDirectory(directory + "/member") }
-        for place in places(ofEtcd: direction == .fromEtcd) {
-            try files.createDirectory(place)
-            try files.create(place + "/file", "old")
-        }
-    }
-
-    func places(ofEtcd: Bool) -> [String] {
-        let log = logDirectory.isEmpty ? directory + (ofEtcd ? "/member/wal" : "/wal") : logDirectory
-        return [directory + (ofEtcd ? "/member/snap" : "/store"), log]
-    }
-
-    func words(ofEtcd: Bool) -> [Bytes?] { places(ofEtcd: ofEtcd).map { try? files.contents($0 + "/file") } }
-
-    func countOld(below path: String) throws -> Int {
-        guard try files.isDirectory(path) else { return try files.contents(path) == "old" ? 1 : 0 }
-        return try files.list(path).reduce(0) { try $0 + countOld(below: "\(path)/\($1)") }
-    }
-
-    /// Returns whether the switch was complete before it was interrupted.
-    func run(renames: Int, canExchange: Bool = true) throws -> Bool {
-        var change = DirectorySwitch(direction, directory: directory, logDirectory: logDirectory)
-        var left = renames
-        change.beforeRename = {
-            if left == 0 { throw CancellationError() }
-            left -= 1
-        }
-        if !canExchange {
-            change.exchange = { _, _ in
-                left += 1
-                return -EINVAL
-            }
-        }
-        do {
-            _ = try change.run {
-                for place in [change.newStore, change.newLog] { try files.create(place + "/file", "new") }
-            }
-            return true
-        } catch is CancellationError { return false }
-    }
-}
-
 @Suite struct DirectorySwitchTests {
-    @Test(
-        "a crash before any rename leaves the old files or the new ones", arguments: DirectorySwitch.Direction.allCases,
-        [(false, true), (true, true), (false, false)])
-    func crashes(_ direction: DirectorySwitch.Direction, _ variant: (Bool, Bool)) throws {
-        let (hasSeparateLog, canExchange) = variant
-        for renames in 0... {
-            let fixture = try Fixture(direction, hasSeparateLog: hasSeparateLog)
-            let isComplete = try fixture.run(renames: renames, canExchange: canExchange)
-            // An etcd that starts now must find either a complete `member` directory, or a file that prevents its
-            // start.
-            let member = fixture.directory + "/member"
-            if try fixture.files.isDirectory(member) {
-                let word: Bytes = direction == .fromEtcd ? "old" : "new"
-                #expect(fixture.words(ofEtcd: true) == [word, word])
-            } else if canExchange {
-                #expect(try fixture.files.exists(member))
+    enum Place: CaseIterable { case plain, separateLog, logSpelledOut, linksToOtherDisks }
+
+    private func fixture(_ place: Place) throws -> (DirectoryFixture, log: String) {
+        let log = place == .separateLog ? "log" : "data/member/wal"
+        let links = ["a/", "b/", "data/member>a", "data/member/wal>b"]
+        var fixture = try DirectoryFixture(
+            (place == .linksToOtherDisks ? links : [])
+                + ["data/member/snap/db=old", "data/member/snap/1.snap=old", log + "/1.wal=old", log + "/2.wal=old"])
+        fixture.logFlag = place == .separateLog || place == .logSpelledOut ? log : ""
+        fixture.canRenameAcrossFolders = place != .linksToOtherDisks
+        fixture.canLinkAndExchange = place != .linksToOtherDisks
+        return (fixture, log)
+    }
+
+    private func convert(_ direction: DirectorySwitch.Direction, _ directory: DataDirectory) throws {
+        let change = DirectorySwitch(direction, directory)
+        _ = try change.run {
+            for path in [change.newStore + "/db", change.newStore + "/1.snap", change.newLog + "/1.wal"] {
+                try SystemFileSystem().create(path, DirectoryFixture.contents("new"))
             }
-            try DirectorySwitch.recover(directory: fixture.directory, logDirectory: fixture.logDirectory)
-            let isEtcd = (direction == .toEtcd) == (renames > 0)
-            let word: Bytes = renames > 0 ? "new" : "old"
-            #expect(try EtcdImport.isNeeded(directory: fixture.directory) == isEtcd)
-            #expect(fixture.words(ofEtcd: isEtcd) == [word, word], "after \(renames) renames")
-            #expect(try fixture.countOld(below: fixture.root.path) == 2)
-            #expect(try fixture.files.list(fixture.directory).filter { $0.hasSuffix(".part") } == [])
+        }
+    }
+
+    @Test(
+        "a crash at any step leaves the old files or the new ones", arguments: DirectorySwitch.Direction.allCases,
+        Place.allCases)
+    func crashes(_ direction: DirectorySwitch.Direction, _ place: Place) throws {
+        var results: [String?] = []
+        for changes in 0... {
+            let (fixture, log) = try fixture(place)
+            func words() -> [String?] {
+                ["data/member/snap/db", "data/member/snap/1.snap", log + "/1.wal", log + "/2.wal"].map(fixture.word)
+            }
+            let (old, new): ([String?], [String?]) = (["old", "old", "old", "old"], ["new", "new", "new", nil])
+            let isComplete = try fixture.run(changes: changes) { try convert(direction, $0) }
+            // An etcd that starts now must find all its files, or a store that it cannot open.
+            let etcd = direction == .fromEtcd ? old : new
+            #expect(words()[0] != nil && (words()[0] != etcd[0] || words() == etcd), "after \(changes) changes")
+            try DirectorySwitch.recover(fixture.directory)
+            #expect(words() == old || words() == new, "after \(changes) changes")
+            #expect(try fixture.paths(of: "old").count == 4, "after \(changes) changes")
+            #expect(try (fixture.paths(of: "old") + fixture.paths(of: "new")).allSatisfy { !$0.contains(".part") })
+            results.append(words()[0])
             if isComplete { break }
         }
+        #expect(
+            results.first == "old" && results.drop { $0 == "old" }.allSatisfy { $0 == "new" } && results.last == "new")
     }
 
     @Test("an interrupted switch is not completed without its log")
     func otherLog() throws {
-        let fixture = try Fixture(.toEtcd, hasSeparateLog: true)
-        #expect(try !fixture.run(renames: 1))
-        #expect(throws: TransferError.self) {
-            try DirectorySwitch.recover(directory: fixture.directory, logDirectory: "")
+        for changes in 0... {
+            var (fixture, _) = try fixture(.separateLog)
+            _ = try fixture.run(changes: changes) { try convert(.toEtcd, $0) }
+            guard try DirectorySwitch.isHalfDone(fixture.directory) else { continue }
+            fixture.logFlag = ""
+            #expect(throws: TransferError.self) { try DirectorySwitch.recover(fixture.directory) }
+            return #expect(fixture.word("data/member/snap/db") == "old")
         }
-        #expect(try !fixture.files.isDirectory(fixture.directory + "/member"))
     }
 
-    @Test("a directory with the data of both servers is refused")
-    func both() throws {
-        let fixture = try Fixture(.fromEtcd, hasSeparateLog: false)
-        try fixture.files.createDirectory(fixture.directory + "/store")
-        #expect(throws: TransferError.self) { try EtcdImport.isNeeded(directory: fixture.directory) }
-        #expect(try fixture.countOld(below: fixture.root.path) == 2)
+    @Test(
+        "a conversion that version 0.2 has begun is undone or completed",
+        arguments: [
+            // From etcd: before the deciding exchange, after it, and after the log has moved.
+            ("from", ["member/snap/db=right", "member/wal/1.wal=right", "W/member=notice", "W/store/data.mdb=wrong"]),
+            ("from", ["member=notice", "W/member/snap/db=wrong", "W/store/data.mdb=right", "W/wal/1.wal=right"]),
+            ("from", ["member=notice", "W/member/snap/db=wrong", "W/store/data.mdb=right", "wal/1.wal=right"]),
+            ("from", ["W/member=notice", "W/member.old/snap/db=wrong", "W/store/data.mdb=right", "W/wal/1.wal=right"]),
+            // To etcd: before and after the deciding rename.
+            ("to", ["member=notice", "store/data.mdb=right", "wal/1.wal=right", "W/member/snap/db=wrong"]),
+            (
+                "to",
+                [
+                    "member=notice", "W/store/data.mdb=wrong", "wal/1.wal=wrong", "W/member/snap/db=right",
+                    "W/member/wal/1.wal=right",
+                ]
+            ),
+        ])
+    func earlierVersion(_ direction: String, _ entries: [String]) throws {
+        let work = "data/\(direction)-etcd.part"
+        let fixture = try DirectoryFixture(entries.map { $0.hasPrefix("W") ? work + $0.dropFirst() : "data/" + $0 })
+        try fixture.files.create(fixture.root.path(work + "/wal-dir"), Bytes())
+        try fixture.directory.settle()
+        #expect(try fixture.paths(of: "right") == ["data/member/snap/db", "data/member/wal/1.wal"])
+        #expect(try !fixture.files.exists(fixture.root.path(work)))
     }
 }

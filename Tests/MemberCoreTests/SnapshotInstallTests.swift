@@ -15,7 +15,7 @@ import WriteAheadLog
         let fileSystem = MemoryFileSystem(seed: 3)
         try fileSystem.createDirectory("store")
         try fileSystem.syncDirectory(".")
-        let files: [(String, [UInt8])] = [("data.mdb", [1]), ("incoming.mdb", [2]), ("incoming.mdb-lock", [3])]
+        let files: [(String, [UInt8])] = [("db", [1]), ("incoming.mdb", [2]), ("incoming.mdb-lock", [3])]
         for (name, bytes) in files {
             let file = try fileSystem.open("store/" + name, .create)
             try Bytes(bytes).withUnsafeBytes { try file.write($0, at: 0) }
@@ -36,10 +36,10 @@ import WriteAheadLog
             #expect(failed == (number < 3))
             fileSystem.clearFaults()
             fileSystem.crash()
-            let data = fileSystem.contents(of: "store/data.mdb")
+            let data = fileSystem.contents(of: "store/db")
             #expect(failed ? data == [1] || data == [2] : data == [2])
             try SnapshotInstall.removeLeftover(in: "store", fileSystem)
-            #expect(try fileSystem.list("store") == ["data.mdb"])
+            #expect(try fileSystem.list("store") == ["db"])
         }
     }
 

@@ -73,10 +73,10 @@ package struct SystemFileSystem: FileSystem {
                 .lock, path, errno: -result, detail: "another process\(holder(file)) uses this data directory")
         }
         try check(result, .lock, path)
-        // The process ID is only for the message above. The lock does not depend on it.
+        // The process ID is only for the message above. The lock does not depend on it, and works on a full disk.
         let id = Bytes(utf8: "\(martlet_process_id())\n")
-        try file.truncate(0)
-        try id.withUnsafeBytes { bytes throws(IOError) in try file.write(bytes, at: 0) }
+        try? file.truncate(0)
+        try? id.withUnsafeBytes { bytes throws(IOError) in try file.write(bytes, at: 0) }
         return SystemFileLock(file)
     }
 
@@ -127,6 +127,8 @@ private final class SystemFile: File {
     }
 
     func preallocate(_ size: Int) throws(IOError) {
+        // With copy on write, reserved space lasts for only one write of each block.
+        if martlet_descriptor_size(descriptor) == 0 { martlet_overwrite_in_place(descriptor) }
         // posix_fallocate refuses a length of 0.
         if size > 0 { try check(martlet_preallocate(descriptor, Int64(size)), .preallocate, path) }
     }

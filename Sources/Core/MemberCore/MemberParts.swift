@@ -2,10 +2,7 @@
 // opened from a data directory. Production drives each part by a thread of its own; tests and the simulator drive all
 // of them step by step. Both run this code.
 //
-// Files of a data directory:
-//   lock        held while a process uses the directory
-//   store/      the backend (LMDB: data.mdb), and the image that is being received (see SnapshotInstall)
-//   wal/        the write-ahead log's segments
+// `DataLayout` names the files of a data directory.
 //
 // The log records which member owns the directory. A founder's log begins after entry 1 of term 1, the position of the
 // founders' common initial state. A joining member has a log that begins at 0 and an empty store, so it must first
@@ -50,8 +47,9 @@ package enum Founding: Sendable {
 
 /// The settings for opening a member.
 package struct MemberOptions: Sendable {
+    /// The member's own folder (`DataLayout.member`).
     package var dataDirectory: String
-    /// Empty: `wal` inside the data directory.
+    /// Empty: `wal` inside that folder.
     package var walDirectory = ""
     /// Used at the first start only, as is `memberID`; later the identity in the log counts.
     package var founding: Founding

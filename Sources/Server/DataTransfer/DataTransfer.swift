@@ -2,6 +2,7 @@
 //
 // - `SnapshotStream`, `SnapshotFile`: write a snapshot in either format, with its SHA-256.
 // - `SavedSnapshot`: verifies and restores a snapshot of either format.
+// - `DataDirectory`: locks a data directory, tells whose it is, and moves that of an earlier version (`LayoutMove`).
 // - `EtcdImport`, `EtcdExport`: convert a data directory in place. `DirectorySwitch` makes that safe against crashes.
 //
 // Owner thread: none. Every call blocks on the disk, and each object is used by one thread at a time.

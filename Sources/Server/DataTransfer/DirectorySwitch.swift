@@ -1,195 +1,177 @@
-import CPlatform
-import Glibc
 import IOInterfaces
+import MemberCore
 import Primitives
 
 /// Replaces etcd's files in a data directory by Martlet's, or Martlet's by etcd's, so that a crash loses nothing.
 ///
-/// The new files are written into a work directory inside the data directory, which may be a mount point. One rename
-/// commits the switch. Before it, the old files are valid, and `recover` removes the new ones. After it, `recover`
-/// moves the remaining files. The old files end up in the work directory, which then gets the name `etcd-files` or
-/// `martlet-files`.
+/// The store's folder and the log's may be on different disks, so each gets a work folder for its new files, and only
+/// files are renamed. The file `ready` says that the new files are complete. Before the switch is decided, the old
+/// files are valid, and `recover` removes the new ones. After that, `recover` moves the remaining files. The old files
+/// end up in the work folders, which then become `etcd-files` or `martlet-files`.
 ///
-/// While the directory belongs to Martlet, `member` is a text file. etcd needs a directory there, so it refuses to
-/// start instead of serving old data or an empty store.
+/// etcd cannot open Martlet's store, and must never see a mixture. So the store is replaced first on the way from etcd,
+/// and that rename decides the switch. On the way to etcd `ready` decides it, and the store is replaced last.
 ///
 /// The caller holds the lock of the data directory.
-package struct DirectorySwitch {
-    package enum Direction: String, CaseIterable, Sendable {
+struct DirectorySwitch {
+    enum Direction: String, CaseIterable, Sendable {
         case fromEtcd = "from-etcd.part"
         case toEtcd = "to-etcd.part"
     }
 
-    private static let notice: Bytes = """
-        Martlet uses this data directory. This file keeps etcd from starting without the data.
-        To go back to etcd, stop Martlet and run: martletctl migrate to-etcd --data-dir DIRECTORY
-
-        """
-
     private let files = SystemFileSystem()
     private let direction: Direction
-    private let directory: String
-    /// `--wal-dir`; empty if the log is in the data directory.
-    private let logDirectory: String
-    /// Called before each rename. Tests interrupt the switch here.
-    var beforeRename: () throws -> Void = {}
-    /// Swaps two names in one step, and returns 0 or a negated error number.
-    var exchange: (String, String) -> Int32 = { martlet_exchange($0, $1) }
+    private let directory: DataDirectory
+    private let layout: DataLayout
+    private let steps: DurableSteps
 
-    init(_ direction: Direction, directory: String, logDirectory: String) {
+    init(_ direction: Direction, _ directory: DataDirectory) {
         self.direction = direction
         self.directory = directory
-        self.logDirectory = logDirectory
+        layout = directory.layout
+        steps = directory.steps
     }
 
-    private var work: String { "\(directory)/\(direction.rawValue)" }
-    /// A separate log may be on another disk, so it has its own work directory.
-    private var logWork: String { "\(logDirectory)/log-\(direction.rawValue)" }
+    private var work: String { "\(layout.snap)/\(direction.rawValue)" }
+    private var logWork: String { "\(directory.log)/log-\(direction.rawValue)" }
+    /// Contains the log's directory. It is renamed to `done` when all files are in place.
+    private var ready: String { work + "/ready" }
+    private var done: String { work + "/done" }
+    private var waitingStore: String { work + "/db.new" }
+    private var keptName: String { direction == .fromEtcd ? "etcd-files" : "martlet-files" }
+    /// Collects the old files in the shape of a data directory.
+    private var collection: String { "\(layout.directory)/\(keptName).part" }
 
     /// The directories for the new store and the new log.
-    var newStore: String { work + (direction == .fromEtcd ? "/store" : "/member/snap") }
-    var newLog: String {
-        logDirectory.isEmpty ? work + (direction == .fromEtcd ? "/wal" : "/member/wal") : logWork + "/new"
-    }
+    var newStore: String { work + "/new" }
+    var newLog: String { logWork + "/new" }
 
-    /// Writes the file `member` into a directory of Martlet, unless it exists. On a full disk the next start tries again.
-    package static func keepEtcdOut(of directory: String) {
-        try? SystemFileSystem().create(directory + "/member", notice)
-    }
-
-    /// Undoes or completes an interrupted switch. Returns the direction of a switch that it has completed.
+    /// Undoes or completes an interrupted switch. Returns whether it has completed one.
     @discardableResult
-    package static func recover(directory: String, logDirectory: String) throws -> Direction? {
-        for direction in Direction.allCases {
-            let change = DirectorySwitch(direction, directory: directory, logDirectory: logDirectory)
-            guard try change.files.exists(change.work) else { continue }
-            if try change.isDecided() {
-                _ = try change.complete()
-                return direction
-            }
-            change.discard()
-        }
-        return nil
+    static func recover(_ directory: DataDirectory) throws -> Bool {
+        try Direction.allCases.contains { try DirectorySwitch($0, directory).recover() }
+    }
+
+    /// Returns whether a switch has left files of both servers in place.
+    static func isHalfDone(_ directory: DataDirectory) throws -> Bool {
+        try Direction.allCases.contains { try DirectorySwitch($0, directory).isDecided() }
     }
 
     /// Calls `write`, which fills and syncs `newStore` and `newLog`, and switches. Returns the place of the old files.
     func run(_ write: () throws -> Void) throws -> String {
+        if let target = files.linkTarget(layout.store) {
+            throw TransferError(
+                "\(layout.store) is a link to \(target): put the file itself there, and link \(layout.snap) instead")
+        }
+        try discard()
         do {
-            try prepare()
+            for path in [work, newStore, logWork, newLog] { try steps.createDirectory(path) }
             try write()
+            try steps.rename("\(newStore)/\(SnapshotInstall.storeFileName)", to: waitingStore)
+            try steps.duplicate(layout.store, as: "\(work)/\(SnapshotInstall.storeFileName)")
+            try steps.create(ready + ".part", Bytes(utf8: directory.logFlag))
+            for path in [work, logWork] { try files.giveToOwner(of: layout.store, path) }
         } catch {
-            discard()
+            try? discard()
             throw error
         }
-        if direction == .fromEtcd {
-            try exchangeMember()
-        } else {
-            try move(directory + "/store", to: work + "/store")
+        try steps.rename(ready + ".part", to: ready)
+        try complete()
+        return try keepOldFiles()
+    }
+
+    private func recover() throws -> Bool {
+        if try isDecided() { try complete() }
+        guard try files.isReachable(done) || files.exists(collection) else {
+            if try files.isReachable(work) { try discard() }
+            return false
         }
-        return try complete()
+        _ = try keepOldFiles()
+        return true
     }
 
-    private func prepare() throws {
-        discard()
-        let parents =
-            [work] + (direction == .toEtcd ? [work + "/member"] : []) + (logDirectory.isEmpty ? [] : [logWork])
-        for path in parents + [newStore, newLog] {
-            try files.createDirectory(path)
-            try files.syncDirectory(parentDirectory(of: path))
-        }
-        try files.create(work + "/wal-dir", Bytes(utf8: logDirectory))
-        let notice = (direction == .fromEtcd ? work : directory) + "/member"
-        if try !files.exists(notice) { try files.create(notice, Self.notice) }
+    private func discard() throws {
+        // Without the waiting store, `ready` would mean that the switch is decided.
+        try steps.remove(ready)
+        try steps.removeTree(logWork)
+        try steps.removeTree(work)
     }
 
-    private func discard() {
-        if !logDirectory.isEmpty { files.removeTree(logWork) }
-        files.removeTree(work)
-    }
-
-    /// Returns whether the switch is committed, that is, whether the work directory contains old files.
     private func isDecided() throws -> Bool {
-        if direction == .toEtcd { return try files.exists(work + "/store") }
-        return try files.exists(work + "/member.old") || files.isDirectory(work + "/member")
+        try files.isReachable(ready) && (direction == .toEtcd || !files.exists(waitingStore))
     }
 
-    /// Finishes a committed switch. Each step is safe to repeat.
-    private func complete() throws -> String {
-        let recorded = try files.contents(work + "/wal-dir")
-        guard recorded == Bytes(utf8: logDirectory) else {
-            throw TransferError("the interrupted conversion of \(directory) needs --wal-dir \"\(recorded)\"")
+    private func complete() throws {
+        guard try files.exists(logWork) else {
+            throw TransferError(
+                "the interrupted conversion of \(layout.directory) needs its log: --wal-dir "
+                    + "\"\(try files.contents(ready))\"")
         }
-        if try files.exists(work + "/member.old") { try finishExchange() }
-        if !logDirectory.isEmpty {
-            try switchSeparateLog()
-        } else if direction == .fromEtcd {
-            try move(work + "/wal", to: directory + "/wal")
-        } else {
-            try move(directory + "/wal", to: work + "/wal")
-        }
-        if direction == .fromEtcd {
-            try move(work + "/store", to: directory + "/store")
-        } else if try files.isDirectory(work + "/member") {
-            try exchangeMember()
-        }
-        return try keep(work)
+        if direction == .fromEtcd { try steps.rename(waitingStore, to: layout.store) }
+        try switchFiles(in: layout.snap, through: work, isOld: Self.isBesideStore)
+        try switchFiles(in: directory.log, through: logWork, isOld: Self.isFileOfLog)
+        try steps.rename(waitingStore, to: layout.store)
+        try steps.rename(ready, to: done)
     }
 
-    private func exchangeMember() throws {
-        try beforeRename()
-        let result = exchange(directory + "/member", work + "/member")
-        if result == -EINVAL || result == -ENOSYS {
-            // Some file systems, such as NFS, cannot swap names.
-            try move(directory + "/member", to: work + "/member.old")
-            return try finishExchange()
-        }
-        guard result == 0 else { throw IOError(.rename, directory + "/member", errno: -result) }
-        try files.syncDirectory(work)
-        try files.syncDirectory(directory)
+    private static func isBesideStore(_ name: String) -> Bool {
+        [".snap", ".snap.db", "-lock", ".mdb"].contains(where: name.hasSuffix) && name != "data.mdb"
+            || name == "damaged"
     }
 
-    private func finishExchange() throws {
-        try move(work + "/member", to: directory + "/member")
-        try move(work + "/member.old", to: work + "/member")
+    static func isFileOfLog(_ name: String) -> Bool {
+        LayoutMove.isFileOfLog(name) || name.hasSuffix(".tmp") || name.hasSuffix(".broken")
     }
 
-    /// Moves the old segments out and the new ones in. After a crash, the name of the new segments' directory shows
-    /// which of the two steps was running.
-    private func switchSeparateLog() throws {
-        guard try files.exists(logWork) else { return }
-        let incoming = logWork + "/incoming"
-        if try files.exists(newLog) {
-            for name in try files.list(logDirectory) where name != "lock" && name != "member" {
-                let path = "\(logDirectory)/\(name)"
-                if try !files.isDirectory(path) { try move(path, to: "\(logWork)/\(name)") }
+    /// Moves the old files of a folder out and the new ones in. After a crash, the name of the new files' directory
+    /// shows which of the two steps was running.
+    func switchFiles(in folder: String, through work: String, isOld: (String) -> Bool) throws {
+        let incoming = work + "/incoming"
+        if try files.exists(work + "/new") {
+            for name in try files.list(folder) where isOld(name) {
+                try steps.rename("\(folder)/\(name)", to: "\(work)/\(name)")
             }
-            try move(newLog, to: incoming)
+            try steps.rename(work + "/new", to: incoming)
         }
-        if try files.exists(incoming) {
-            for name in try files.list(incoming) { try move("\(incoming)/\(name)", to: "\(logDirectory)/\(name)") }
-            files.removeTree(incoming)
-        }
-        _ = try keep(logWork)
+        for name in try files.names(in: incoming) { try steps.rename("\(incoming)/\(name)", to: "\(folder)/\(name)") }
+        try steps.removeTree(incoming)
     }
 
-    /// Gives a work directory its final name. The files of earlier switches stay.
-    private func keep(_ path: String) throws -> String {
-        let base = parentDirectory(of: path) + (direction == .fromEtcd ? "/etcd-files" : "/martlet-files")
+    /// Takes the old files out of `member`, except those on another disk. Returns their places.
+    private func keepOldFiles() throws -> String {
+        var places: [String] = []
+        let member = collection + "/member"
+        if try files.isReachable(done) {
+            for path in [collection, member] { try steps.createDirectory(path) }
+            if try files.exists(logWork),
+                try directory.hasSeparateLog || !steps.renameAcrossFolders(logWork, to: member + "/wal")
+            {
+                places.append(try keep(logWork))
+            }
+            if try !steps.renameAcrossFolders(work, to: member + "/snap") {
+                let place = try keep(work)
+                try steps.remove(place + "/done")
+                places.append(place)
+            }
+        }
+        try steps.remove(member + "/snap/done")
+        for path in [member, collection] { try steps.removeIfEmpty(path) }
+        if try files.exists(collection) {
+            try files.giveToOwner(of: layout.store, collection)
+            places.append(try keep(collection))
+        }
+        return places.reversed().joined(separator: " and ")
+    }
+
+    /// Gives a folder of old files its final name. The files of earlier switches stay.
+    func keep(_ path: String) throws -> String {
+        let base = parentDirectory(of: path) + "/" + keptName
         var (name, number) = (base, 1)
         while try files.exists(name) {
             number += 1
             name = "\(base).\(number)"
         }
-        try move(path, to: name)
+        try steps.rename(path, to: name)
         return name
-    }
-
-    /// Renames durably, unless an earlier attempt has done so.
-    private func move(_ path: String, to newPath: String) throws {
-        guard try files.exists(path) else { return }
-        try beforeRename()
-        try files.rename(path, to: newPath)
-        try files.syncDirectory(parentDirectory(of: newPath))
-        try files.syncDirectory(parentDirectory(of: path))
     }
 }

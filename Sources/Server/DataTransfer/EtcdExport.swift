@@ -1,5 +1,4 @@
 import EtcdFormats
-import Glibc
 import IOInterfaces
 import MVCC
 import MemberCore
@@ -16,31 +15,36 @@ package enum EtcdExport {
         directory: String, logDirectory: String, progress: TransferProgress = { _, _, _ in }
     ) throws -> Conversion? {
         let files = SystemFileSystem()
-        let storePath = "\(directory)/store/\(SnapshotInstall.storeFileName)"
+        let data = DataDirectory(directory, logDirectory: logDirectory)
+        let storePath = data.layout.store
         let noData = TransferError("\(directory) is not a data directory of Martlet")
-        guard try files.exists(storePath) || files.exists(directory + "/lock") else { throw noData }
-        let lock = try files.lock(directory + "/lock")
+        guard try files.exists(data.layout.lock) || data.content() != .nothing else { throw noData }
+        let lock = try data.lock()
         defer { lock.release() }
-        try DirectorySwitch.recover(directory: directory, logDirectory: logDirectory)
-        if try EtcdImport.isNeeded(directory: directory) { return nil }
-        guard try files.exists(storePath) else { throw noData }
-        // An empty directory would be taken for etcd's files.
-        if try files.isDirectory(directory + "/member"), rmdir(directory + "/member") != 0 {
-            throw IOError(.remove, directory + "/member", errno: errno)
+        // A lock file that belongs to root would lock out the server's user.
+        try files.giveToOwner(of: directory, data.layout.lock)
+        try data.settle()
+        if try data.content() == .etcd {
+            try data.unlinkEarlierPaths()
+            return nil
         }
-        let change = DirectorySwitch(.toEtcd, directory: directory, logDirectory: logDirectory)
+        guard try files.isReachable(storePath) else { throw noData }
+        let change = DirectorySwitch(.toEtcd, data)
         var result = Conversion()
+        guard try data.holdsLog(data.log) else {
+            throw TransferError("\(data.log) holds no log: name a separate log with --wal-dir")
+        }
         let kept = try change.run {
             progress("opening the store", 0, nil)
             let backend = try LMDBBackend.open(path: storePath)
             defer { backend.close() }
-            let member = try open(backend, logDirectory: logDirectory.isEmpty ? directory + "/wal" : logDirectory)
+            let member = try open(backend, logDirectory: data.log)
             try EtcdDirectory.write(
                 member.state, entries: member.undecided, hardState: member.hardState, snapDirectory: change.newStore,
                 logDirectory: change.newLog, files, progress: { progress("writing", $0, $1) })
-            for path in [parentDirectory(of: change.newStore), change.newLog] { try giveToOwner(of: storePath, path) }
             result.describe(member)
         }
+        try data.unlinkEarlierPaths()
         result.keptDirectory = kept
         return result
     }
@@ -60,18 +64,5 @@ package enum EtcdExport {
             store: store, backend: backend,
             identity: StateMachine.Identity(clusterID: log.metadata.clusterID, memberID: log.metadata.memberID),
             hardState: recovered.hardState, entries: recovered.entries)
-    }
-
-    /// If this process runs as root, gives `path` to the owner of `model`, so that the server's user can open the
-    /// files.
-    private static func giveToOwner(of model: String, _ path: String) throws {
-        var about = stat()
-        guard geteuid() == 0, stat(model, &about) == 0, about.st_uid != 0 else { return }
-        guard lchown(path, about.st_uid, about.st_gid) == 0 else {
-            throw TransferError("chown \(path): \(errorText(errno))")
-        }
-        let files = SystemFileSystem()
-        guard try files.isDirectory(path) else { return }
-        for name in try files.list(path) { try giveToOwner(of: model, "\(path)/\(name)") }
     }
 }

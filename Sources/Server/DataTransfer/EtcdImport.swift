@@ -3,50 +3,48 @@ import Glibc
 import IOInterfaces
 import MVCC
 import MemberCore
-import Primitives
+package import Primitives
 import StateMachine
 import WriteAheadLog
 
 /// Converts the data directory of a stopped etcd in place. The member keeps its identity, its votes and its log.
 package struct EtcdImport {
     package let source: EtcdDirectory
-    private let directory: String
-    private let logDirectory: String
+    private let directory: DataDirectory
     private let lock: EtcdLock
 
-    /// Returns whether a data directory has etcd's files. Throws if it has Martlet's too.
-    package static func isNeeded(directory: String) throws -> Bool {
-        let files = SystemFileSystem()
-        guard try files.isDirectory(directory + "/member/snap") || files.isDirectory(directory + "/member/wal") else {
-            return false
-        }
-        guard try !files.exists(directory + "/store") else {
-            throw TransferError(
-                "\(directory) holds data of both etcd (member) and Martlet (store, wal): move away those that you do "
-                    + "not want")
-        }
-        return true
-    }
-
     /// Reads etcd's files, and keeps etcd from opening them. Returns nil while an etcd runs on them.
-    package init?(directory: String, logDirectory: String, options: EtcdDirectory.Options) throws {
-        if !logDirectory.isEmpty, Self.resolved(logDirectory).hasPrefix(Self.resolved(directory + "/member") + "/") {
-            throw TransferError("--wal-dir is inside \(directory)/member: omit the flag, with the log in member/wal")
+    package init?(_ directory: DataDirectory, options: EtcdDirectory.Options) throws {
+        let (layout, log) = (directory.layout, directory.log)
+        guard let lock = try EtcdLock(store: layout.store, logDirectory: log) else { return nil }
+        guard try directory.holdsLog(log), !directory.holdsLogOfMartlet else {
+            throw TransferError(
+                "\(layout.store) is a store of etcd, but \(log) holds no log of etcd: name a separate log with "
+                    + "--wal-dir. To use the store alone, without the writes that only its log had: martletctl "
+                    + "snapshot restore \(layout.store) --skip-hash-check --data-dir NEW")
         }
-        let (snap, log) = (directory + "/member/snap", logDirectory.isEmpty ? directory + "/member/wal" : logDirectory)
-        guard let lock = try EtcdLock(store: snap + "/db", logDirectory: log) else { return nil }
         self.lock = lock
         self.directory = directory
-        self.logDirectory = logDirectory
-        source = try EtcdDirectory(snapDirectory: snap, logDirectory: log, SystemFileSystem(), options: options)
+        source = try EtcdDirectory(snapDirectory: layout.snap, logDirectory: log, SystemFileSystem(), options: options)
     }
 
-    /// Converts the directory. The caller holds its lock, and has called `DirectorySwitch.recover`.
+    /// Reads and checks all files of a stopped etcd, and changes nothing. Returns nil while an etcd runs on them.
+    package static func examine(_ directory: DataDirectory) throws -> (member: MemberID, revision: Int64, records: Int)?
+    {
+        let options = EtcdDirectory.Options(learnersMax: .max) { $0 }
+        guard let opened = try EtcdImport(directory, options: options) else { return nil }
+        defer { withExtendedLifetime(opened) {} }
+        var records = 0
+        try opened.source.store.forEachRecord { _, _ in records += 1 }
+        return (opened.source.identity.memberID, opened.source.store.currentRevision, records)
+    }
+
+    /// Converts the directory. The caller holds its lock, and has called `DataDirectory.settle`.
     ///
     /// - Parameter progress: Called from time to time with the size of the records that were copied.
     package func run(progress: (Int) -> Void) throws -> Conversion {
         defer { withExtendedLifetime(lock) {} }
-        let change = DirectorySwitch(.fromEtcd, directory: directory, logDirectory: logDirectory)
+        let change = DirectorySwitch(.fromEtcd, directory)
         var result = Conversion()
         let kept = try change.run {
             let backend = try LMDBBackend.open(path: "\(change.newStore)/\(SnapshotInstall.storeFileName)")
@@ -77,12 +75,6 @@ package struct EtcdImport {
         for entry in member.undecided { try log.append([entry], hardState: member.hardState) }
         try log.sync()
         try log.close()
-    }
-
-    private static func resolved(_ path: String) -> String {
-        guard let result = realpath(path, nil) else { return path }
-        defer { free(result) }
-        return String(cString: result)
     }
 }
 

@@ -12,14 +12,11 @@ package struct SavedSnapshot {
     private enum Content {
         case martlet
         case etcd(EtcdStore)
-        /// A store file of Martlet. If the file is in a data directory, the second value is that directory's lock.
-        case store(LMDBBackend, (any FileLock)?)
         case foreign((any Backend, DataDirectoryRestore.Adjustment) throws -> Void)
+        case store(StoreFile)
     }
 
     private static let pieceBytes = 1 << 20
-    /// The bytes at offset 16 of an LMDB file.
-    private static let storeMagic: [UInt8] = [0xde, 0xc0, 0xef, 0xbe]
 
     package let image: DataDirectoryRestore.Image
     private let file: any File
@@ -46,7 +43,7 @@ package struct SavedSnapshot {
         self.progress = progress
         let head = try file.read(count: SnapshotFormat.headerBytes, at: 0)
         let isOwn = head.withUnsafeBytes(SnapshotFormat.isSnapshot)
-        let isStore = head.array.dropFirst(16).starts(with: Self.storeMagic)
+        let isStore = try DataDirectory.isStore(file)
         guard try isOwn || isStore || EtcdStore.isStore(file) else { throw TransferError("\(path) is not a snapshot") }
         if checksHash, !TrailerCheck.hasTrailer(sizeBytes: try file.size()) {
             throw TransferError("snapshot missing hash but --skip-hash-check=false")
@@ -62,10 +59,9 @@ package struct SavedSnapshot {
                 return Self.image(header)
             }
         } else if isStore {
-            let lock = try Self.lockDirectory(ofStore: path)
-            let backend = try LMDBBackend.open(path: path)
-            content = .store(backend, lock)
-            image = Self.image(try Self.writer(backend).header)
+            let store = try StoreFile(path: file.path)
+            content = .store(store)
+            image = Self.image(try store.makeWriter().header)
             guard image.appliedIndex > .zero else { throw TransferError("\(path) holds no data") }
         } else {
             if checksHash { try forEachPiece(of: Self.pieces(file, "verifying", progress)) { _ in }.finish() }
@@ -81,16 +77,16 @@ package struct SavedSnapshot {
     package func restore(_ plan: DataDirectoryRestore.Plan) throws -> DataDirectoryRestore.Result {
         let files = SystemFileSystem()
         progress("preparing", 0, nil)
-        let directory = plan.dataDirectory
-        let part = DataDirectoryRestore.partDirectory(in: directory)
-        let created = [directory + "/wal", plan.walDirectory, part, directory].filter {
-            !$0.isEmpty && (try? files.exists($0)) == false
+        let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
+        let layout = directory.layout
+        var plan = plan
+        if !directory.hasSeparateLog { plan.walDirectory = "" }
+        let part = layout.restorePart
+        let created = [directory.log, part + "-lock", part, layout.snap, layout.member, layout.directory].filter {
+            do { return try files.kind(of: $0) == nil } catch { return false }
         }
         do {
-            let result = try DataDirectoryRestore.run(
-                plan, image: image, fileSystem: files, sha1: Digest.sha1, fill: copy)
-            DirectorySwitch.keepEtcdOut(of: directory)
-            return result
+            return try DataDirectoryRestore.run(plan, image: image, fileSystem: files, sha1: Digest.sha1, fill: copy)
         } catch {
             for path in created { files.removeTree(path) }
             throw error
@@ -118,8 +114,8 @@ package struct SavedSnapshot {
             case .foreign(let fill): try fill(backend, adjust)
             case .etcd(let store):
                 try store.copy(into: backend, progress: { progress("copying", $0, store.sizeBytes) }, adjusting: adjust)
-            case .store(let source, _):
-                let (writer, restore) = (try Self.writer(source), try SnapshotRestore(into: backend))
+            case .store(let source):
+                let (writer, restore) = (try source.makeWriter(), try SnapshotRestore(into: backend))
                 var doneBytes = 0
                 while let chunk = try writer.nextChunk(compressing: false) {
                     try restore.append(chunk)
@@ -141,7 +137,7 @@ package struct SavedSnapshot {
 
     /// Opens a file. The error has the same text as in etcd's tools.
     static func open(_ path: String, operation: String) throws -> any File {
-        do { return try SystemFileSystem().open(path, .readOnly) } catch {
+        do { return try SystemFileSystem().open(StoreFile.locate(path), .readOnly) } catch {
             throw TransferError("\(operation) \(path): \(errorText(error.errno).lowercased())")
         }
     }
@@ -161,17 +157,6 @@ package struct SavedSnapshot {
     /// Adds the path to errors of the stream.
     static func naming<R>(_ path: String, _ body: () throws -> R) throws -> R {
         do { return try body() } catch let error as SnapshotError { throw TransferError("\(path): \(error)") }
-    }
-
-    private static func lockDirectory(ofStore path: String) throws -> (any FileLock)? {
-        let files = SystemFileSystem()
-        let lock = parentDirectory(of: parentDirectory(of: path)) + "/lock"
-        guard path.hasSuffix("/store/\(SnapshotInstall.storeFileName)"), try files.exists(lock) else { return nil }
-        return try files.lock(lock)
-    }
-
-    private static func writer(_ backend: LMDBBackend) throws -> SnapshotWriter {
-        try SnapshotWriter(reader: try backend.makeReader(), clusterID: 0, memberID: .none)
     }
 
     private static func image(_ header: SnapshotHeader) -> DataDirectoryRestore.Image {

@@ -4,7 +4,7 @@ import MVCC
 import Primitives
 import Snapshots
 
-/// The result of `snapshot status` for a snapshot in Martlet's format or in etcd's.
+/// The result of `snapshot status` for a snapshot in Martlet's format or in etcd's, or for a member's store.
 package struct SnapshotFileStatus: Sendable, Equatable {
     /// CRC-32C over the contents. The two formats give different values for one image.
     package var hash: UInt32
@@ -31,6 +31,16 @@ package struct SnapshotFileStatus: Sendable, Equatable {
             self.init(
                 hash: status.hash, revision: status.revision, keyCount: Int(status.totalKeys),
                 sizeBytes: Int(status.streamBytes))
+            return
+        }
+        if try DataDirectory.isStore(file) {
+            let store = try StoreFile(path: file.path)
+            defer { withExtendedLifetime(store) {} }
+            let writer = try store.makeWriter()
+            let status = try SnapshotStatus.verifying { _ in try writer.nextChunk(compressing: false) ?? Bytes() }
+            self.init(
+                hash: status.hash, revision: status.revision, keyCount: Int(status.totalKeys),
+                sizeBytes: try file.size())
             return
         }
         guard try EtcdStore.isStore(file) else { throw TransferError("\(path) is not a snapshot") }

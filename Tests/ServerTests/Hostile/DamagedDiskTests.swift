@@ -9,7 +9,7 @@ extension ServerTests {
     /// to do.
     @Suite("damaged disks") struct DamagedDisks {
         private func files(_ server: TestServer, _ folder: String, _ ending: String) throws -> [String] {
-            let path = server.folder.path("data/" + folder)
+            let path = server.folder.path("data/member/" + folder)
             return try FileManager.default.contentsOfDirectory(atPath: path).filter { $0.hasSuffix(ending) }.sorted()
                 .map { path + "/" + $0 }
         }
@@ -35,7 +35,7 @@ extension ServerTests {
             #expect(await server.waitForEnd(within: .seconds(60)) == 1)
             let log = server.logText
             #expect(log.contains("\(segment), offset 2500") && log.contains("are lost"), "\(server.logTail)")
-            let store = server.folder.path("data/store/data.mdb")
+            let store = server.folder.path("data/member/snap/db")
             #expect(log.contains("martletctl snapshot restore \(store) --skip-hash-check"))
             // These are the commands that the message recommends.
             let target = server.folder.path("restored")
@@ -58,7 +58,7 @@ extension ServerTests {
             for number in 0..<33 { try await client.put("key\(number)", String(repeating: "v", count: 1 << 20)) }
             await client.close()
             await server.terminate()
-            let store = server.folder.path("data/store/data.mdb")
+            let store = server.folder.path("data/member/snap/db")
             let file = try #require(FileHandle(forUpdatingAtPath: store))
             let offset = try #require(try file.readToEnd()?.range(of: Data(needle.utf8))).lowerBound
             func overwrite(with text: String) throws {
@@ -78,7 +78,7 @@ extension ServerTests {
             try await server.start()
             let again = try server.client()
             #expect(try await again.get("first").kvs.first?.value == Data(needle.utf8))
-            #expect(try files(server, "store", "damaged").isEmpty)
+            #expect(try files(server, "snap", "damaged").isEmpty)
             await again.close()
             await server.discard()
         }
@@ -91,7 +91,7 @@ extension ServerTests {
             await client.close()
             await server.terminate()
             try await server.start()
-            let store = try #require(try files(server, "store", ".mdb").first)
+            let store = try #require(try files(server, "snap", "db").first)
             let handle = try #require(FileHandle(forUpdatingAtPath: store))
             try handle.truncate(atOffset: 8192)
             try handle.close()
@@ -100,8 +100,8 @@ extension ServerTests {
             await reader.close()
             #expect(await server.waitForEnd(within: .seconds(30)) == 1)
             // The path comes from the system and has no double slashes.
-            #expect(server.logText.contains("/data/store/data.mdb was cut off"), "\(server.logTail)")
-            #expect(try files(server, "store", "damaged").count == 1)
+            #expect(server.logText.contains("/data/member/snap/db was cut off"), "\(server.logTail)")
+            #expect(try files(server, "snap", "damaged").count == 1)
             try server.launch()
             #expect(await server.waitForEnd(within: .seconds(60)) == 1)
             #expect(server.logText.contains("the data file \(store) is damaged"), "\(server.logTail)")

@@ -18,16 +18,16 @@ extension ServerTests {
             return (status, log)
         }
 
-        @Test("the error for a damaged file has its name", arguments: ["wal", "store"])
+        @Test("the error for a damaged file has its name", arguments: ["wal", "snap"])
         func damaged(_ part: String) async throws {
             let server = try await TestServer.started()
             let client = try server.client()
             for number in 0..<100 { try await client.put("key\(number)", "value") }
             await client.close()
             await server.terminate()
-            let folder = server.folder.path("data/" + part)
+            let folder = server.folder.path("data/member/" + part)
             let names = try FileManager.default.contentsOfDirectory(atPath: folder).sorted()
-            let name = try #require(names.first { $0.hasSuffix(".wal") || $0.hasSuffix(".mdb") })
+            let name = try #require(names.first { $0.hasSuffix(".wal") || $0 == "db" })
             let handle = try #require(FileHandle(forUpdatingAtPath: folder + "/" + name))
             // These offsets are in the header of a log segment, or in the two meta pages of the store.
             for offset in [40, 4096 + 40] as [UInt64] {
@@ -37,7 +37,7 @@ extension ServerTests {
             try handle.close()
             let again = try await start(onDataOf: server.folder)
             #expect(again.status == 1)
-            #expect(again.log.contains(name), "\(again.log)")
+            #expect(again.log.contains("\(part)/\(name)"), "\(again.log)")
             await server.discard()
         }
 
@@ -109,9 +109,10 @@ extension ServerTests {
 
         @Test("a part of etcd's data directory is refused, and not served as empty", arguments: ["wal", "snap"])
         func foreignData(_ part: String) async throws {
-            let folder = try TemporaryFolder("foreign")
-            let member = folder.path("data/member/" + part)
-            try FileManager.default.createDirectory(atPath: member, withIntermediateDirectories: true)
+            let etcd = try await TestServer.started(.etcd)
+            await etcd.terminate()
+            let folder = etcd.folder
+            try FileManager.default.removeItem(atPath: folder.path("data/member/" + part))
             let (status, log) = try await start(onDataOf: folder)
             #expect(status == 1)
             #expect(log.contains("cannot convert etcd's data directory"), "\(log)")

@@ -22,7 +22,7 @@ extension ServerTests {
             let other = try TestServer(.martlet, dataFolder: member.folder.root)
             try other.launch()
             try await eventually("Martlet waits") { other.logText.contains("waiting for etcd to release") }
-            #expect(!member.has("from-etcd.part"))
+            #expect(!member.has("member/snap/from-etcd.part"))
             await etcd.terminate()
             try await other.waitUntilServing()
             #expect(try await other.state() == state)
@@ -58,9 +58,9 @@ extension ServerTests {
             try await Tool.succeed(member.directoryFlags + ["snapshot", "restore", snapshot] + member.identityFlags)
             try await Tool.succeed(["defrag"] + member.directoryFlags)
             try await expectRefusal(by: .etcd)
-            try files.moveItem(atPath: disk + "/store", toPath: disk + "/restore.part")
+            try files.moveItem(atPath: disk + "/member/snap/db", toPath: disk + "/member/snap/restore.part")
             try await expectRefusal(by: .martlet)
-            try files.moveItem(atPath: disk + "/restore.part", toPath: disk + "/store")
+            try files.moveItem(atPath: disk + "/member/snap/restore.part", toPath: disk + "/member/snap/db")
             try await member.start(.martlet)
             #expect(try await member.server.asRoot { try await $0.get("a") }.count == 1)
         }

@@ -138,7 +138,9 @@ private final class Journey {
         let log = member.folder.path("tool")
         let tool = try ChildProcess(
             [try Binaries.martlet() + "ctl", "migrate", "to-etcd"] + member.directoryFlags, output: log, errors: log)
-        try await eventually("the conversion begins") { member.has("to-etcd.part") || tool.exitStatus != nil }
+        try await eventually("the conversion begins") {
+            member.has("member/snap/to-etcd.part") || tool.exitStatus != nil
+        }
         try await Task.sleep(for: delay)
         tool.signal(SIGKILL)
         _ = await tool.wait(atMost: .seconds(60))

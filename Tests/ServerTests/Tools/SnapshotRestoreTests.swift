@@ -130,7 +130,7 @@ extension ServerTests {
                 try await Tool.succeed(
                     ["snapshot", "restore", saved.path, "--bump-revision", "0", "--wal-dir", walDirectory]
                         + members.restoreFlags(0))
-                #expect(!FileManager.default.fileExists(atPath: members.dataDirectory(0) + "/wal"))
+                #expect(!FileManager.default.fileExists(atPath: members.dataDirectory(0) + "/member/wal"))
                 try members.servers[0].launch(["--wal-dir", walDirectory])
                 try await members.servers[0].waitUntilServing()
                 let client = try members.servers[0].client()

@@ -31,6 +31,8 @@ package struct LMDBOptions: Sendable {
     package var defersPageCheck = false
     /// Adds the catalog's table to the file of an earlier version. Without this, opening such a file writes nothing.
     package var addsCatalog = false
+    /// Opens an existing file that nobody writes, also on a read-only disk. Commits fail.
+    package var isReadOnly = false
 
     package init() {}
 }
@@ -68,12 +70,13 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         var tables: [MDB_dbi] = []
         if obstacle == nil, options.addsCatalog || !pages.lacksCatalog {
             // The file of an earlier version must open on a full disk, too.
-            do throws(StoreError) { tables = try Self.openTables(["revisions", "meta", "catalog"], environment) } catch
-            {
+            do throws(StoreError) {
+                tables = try Self.openTables(["revisions", "meta", "catalog"], environment, options)
+            } catch {
                 obstacle = "its table cannot be created: \(error)"
             }
         }
-        if tables.isEmpty { tables = try Self.openTables(["revisions", "meta"], environment) }
+        if tables.isEmpty { tables = try Self.openTables(["revisions", "meta"], environment, options) }
         self.path = path
         self.environment = environment
         self.pages = pages
@@ -83,10 +86,9 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         isWritebackEager = options.isWritebackEager
     }
 
-    deinit { mdb_env_close(environment) }
+    deinit { LMDBFiles.close(environment) }
 
-    /// Opens or creates the file at `path`. LMDB keeps a lock file beside it, `path` with the suffix `-lock`. Only one
-    /// process may use the file: the caller locks the directory.
+    /// Opens or creates the file at `path`. Only one process may use the file: the caller locks the directory.
     ///
     /// Checks the structure of the file first, because LMDB trusts it.
     package static func open(path: String, options: LMDBOptions = LMDBOptions()) throws(StoreError) -> LMDBBackend {
@@ -95,20 +97,23 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         do throws(StoreError) {
             var stale: Int32 = 0
             try LMDBError.check(mdb_reader_check(environment, &stale), "mdb_reader_check")
-            try extendToLastPage(path: path, environment)
+            if !options.isReadOnly { try extendToLastPage(path: path, environment) }
             return try LMDBBackend(path: path, environment, pages, options)
         } catch {
-            mdb_env_close(environment)
+            LMDBFiles.close(environment)
             throw error
         }
     }
 
-    private static func openTables(_ names: [String], _ environment: OpaquePointer) throws(StoreError) -> [MDB_dbi] {
+    private static func openTables(_ names: [String], _ environment: OpaquePointer, _ options: LMDBOptions)
+        throws(StoreError) -> [MDB_dbi]
+    {
         var transaction: OpaquePointer?
-        try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction), "mdb_txn_begin")
+        let (access, creation) = options.isReadOnly ? (UInt32(MDB_RDONLY), 0) : (0, UInt32(MDB_CREATE))
+        try LMDBError.check(mdb_txn_begin(environment, nil, access, &transaction), "mdb_txn_begin")
         var tables = [MDB_dbi](repeating: 0, count: names.count)
         for (index, name) in names.enumerated() {
-            let code = mdb_dbi_open(transaction, name, UInt32(MDB_CREATE), &tables[index])
+            let code = mdb_dbi_open(transaction, name, creation, &tables[index])
             if code != 0 { mdb_txn_abort(transaction) }
             try LMDBError.check(code, "mdb_dbi_open \(name)")
         }
@@ -129,9 +134,10 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
             var flags = UInt32(MDB_NOSUBDIR) | UInt32(MDB_NOTLS)
             if options.isReadAheadOff { flags |= UInt32(MDB_NORDAHEAD) }
             if options.isSyncOff { flags |= UInt32(MDB_NOSYNC) }
-            if code == 0 { code = mdb_env_open(environment, path, flags, 0o600) }
+            if options.isReadOnly { flags |= UInt32(MDB_RDONLY) | UInt32(MDB_NOLOCK) }
+            if code == 0 { code = LMDBFiles.open(environment, path: path, flags: flags) }
             if code == 0 { return environment }
-            mdb_env_close(environment)
+            LMDBFiles.close(environment)
             guard code == ENOMEM, mapBytes / 2 >= options.mapBytesMin else {
                 throw LMDBError.make(code, "opening \(path)")
             }

@@ -12,10 +12,8 @@ package enum LMDBDamage {
 
     /// LMDB calls this on the thread that found the damage. The function must not return.
     static func found(in environment: OpaquePointer?, _ assertion: UnsafePointer<CChar>?) -> Never {
-        var path: UnsafePointer<CChar>?
-        if mdb_env_get_path(environment, &path) != 0 { path = nil }
         let detail = "LMDB: " + (assertion.map { String(cString: $0) } ?? "an assertion failed")
-        let error = StoreError.corrupted(revision: nil, detail: detail, file: path.map { String(cString: $0) })
+        let error = StoreError.corrupted(revision: nil, detail: detail, file: LMDBFiles.path(of: environment))
         if let end = handler.withLock({ $0 }) { end(error) }
         invariantFailed("\(error)")
     }

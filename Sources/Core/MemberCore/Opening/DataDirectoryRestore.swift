@@ -13,13 +13,13 @@ package import WriteAheadLog
 ///
 /// Keys, revisions, leases, users, roles and alarms come from the image. The members are those of the plan.
 ///
-/// Files: the data directory may be a mount point, so everything is written inside it. The store is named `restore.part`
+/// Files: each folder may be a mount point, so the files are written in their places. The store is named `restore.part`
 /// until it and the log are durable. A member does not start while that name exists.
 package enum DataDirectoryRestore {
     /// The new member's name, cluster and directories.
     package struct Plan: Sendable {
         package var dataDirectory: String
-        /// Empty: `wal` inside the data directory.
+        /// Empty: `member/wal` inside the data directory.
         package var walDirectory = ""
         /// All members of the new cluster, including this one. None of them has started yet.
         package var members: [ClusterMember]
@@ -81,7 +81,7 @@ package enum DataDirectoryRestore {
     /// Changes the image's meta entries before they are committed.
     package typealias Adjustment = (inout [MetaChange]) -> Void
 
-    /// Makes the directory. After an error, the caller removes `partDirectory` and the log.
+    /// Makes the directory. After an error, the caller removes `DataLayout.restorePart` and the log.
     ///
     /// - Parameters:
     ///   - image: the description of the stream that `fill` restores.
@@ -96,31 +96,29 @@ package enum DataDirectoryRestore {
         let result = Result(
             clusterID: clusterID(plan, image, restart, sha1), currentRevision: restart.currentRevision,
             compactRevision: restart.compactRevision)
-        let store = partDirectory(in: plan.dataDirectory)
-        try orStop { () throws(IOError) in try makeDirectories(store, fileSystem) }
-        let path = "\(store)/\(SnapshotInstall.storeFileName)"
+        let layout = DataLayout(plan.dataDirectory)
+        let path = layout.restorePart
+        try orStop { () throws(IOError) in try makeDirectories(layout.snap, fileSystem) }
         try fillStore(at: path, plan, image, result, restart, fill)
         try orStop { () throws(IOError) in
             // LMDB's lock file; a server makes it again.
             if try fileSystem.exists(path + "-lock") { try fileSystem.remove(path + "-lock") }
-            try fileSystem.syncDirectory(store)
+            try fileSystem.syncDirectory(layout.snap)
         }
         try createLog(plan, result, fileSystem)
         try orStop { () throws(IOError) in
-            try fileSystem.rename(store, to: plan.dataDirectory + "/store")
-            try fileSystem.syncDirectory(plan.dataDirectory)
+            try fileSystem.rename(path, to: layout.store)
+            try fileSystem.syncDirectory(layout.snap)
         }
         return result
     }
 
-    /// The path of the store until the restore is complete.
-    package static func partDirectory(in dataDirectory: String) -> String { dataDirectory + "/restore.part" }
-
     /// Throws if a restore into the directory has begun and not ended.
     package static func checkFinished(in dataDirectory: String, _ fileSystem: any FileSystem) throws(StartError) {
-        let part = partDirectory(in: dataDirectory)
-        guard (try? fileSystem.exists(part)) == true else { return }
-        throw StartError("\(part) is left of an interrupted restore: empty the data directory and restore again")
+        let layout = DataLayout(dataDirectory)
+        for part in [layout.restorePart, layout.earlierRestorePart] where (try? fileSystem.exists(part)) == true {
+            throw StartError("\(part) is left of an interrupted restore: empty the data directory and restore again")
+        }
     }
 
     // MARK: Checks
@@ -138,11 +136,17 @@ package enum DataDirectoryRestore {
         }
     }
 
-    /// Returns whether the directory does not exist or holds nothing; false when that cannot be told.
+    /// Returns whether the directory holds no data; false when that cannot be told. It may hold what stays after
+    /// `member` was removed or emptied: the lock, links that lead nowhere, and the old files of a conversion.
     private static func isEmpty(_ path: String, _ fileSystem: any FileSystem) -> Bool {
         do throws(IOError) {
             guard try fileSystem.exists(path) else { return true }
-            return try fileSystem.list(path).allSatisfy { $0 == "lost+found" }
+            return try fileSystem.list(path).allSatisfy { name in
+                if ["member", "snap", "wal", "store"].contains(name) { return isEmpty("\(path)/\(name)", fileSystem) }
+                if name == "README" { return path.hasSuffix("/store") }
+                return ["lost+found", "lock"].contains(name) || name.hasPrefix("etcd-files")
+                    || name.hasPrefix("martlet-files") || (try? fileSystem.exists("\(path)/\(name)")) == false
+            }
         } catch { return false }
     }
 
@@ -236,7 +240,7 @@ package enum DataDirectoryRestore {
     private static func createLog(
         _ plan: Plan, _ result: Result, _ fileSystem: any FileSystem
     ) throws(StartError) {
-        let directory = plan.walDirectory.isEmpty ? plan.dataDirectory + "/wal" : plan.walDirectory
+        let directory = plan.walDirectory.isEmpty ? DataLayout(plan.dataDirectory).defaultLog : plan.walDirectory
         let start = Founding.position
         try orStop { () throws(IOError) in try makeDirectories(parentDirectory(of: directory), fileSystem) }
         try orStop { () throws(WALError) in

@@ -13,7 +13,7 @@ extension MemberParts {
     /// The caller holds the lock of the data directory.
     ///
     /// - Parameters:
-    ///   - backend: opened on the data directory's `store`.
+    ///   - backend: opened on the member's store (`DataLayout.store`).
     ///   - random: seeds election timeouts and the log's salt.
     package static func open(
         _ options: MemberOptions, fileSystem: any FileSystem, backend: any Backend, random: inout PRNG

@@ -4,12 +4,12 @@ package import IOInterfaces
 ///
 /// Steps, each durable before the next:
 ///
-/// 1. The stream goes into `store/incoming.mdb` by `SnapshotRestore`, whose `finish(adjusting:)` marks it
+/// 1. The stream goes into `snap/incoming.mdb` by `SnapshotRestore`, whose `finish(adjusting:)` marks it
 ///    (`SnapshotReceiver.accept`) after everything was verified. An interrupted attempt's file is removed first, here
 ///    and at every start (`removeLeftover`).
 /// 2. The member's owners stop, and its log and backend are closed. Nothing is lost by that: entries that the store has
 ///    not persisted are in the log.
-/// 3. `publish` renames the file over `store/data.mdb`.
+/// 3. `publish` renames the file over `snap/db`.
 /// 4. The member is opened again. `MemberParts.open` finds the mark, and a log that lacks the store's last applied
 ///    entry. It resets the log to begin after that entry.
 ///
@@ -21,7 +21,7 @@ package import IOInterfaces
 /// Without the mark a log that does not reach the store's applied index has lost its end, and is refused.
 package enum SnapshotInstall {
     package static let incomingFileName = "incoming.mdb"
-    package static let storeFileName = "data.mdb"
+    package static let storeFileName = "db"
 
     /// Puts the received file in place of the store's, durably. Both are closed.
     package static func publish(

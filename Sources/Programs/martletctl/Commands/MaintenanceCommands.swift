@@ -1,7 +1,7 @@
 import ArgumentParser
 import Client
+import DataTransfer
 import EtcdAPI
-import IOInterfaces
 import ToolSupport
 import Transport
 
@@ -74,9 +74,14 @@ struct DefragCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard dataDir.isEmpty else {
-            guard try SystemFileSystem().isDirectory(dataDir + "/store") else {
+            let content = try failingCommand { try DataDirectory(dataDir, logDirectory: "").content() }
+            guard content != .nothing else {
                 throw CommandError.failure(
-                    "\(dataDir) is not a data directory of Martlet; for etcd's, use etcd's etcdutl")
+                    "\(dataDir) is not a data directory: as with etcdutl, name the folder that holds member")
+            }
+            guard content != .etcd else {
+                return Output.error(
+                    "\(dataDir) has etcd's files: Martlet leaves their free pages out when it converts them")
             }
             return Output.error("\(dataDir) needs no defragmentation")
         }

@@ -20,7 +20,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
             marked as compacted, so that clients that watch or cache start again; --bump-revision 0 leaves both out.
 
             Without a snapshot, use the data file of a stopped member: \
-            DATA-DIR/store/data.mdb or etcd's member/snap/db, with --skip-hash-check. \
+            DATA-DIR/member/snap/db, of Martlet or of etcd, with --skip-hash-check. \
             It may lack the writes of the last seconds.
             """)
 

@@ -16,45 +16,64 @@ struct DirectoryVisit {
     private static let probeSyncsMax = 200
     private static let probeSeconds = 5.0
 
-    let directory: String
-    let logDirectory: String
-    let quotaBytes: Int64
+    private let data: DataDirectory
+    private let storePath: String
+    private let logDirectory: String
+    private let quotaBytes: Int64
 
     private var files: SystemFileSystem { SystemFileSystem() }
-    private var storePath: String { "\(directory)/store/\(SnapshotInstall.storeFileName)" }
+    private var directory: String { data.layout.directory }
     private var subject: String { "Data directory \(directory)" }
 
+    /// - Parameter logDirectory: `--wal-dir`; empty if it is not given.
+    init(directory: String, logDirectory: String, quotaBytes: Int64) throws {
+        data = DataDirectory(directory, logDirectory: logDirectory)
+        (storePath, self.logDirectory) = try data.placesToRead()
+        self.quotaBytes = quotaBytes
+    }
+
     func run(_ progress: ProgressDisplay) throws -> Verdict {
-        try DataDirectoryRestore.checkFinished(in: directory, files)
-        guard try !EtcdImport.isNeeded(directory: directory) else {
-            throw CommandError.failure("\(directory) has etcd's files: check them with martlet --dry-run --data-dir")
+        switch try data.content() {
+        case .nothing: throw CommandError.failure("\(directory) is not a data directory of Martlet")
+        case .etcd: return try examineEtcd(progress)
+        case .martlet, .earlierMartlet: break
         }
-        guard try files.exists(storePath) else {
-            throw CommandError.failure("\(directory) is not a data directory of Martlet")
-        }
-        // Notes which lock files are new, to remove them later. A lock file owned by root would lock out the server's
-        // user.
-        let created = try [directory + "/lock", storePath + "-lock"].filter { try !files.exists($0) }
+        guard try files.exists(storePath) else { return damagedStore("\(storePath) is missing") }
+        // A new lock file is removed later. One that belongs to root would lock out the server's user.
+        let isLockNew = try !files.exists(data.layout.lock)
         let lock: any FileLock
-        do { lock = try files.lock(directory + "/lock") } catch {
+        do { lock = try data.lock() } catch {
             guard error.errno == EWOULDBLOCK else { throw error }
             throw CommandError.failure("a member runs on \(directory): examine it with --endpoints")
         }
         defer {
-            for path in created { try? files.remove(path) }
+            if isLockNew { try? files.remove(data.layout.lock) }
             lock.release()
         }
         do {
             progress.update("opening the store")
             // LMDB would initialise an empty file as a new store.
             guard try files.size(storePath) > 0 else { return damagedStore("\(storePath) is empty") }
-            let backend = try LMDBBackend.open(path: storePath)
+            var options = LMDBOptions()
+            options.isReadOnly = true
+            let backend = try LMDBBackend.open(path: storePath, options: options)
             defer { backend.close() }
             return try examine(try Store.open(backend: backend), progress)
         } catch let error as StoreError {
             guard case .corrupted(let revision, let detail, _, _) = error else { throw error }
             return damagedStore((revision.map { "revision \($0.main): " } ?? "") + detail)
         }
+    }
+
+    private func examineEtcd(_ progress: ProgressDisplay) throws -> Verdict {
+        progress.update("reading etcd's files")
+        guard let found = try EtcdImport.examine(data) else {
+            throw CommandError.failure("etcd runs on \(directory): examine it with --endpoints")
+        }
+        return Verdict(
+            subject: "\(subject): member \(found.member) of etcd, revision \(found.revision), \(found.records) records "
+                + "read. Martlet can convert it.",
+            notChecked: ["everything but the structure of the files (they are etcd's)"])
     }
 
     private func examine(_ store: Store, _ progress: ProgressDisplay) throws -> Verdict {
@@ -85,7 +104,7 @@ struct DirectoryVisit {
         report.alarms = state.alarms.filter { $0.kind != .diskFull }.map {
             AlarmReport(member: $0.member.description, kind: $0.kind == .corrupt ? "CORRUPT" : "NOSPACE")
         }
-        report.disk.freeBytes = Int(clamping: try min(files.freeBytes(directory), files.freeBytes(logDirectory)))
+        report.disk.freeBytes = Int(clamping: try min(files.freeBytes(storePath), files.freeBytes(logDirectory)))
         progress.update("timing the disk")
         do { try timeSyncs(&report.disk) } catch { verdict.notChecked.append("the disk's speed (\(error))") }
 

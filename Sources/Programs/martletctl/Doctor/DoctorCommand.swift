@@ -30,9 +30,9 @@ struct DoctorCommand: AsyncParsableCommand {
         if dataDir.isEmpty {
             verdict = try await ClusterVisit(global: global).run()
         } else {
-            let visit = DirectoryVisit(
-                directory: dataDir, logDirectory: walDir.isEmpty ? dataDir + "/wal" : walDir,
-                quotaBytes: quotaBackendBytes)
+            let visit = try failingCommand {
+                try DirectoryVisit(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
+            }
             verdict = try global.showingProgress { progress in try failingCommand { try visit.run(progress) } }
         }
         Output.write((global.writeOut == "json" ? verdict.json : Array(verdict.text.utf8)) + [0x0a])

@@ -1,5 +1,6 @@
 import Diagnosis
 import IOInterfaces
+import MemberCore
 import NIOCore
 import Synchronization
 import TransportSecurity
@@ -37,7 +38,9 @@ final class HostFiles: Sendable {
             files.append(("peer-auto-tls", directory + "/fixtures/peer/cert.pem"))
         }
         certificates = files.filter { !$0.1.isEmpty }
-        directories = [directory, configuration.walDirectory].filter { !$0.isEmpty }
+        directories = [
+            configuration.layout.snap, configuration.walDirectory.nonEmpty ?? configuration.layout.defaultLog,
+        ]
         self.maintenance = maintenance
     }
 

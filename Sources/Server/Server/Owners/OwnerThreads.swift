@@ -30,7 +30,7 @@ final class OwnerThreads: Sendable {
         log = LogAccess(log: logRunner, inboxes: inboxes, peers: peers)
         backendThread = BackendThread(
             store: core.store, writer: core.backendWriter, inboxes: inboxes, disks: status.disks,
-            metrics: metrics, dataDirectory: configuration.effectiveDataDirectory, logger: logger,
+            metrics: metrics, dataDirectory: configuration.layout.snap, logger: logger,
             failStop: failStop)
         nonisolated(unsafe) let backendThread = backendThread
         nonisolated(unsafe) let replicaThread = ReplicaThread(

@@ -1,3 +1,4 @@
+import DataTransfer
 import Leasing
 import Logging
 import MVCC
@@ -32,7 +33,7 @@ enum Bootstrap {
         } else {
             options = try founding(configuration, InitialCluster(alone: configuration))
         }
-        options.walDirectory = configuration.walDirectory
+        options.walDirectory = configuration.directory.log
         options.electionTicks = max(2, configuration.electionMilliseconds / configuration.heartbeatMilliseconds)
         options.preVote = configuration.preVote
         options.advancesFirstElection = configuration.initialElectionTickAdvance
@@ -82,7 +83,7 @@ enum Bootstrap {
         }
         let clusterID = ClusterIdentity.clusterID(members: members.map(\.id), sha1: Digest.sha1)
         return MemberOptions(
-            dataDirectory: configuration.effectiveDataDirectory, memberID: own.id,
+            dataDirectory: configuration.layout.member, memberID: own.id,
             founding: .new(clusterID: clusterID, members: members))
     }
 
@@ -109,7 +110,7 @@ enum Bootstrap {
         }
         try refuseServed(own)
         return MemberOptions(
-            dataDirectory: configuration.effectiveDataDirectory, memberID: own.id,
+            dataDirectory: configuration.layout.member, memberID: own.id,
             founding: .joining(clusterID: fetched.clusterID, members: members))
     }
 

@@ -16,14 +16,12 @@ enum EtcdTakeover {
     private static let clusterNote =
         "members of Martlet and of etcd cannot talk to each other: this member serves when a majority runs Martlet"
 
-    /// Converts the data directory if it has etcd's files. The caller holds its lock.
+    /// Converts the data directory if it has etcd's files, or the layout of an earlier version. The caller holds its lock.
     static func run(_ configuration: ServerConfiguration, logger: Logger) async throws {
         let directory = configuration.effectiveDataDirectory
-        if try DirectorySwitch.recover(directory: directory, logDirectory: configuration.walDirectory) != nil {
-            logger.info("completed an interrupted conversion of the data directory")
-        }
+        for step in try configuration.directory.settle() { logger.info("\(step)") }
         try refuseDefaultOfEtcd(configuration)
-        guard try EtcdImport.isNeeded(directory: directory) else { return }
+        guard try configuration.directory.content() == .etcd else { return }
         do {
             if try convert(configuration, logger) { return }
             logger.warning("waiting for etcd to release the data directory", metadata: ["data-dir": "\(directory)"])
@@ -35,7 +33,7 @@ enum EtcdTakeover {
     static func dryRun(_ configuration: ServerConfiguration) throws -> String {
         let directory = configuration.effectiveDataDirectory
         try refuseDefaultOfEtcd(configuration)
-        guard try EtcdImport.isNeeded(directory: directory) else {
+        guard try configuration.directory.content() == .etcd else {
             return "\(directory) holds no data of etcd. A start would convert nothing."
         }
         guard let opened = try open(configuration) else { throw StartError("etcd runs on \(directory): stop it first") }
@@ -53,7 +51,7 @@ enum EtcdTakeover {
             members \(store.members.members.count)
             log:     \(source.entries.count) more entries after index \(store.applied.index)
             disk:    \(bytes / 1_000_000) MB of records to copy, \
-            \(try SystemFileSystem().freeBytes(directory) / 1_000_000) MB free
+            \(try SystemFileSystem().freeBytes(configuration.layout.snap) / 1_000_000) MB free
             """
         if source.hasV2Keys { text += "\nwarning: " + v2Note }
         if store.members.members.count > 1 { text += "\nwarning: " + clusterNote }
@@ -97,7 +95,7 @@ enum EtcdTakeover {
     private static func open(_ configuration: ServerConfiguration) throws -> EtcdImport? {
         let hasher = PasswordHasher(cost: configuration.bcryptCost)
         return try EtcdImport(
-            directory: configuration.effectiveDataDirectory, logDirectory: configuration.walDirectory,
+            configuration.directory,
             options: EtcdDirectory.Options(learnersMax: configuration.learnersMax) {
                 hasher.hash(Bytes(Array($0.array.prefix(PasswordHasher.passwordBytesMax))))
             })
@@ -108,7 +106,7 @@ enum EtcdTakeover {
     private static func refuseDefaultOfEtcd(_ configuration: ServerConfiguration) throws {
         let (files, other) = (SystemFileSystem(), configuration.name + ".etcd")
         guard configuration.dataDirectory.isEmpty, try files.isDirectory(other),
-            try !files.exists(StoreDirectory.storePath(configuration))
+            try configuration.directory.content() == .nothing
         else { return }
         throw StartError("etcd's default data directory \(other) exists: name it or another one with --data-dir")
     }

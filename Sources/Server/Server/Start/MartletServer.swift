@@ -7,9 +7,9 @@
 // A member that was added to a cluster has no store at first. It restarts when it has received a snapshot.
 
 import Auth
-import DataTransfer
+package import DataTransfer
 import Glibc
-package import IOInterfaces
+import IOInterfaces
 package import Logging
 import MVCC
 import MemberCore
@@ -47,12 +47,12 @@ package final class MartletServer: Sendable {
     private let threads: OwnerThreads
     private let backups: BackupThread?
     /// The data directory's lock, unless the caller of `start` holds it.
-    private let lock: (any FileLock)?
+    private let lock: DirectoryLock?
 
     private init(
         configuration: ServerConfiguration, stateMachine: StateMachine, inboxes: Inboxes, raft: RaftStatus,
         peers: PeerNetwork, front: Front, peerAddresses: [SocketAddress], group: MultiThreadedEventLoopGroup,
-        threads: OwnerThreads, backups: BackupThread?, lock: (any FileLock)?, logger: Logger
+        threads: OwnerThreads, backups: BackupThread?, lock: DirectoryLock?, logger: Logger
     ) {
         self.configuration = configuration
         self.stateMachine = stateMachine
@@ -91,13 +91,14 @@ package final class MartletServer: Sendable {
     ///   - onLifeEnd: called, perhaps more than once, when the member is to be stopped; on any thread.
     /// - Throws: `StartError` or `ConfigurationError`, one line that names what is wrong.
     package static func launch(
-        _ configuration: ServerConfiguration, lock: (any FileLock)? = nil, logger: Logger, logQueue: LogQueue,
+        _ configuration: ServerConfiguration, lock: DirectoryLock? = nil, logger: Logger, logQueue: LogQueue,
         onServing: @escaping @Sendable () -> Void, onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
     ) async throws -> MartletServer {
-        let ownLock = lock == nil ? try StoreDirectory.lock(configuration) : nil
+        let held = try lock ?? StoreDirectory.lock(configuration)
+        let ownLock = lock == nil ? held : nil
         let group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, System.coreCount))
         do {
-            return try await launch(ownLock, configuration, logger, logQueue, group, onServing, onLifeEnd)
+            return try await launch(held, ownLock, configuration, logger, logQueue, group, onServing, onLifeEnd)
         } catch {
             try? await group.shutdownGracefully()
             ownLock?.release()
@@ -106,13 +107,14 @@ package final class MartletServer: Sendable {
     }
 
     private static func launch(
-        _ lock: (any FileLock)?, _ configuration: ServerConfiguration, _ logger: Logger, _ logQueue: LogQueue,
+        _ held: DirectoryLock, _ lock: DirectoryLock?, _ configuration: ServerConfiguration, _ logger: Logger,
+        _ logQueue: LogQueue,
         _ group: MultiThreadedEventLoopGroup, _ onServing: @escaping @Sendable () -> Void,
         _ onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
     ) async throws -> MartletServer {
         var random = PRNG(seed: WallClock.nanoseconds() ^ UInt64(getpid()) << 32)
         let flags = try CheckedFlags(configuration, logger: logger)
-        let (core, backend, options) = try await openParts(configuration, flags.peerTLS, group, logger, &random)
+        let (core, backend, options) = try await openParts(configuration, held, flags.peerTLS, group, logger, &random)
         let stateMachine = core.stateMachine
         stateMachine.auth.tokens.timeToLive.store(
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
@@ -173,14 +175,18 @@ package final class MartletServer: Sendable {
 
     /// Opens the data directory, after converting it if it is etcd's.
     private static func openParts(
-        _ configuration: ServerConfiguration, _ peerTLS: PeerTLS, _ group: MultiThreadedEventLoopGroup,
+        _ configuration: ServerConfiguration, _ lock: DirectoryLock, _ peerTLS: PeerTLS,
+        _ group: MultiThreadedEventLoopGroup,
         _ logger: Logger, _ random: inout PRNG
     ) async throws -> (MemberParts, any Backend, MemberOptions) {
         try await EtcdTakeover.run(configuration, logger: logger)
         let marker = DamageMarker(configuration)
         let wasDamaged = marker.isSet
-        if wasDamaged { logger.warning("verifying the whole store, because an earlier run found damage in it") }
-        let directory = try StoreDirectory.open(configuration, checksAllPages: wasDamaged)
+        if wasDamaged {
+            logger.warning("verifying the whole store, because an earlier run found damage in it")
+            configuration.directory.linkEarlierPaths()
+        }
+        let directory = try StoreDirectory.open(configuration, lock: lock, checksAllPages: wasDamaged)
         var options = try await Bootstrap.options(
             configuration, isEmpty: directory.isEmpty, tls: peerTLS, group: group, logger: logger)
         if wasDamaged { options.store.verifiedAtOpeningBytesMax = .max }
@@ -188,7 +194,7 @@ package final class MartletServer: Sendable {
         let core = try MemberParts.open(
             options, fileSystem: SystemFileSystem(), backend: directory.backend, random: &random)
         if wasDamaged { marker.clear() }
-        DirectorySwitch.keepEtcdOut(of: configuration.effectiveDataDirectory)
+        configuration.directory.linkEarlierPaths()
         report(core, configuration, logger)
         return (core, directory.backend, options)
     }

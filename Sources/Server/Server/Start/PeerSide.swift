@@ -201,7 +201,7 @@ final class PeerSide: PeerDelegate {
     }
 
     func beginSnapshot(_ message: Message, from member: MemberID) throws -> any SnapshotSink {
-        let path = StoreDirectory.storePath(configuration) + "/" + SnapshotInstall.incomingFileName
+        let path = configuration.layout.snap + "/" + SnapshotInstall.incomingFileName
         return ReceivedImage(offer: message, into: try IncomingSnapshot(path: path), side: self)
     }
 

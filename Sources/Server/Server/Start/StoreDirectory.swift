@@ -1,3 +1,5 @@
+import CPlatform
+import DataTransfer
 import Glibc
 import IOInterfaces
 import Logging
@@ -17,15 +19,10 @@ struct StoreDirectory {
     /// Warnings about the directory for the operator.
     let notes: [String]
 
-    /// The directory of the backend's files.
-    static func storePath(_ configuration: ServerConfiguration) -> String {
-        configuration.effectiveDataDirectory + "/store"
-    }
-
     /// Locks the data directory, and creates it where it is missing.
     ///
     /// - Throws: `StartError`, also when another process holds the lock.
-    static func lock(_ configuration: ServerConfiguration) throws(StartError) -> any FileLock {
+    static func lock(_ configuration: ServerConfiguration) throws(StartError) -> DirectoryLock {
         do throws(IOInterfaces.IOError) { return try attemptLock(configuration) } catch { throw StartError("\(error)") }
     }
 
@@ -33,7 +30,7 @@ struct StoreDirectory {
     /// old one is still shutting down. etcd does the same.
     static func waitForLock(
         _ configuration: ServerConfiguration, logger: Logger
-    ) async throws(StartError) -> any FileLock {
+    ) async throws(StartError) -> DirectoryLock {
         var polls: UInt64 = 0
         while true {
             do throws(IOInterfaces.IOError) { return try attemptLock(configuration) } catch {
@@ -51,39 +48,39 @@ struct StoreDirectory {
 
     private static func attemptLock(
         _ configuration: ServerConfiguration
-    ) throws(IOInterfaces.IOError) -> any FileLock {
-        let fileSystem = SystemFileSystem()
-        let directory = configuration.effectiveDataDirectory
-        try fileSystem.createDirectoryAndParents(directory)
-        return try fileSystem.lock(directory + "/lock")
+    ) throws(IOInterfaces.IOError) -> DirectoryLock {
+        try SystemFileSystem().createDirectoryAndParents(configuration.effectiveDataDirectory)
+        return try configuration.directory.lock()
     }
 
     /// Opens the backend in a directory that is locked.
     ///
     /// - Parameter checksAllPages: checks the pages of records now, instead of before their first use.
     /// - Throws: `StartError`.
-    static func open(_ configuration: ServerConfiguration, checksAllPages: Bool) throws(StartError) -> StoreDirectory {
+    static func open(
+        _ configuration: ServerConfiguration, lock: DirectoryLock, checksAllPages: Bool
+    ) throws(StartError) -> StoreDirectory {
         let fileSystem = SystemFileSystem()
-        let store = storePath(configuration)
-        try DataDirectoryRestore.checkFinished(in: configuration.effectiveDataDirectory, fileSystem)
+        let directory = configuration.directory
+        let store = directory.layout.snap
         do {
-            if let slash = configuration.walDirectory.lastIndex(of: "/") {
-                try fileSystem.createDirectoryAndParents(String(configuration.walDirectory[..<slash]))
-            }
-            try fileSystem.createDirectory(store)
+            try directory.refuseLogWithoutStore()
+            try fileSystem.createDirectoryAndParents(parentDirectory(of: directory.log))
+            try fileSystem.createDirectoryAndParents(store)
+            try lock.coverStore()
             try SnapshotInstall.removeLeftover(in: store, fileSystem)
             var options = LMDBOptions()
             options.isSyncOff = configuration.unsafeNoFsync
             options.defersPageCheck = !checksAllPages
             options.addsCatalog = true
-            let backend = try LMDBBackend.open(path: store + "/" + SnapshotInstall.storeFileName, options: options)
+            let backend = try LMDBBackend.open(path: directory.layout.store, options: options)
             try fileSystem.syncDirectory(store)
             let image = try backend.makeReader()
             try image.begin()
             defer { image.end() }
             return StoreDirectory(
                 backend: backend, isEmpty: try image.summary().appliedIndex == .zero,
-                notes: notes(on: configuration.effectiveDataDirectory))
+                notes: notes(on: configuration.effectiveDataDirectory) + networkNotes(on: directory))
         } catch let error as StoreError {
             throw StartError("\(store): \(error)")
         } catch { throw StartError("\(error)") }
@@ -100,6 +97,20 @@ struct StoreDirectory {
         ]
     }
 
+    /// Warns of a network file system: its locks, syncs and mapped files may not do what a local one does.
+    private static func networkNotes(on directory: DataDirectory) -> [String] {
+        let log =
+            (try? SystemFileSystem().exists(directory.log)) == true ? directory.log : parentDirectory(of: directory.log)
+        let found = [directory.layout.snap, log].compactMap { (path: String) -> String? in
+            martlet_network_file_system(path).map { "\(path) is on \(String(cString: $0))" }
+        }
+        guard !found.isEmpty else { return [] }
+        return [
+            found.joined(separator: " and ")
+                + ": a network file system is not supported, and may lose or damage data; use ext4, XFS or btrfs"
+        ]
+    }
+
     /// Replaces the store by a received snapshot, unless the store has reached a later entry meanwhile. The member must
     /// be stopped.
     ///
@@ -110,7 +121,14 @@ struct StoreDirectory {
         let fileSystem = SystemFileSystem()
         do throws(IOInterfaces.IOError) {
             // The next start removes a snapshot that was not installed.
-            if index > applied { try SnapshotInstall.publish(in: storePath(configuration), fileSystem) }
+            if index > applied { try SnapshotInstall.publish(in: configuration.layout.snap, fileSystem) }
         } catch { throw StartError("\(error)") }
     }
+}
+
+extension ServerConfiguration {
+    /// The member's directories.
+    var directory: DataDirectory { DataDirectory(effectiveDataDirectory, logDirectory: walDirectory) }
+    /// The paths in the data directory.
+    var layout: DataLayout { DataLayout(effectiveDataDirectory) }
 }

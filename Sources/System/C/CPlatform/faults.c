@@ -64,7 +64,9 @@ static void name_file(uintptr_t address) {
             const char *path = path_at(&line, address);
             line.count = 0;
             if (path == NULL) continue;
-            if (marker_path != NULL) (void)open(marker_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+            // LMDB's lock file holds no data. A write to it faults when its disk is full.
+            if (marker_path != NULL && strstr(path, "/db-lock") == NULL)
+                (void)open(marker_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
             static const char before[] = "martlet: fatal: the file ";
             static const char after[] =
                 " was cut off or cannot be read while it is in use: check the disk, then start again; if the file is "

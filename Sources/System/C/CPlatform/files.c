@@ -8,11 +8,15 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -155,6 +159,42 @@ int martlet_create_directory(const char *path) {
 int martlet_rename(const char *from, const char *to) { return rename(from, to) == 0 ? 0 : -errno; }
 int martlet_exchange(const char *first, const char *second) {
     return renameat2(AT_FDCWD, first, AT_FDCWD, second, RENAME_EXCHANGE) == 0 ? 0 : -errno;
+}
+
+int martlet_is_mount_point(const char *path) {
+    struct statx own;
+    if (statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, 0, &own) == 0 && own.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT)
+        return (own.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+    // Before Linux 5.8 only a mount of another file system shows.
+    char up[4096];
+    struct stat inside, outside;
+    snprintf(up, sizeof up, "%s/..", path);
+    return lstat(path, &inside) == 0 && stat(up, &outside) == 0 && inside.st_dev != outside.st_dev;
+}
+
+// Source of the numbers: statfs(2).
+const char *martlet_network_file_system(const char *path) {
+    struct statfs about;
+    if (statfs(path, &about) != 0) return NULL;
+    switch ((uint32_t)about.f_type) {
+        case 0x6969: return "NFS";
+        case 0x517b: case 0xff534d42: case 0xfe534d42: return "SMB";
+        case 0x00c36400: return "CephFS";
+        case 0x01021997: return "9P";
+        case 0x5346414f: case 0x6b414653: return "AFS";
+        // GlusterFS, sshfs, virtiofs and the like.
+        case 0x65735546: return "FUSE";
+        default: return NULL;
+    }
+}
+
+void martlet_overwrite_in_place(int fd) {
+    struct statfs about;
+    int flags;
+    if (fstatfs(fd, &about) != 0 || (uint32_t)about.f_type != BTRFS_SUPER_MAGIC) return;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0) return;
+    flags = (flags | FS_NOCOW_FL) & ~FS_COMPR_FL;
+    (void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
 }
 
 int martlet_remove(const char *path) { return unlink(path) == 0 ? 0 : -errno; }

@@ -59,6 +59,12 @@ int martlet_create_directory(const char *path);
 int martlet_rename(const char *from, const char *to);
 /// Swaps two names in one step: -EINVAL or -ENOSYS where the system cannot.
 int martlet_exchange(const char *first, const char *second);
+/// 1 if something is mounted at the path, else 0.
+int martlet_is_mount_point(const char *path);
+/// The name of the path's file system if it reaches its disks over a network, else NULL.
+const char *martlet_network_file_system(const char *path);
+/// Asks a file system that copies on write to overwrite this empty file in place. Others ignore it.
+void martlet_overwrite_in_place(int fd);
 int martlet_remove(const char *path);
 /// Calls `name` for each name in the directory, in no order.
 int martlet_list(const char *path, void (*name)(void *context, const char *name), void *context);

@@ -1,0 +1,26 @@
+/// The paths in a data directory. They are etcd's, because runbooks and supervisors work on `member` and its folders.
+package struct DataLayout: Sendable {
+    package let directory: String
+
+    package init(_ directory: String) { self.directory = directory }
+
+    /// Held while a process uses the directory.
+    package var lock: String { directory + "/lock" }
+    /// All state of the member, but for a log in `--wal-dir`.
+    package var member: String { directory + "/member" }
+    /// The folder of the store, and of an image that is being received.
+    package var snap: String { member + "/snap" }
+    package var store: String { snap + "/" + SnapshotInstall.storeFileName }
+    package var damageMarker: String { snap + "/damaged" }
+    /// The store while a restore writes it.
+    package var restorePart: String { snap + "/restore.part" }
+    /// The log's folder without `--wal-dir`.
+    package var defaultLog: String { member + "/wal" }
+
+    // Versions 0.1 and 0.2 keep their files at these paths. In this layout they lead into `member`.
+    package var earlierSnap: String { directory + "/store" }
+    package var earlierStore: String { earlierSnap + "/data.mdb" }
+    package var earlierDamageMarker: String { earlierSnap + "/damaged" }
+    package var earlierRestorePart: String { directory + "/restore.part" }
+    package var earlierLog: String { directory + "/wal" }
+}

@@ -1,0 +1,98 @@
+import IOInterfaces
+import MemberCore
+import Primitives
+
+/// Keeps `store/data.mdb`, `store/damaged` and `wal` working, as links into `member`. They hold no data, so whatever
+/// replaces or removes `member` does the same to them. `member` itself contains no link, and any tool can copy it.
+extension DataDirectory {
+    private static let linkToLog = "member/wal"
+    private static let explanation: Bytes = "The member's data are in ../member. This folder holds only links.\n"
+
+    /// Tells a folder of links, even after a copy has followed them, from the folder of an earlier version.
+    private var explanationPath: String { layout.earlierSnap + "/README" }
+
+    var hasLinkToLog: Bool { files.linkTarget(layout.earlierLog) == Self.linkToLog }
+
+    /// Creates the links that are missing. On a full disk the next start tries again.
+    package func linkEarlierPaths() {
+        try? steps.createDirectory(layout.earlierSnap)
+        try? steps.create(explanationPath, Self.explanation)
+        // From a folder that is itself a link, `..` leads elsewhere.
+        let isLink = files.linkTarget(layout.earlierSnap) != nil
+        let snap = isLink ? files.resolved(layout.directory) + "/member/snap" : "../member/snap"
+        try? steps.link(layout.earlierStore, to: "\(snap)/\(SnapshotInstall.storeFileName)")
+        if (try? files.exists(layout.damageMarker)) == true {
+            try? steps.link(layout.earlierDamageMarker, to: snap + "/damaged")
+        } else {
+            try? steps.remove(layout.earlierDamageMarker)
+        }
+        if !hasSeparateLog { try? steps.link(layout.earlierLog, to: Self.linkToLog) }
+    }
+
+    /// Removes the links from a directory that belongs to etcd. Earlier versions then accept it as etcd's.
+    func unlinkEarlierPaths() throws {
+        for path in [layout.earlierStore, layout.earlierDamageMarker] where try files.kind(of: path) == .link {
+            try steps.remove(path)
+        }
+        if try files.isDirectory(layout.earlierSnap) { try steps.remove(explanationPath) }
+        try steps.removeIfEmpty(layout.earlierSnap)
+        // etcd's flags may name the link.
+        if hasLinkToLog, logFlag.isEmpty { try steps.remove(layout.earlierLog) }
+    }
+
+    /// Returns whether the store is where versions 0.1 and 0.2 keep it, and `member` has none.
+    func holdsEarlierLayout() throws -> Bool {
+        guard try files.isReachable(layout.earlierStore), try !files.isReachable(layout.store) else { return false }
+        if try files.kind(of: layout.member) == .file { return true }
+        // With `--wal-dir DATA/member/wal`, these versions have their log in `member`.
+        if try holdsLog(layout.defaultLog), logFlag.isEmpty || hasSeparateLog || !holdsLogOfMartlet { return false }
+        return try !files.exists(explanationPath)
+    }
+
+    /// Returns whether an earlier path holds data that `member` does not lead to.
+    func hasUnusedData() throws -> Bool { try unusedStore() != nil || hasUnusedLog() }
+
+    /// Throws if an earlier path holds other data than `member`, because only the operator knows which are wanted.
+    /// Removes exact copies, which a tool has made by following the links.
+    func clearEarlierPaths() throws {
+        if let path = try unusedStore() {
+            guard try files.haveEqualContents(path, layout.store) else {
+                throw try conflict(path, with: layout.snap, isUsed: files.isReachable(layout.store))
+            }
+            try steps.remove(path)
+        }
+        guard try hasUnusedLog() else { return }
+        let names = try files.list(layout.earlierLog).filter(LayoutMove.isFileOfLog)
+        for name in names where try !files.haveEqualContents("\(layout.earlierLog)/\(name)", "\(log)/\(name)") {
+            throw try conflict(layout.earlierLog, with: log, isUsed: holdsLog(log))
+        }
+        for name in names { try steps.remove("\(layout.earlierLog)/\(name)") }
+        try steps.removeIfEmpty(layout.earlierLog)
+    }
+
+    private func unusedStore() throws -> String? {
+        try [layout.earlierStore, "\(layout.earlierSnap)/\(SnapshotInstall.storeFileName)"].first {
+            try files.isReachable($0) && files.resolved($0) != files.resolved(layout.store)
+        }
+    }
+
+    private func hasUnusedLog() throws -> Bool {
+        guard logFlag.isEmpty, try holdsLog(layout.earlierLog) else { return false }
+        return files.resolved(layout.earlierLog) != files.resolved(log)
+    }
+
+    private func conflict(_ path: String, with place: String, isUsed: Bool) -> TransferError {
+        if isUsed {
+            return TransferError(
+                "\(layout.directory) holds different data in \(path) and in \(place): move away those that you do "
+                    + "not want")
+        }
+        let folder = path == layout.earlierLog ? path : layout.earlierSnap
+        let remedy =
+            path == layout.earlierStore
+            ? "move it to \(layout.store)" : "move, link or mount \(folder) there"
+        return TransferError(
+            "\(path) holds data, but a member keeps these in \(place): to use them, \(remedy). To start without "
+                + "them, empty \(folder)")
+    }
+}

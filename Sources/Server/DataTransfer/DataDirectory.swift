@@ -1,0 +1,115 @@
+import EtcdFormats
+import Glibc
+package import IOInterfaces
+package import MemberCore
+import Primitives
+import WriteAheadLog
+
+/// A member's directories on this machine: whose files they hold, who uses them, and what must happen before they open.
+///
+/// `member`, `member/snap` and `member/wal` may each be a link or a mount point. Nothing renames or removes them.
+package struct DataDirectory {
+    package enum Content: Sendable {
+        case nothing, martlet, etcd
+        /// The layout of versions 0.1 and 0.2.
+        case earlierMartlet
+    }
+
+    /// The bytes at offset 16 of an LMDB file.
+    private static let storeMagic: [UInt8] = [0xde, 0xc0, 0xef, 0xbe]
+
+    package let layout: DataLayout
+    /// `--wal-dir`; empty if it is not given.
+    let logFlag: String
+    let files = SystemFileSystem()
+    var steps = DurableSteps()
+
+    package init(_ path: String, logDirectory: String) {
+        layout = DataLayout(path)
+        logFlag = logDirectory
+    }
+
+    /// The log's directory.
+    package var log: String { hasSeparateLog ? logFlag : layout.defaultLog }
+
+    /// False also if `--wal-dir` spells out the default, or leads there.
+    var hasSeparateLog: Bool {
+        guard !logFlag.isEmpty else { return false }
+        if files.resolved(logFlag) == files.resolved(layout.defaultLog) { return false }
+        return !(hasLinkToLog && files.resolved(logFlag) == files.resolved(layout.earlierLog))
+    }
+
+    /// Looks at the files, and changes nothing. A part of a member's files counts as that member's.
+    package func content() throws -> Content {
+        if try holdsEarlierLayout() { return .earlierMartlet }
+        if try files.isReachable(layout.store) {
+            let store = try files.open(layout.store, .readOnly)
+            if try Self.isStore(store) { return .martlet }
+            if try EtcdStore.isStore(store) { return .etcd }
+        }
+        if try holdsLog(log) { return holdsLogOfMartlet ? .martlet : .etcd }
+        return try files.isReachable(layout.store) ? .martlet : .nothing
+    }
+
+    /// Keeps other processes out of the directory. It must exist.
+    ///
+    /// - Throws: EWOULDBLOCK while another process uses it.
+    package func lock() throws(IOError) -> DirectoryLock { try DirectoryLock(layout) }
+
+    /// Completes interrupted work, and brings a directory of an earlier version into this layout. The caller holds the
+    /// lock. Returns what was done, for the log.
+    @discardableResult
+    package func settle() throws -> [String] {
+        var done: [String] = []
+        try refuseBrokenLinks()
+        try DataDirectoryRestore.checkFinished(in: layout.directory, files)
+        if try EarlierSwitch.recover(self) || DirectorySwitch.recover(self) {
+            done.append("completed an interrupted conversion of the data directory")
+        }
+        if try LayoutMove(self).runIfDue() { done.append("moved the member's files into \(layout.member)") }
+        try clearEarlierPaths()
+        return done
+    }
+
+    /// For a tool that changes nothing: the store and the log of Martlet, in this layout or in the earlier one.
+    ///
+    /// - Throws: if interrupted work has left the files in between.
+    package func placesToRead() throws -> (store: String, log: String) {
+        try DataDirectoryRestore.checkFinished(in: layout.directory, files)
+        if try files.isReachable(LayoutMove.marker(in: layout.member)) || DirectorySwitch.isHalfDone(self) {
+            throw TransferError("a conversion of \(layout.directory) was interrupted: start the member to complete it")
+        }
+        guard try holdsEarlierLayout() else { return (layout.store, log) }
+        return (layout.earlierStore, logFlag.isEmpty ? layout.earlierLog : logFlag)
+    }
+
+    /// Throws if Martlet's log has lost its store. Opening would create an empty store in the place of the right one.
+    package func refuseLogWithoutStore() throws {
+        guard try !files.isReachable(layout.store), try holdsLog(log) else { return }
+        throw TransferError(
+            "\(log) holds a member's log, but its store \(layout.store) is missing: put the store back. To start "
+                + "without this member's data, empty \(log) too")
+    }
+
+    static func isStore(_ file: any File) throws -> Bool {
+        try file.read(count: storeMagic.count, at: 16).array == storeMagic
+    }
+
+    func holdsLog(_ path: String) throws -> Bool { try files.names(in: path).contains { $0.hasSuffix(".wal") } }
+
+    var holdsLogOfMartlet: Bool {
+        do throws(WALError) { return try WriteAheadLog.origin(in: log, files) != nil } catch {
+            return error.code != .wrongMagic && error.code != .failed
+        }
+    }
+
+    /// A link that leads nowhere stands for a disk that is not mounted. The member must not start without it.
+    private func refuseBrokenLinks() throws {
+        var paths = [layout.member, layout.snap, layout.store, log, layout.earlierSnap]
+        if logFlag.isEmpty, !hasLinkToLog { paths.append(layout.earlierLog) }
+        for path in paths {
+            guard let target = files.linkTarget(path), try !files.isReachable(path) else { continue }
+            throw TransferError("\(path) is a link to \(target), which does not exist")
+        }
+    }
+}

@@ -1,0 +1,47 @@
+import CPlatform
+import Glibc
+package import IOInterfaces
+import MemberCore
+import Synchronization
+
+/// Locks a data directory, and the folder of its store: another data directory may lead to the same folder.
+package final class DirectoryLock: FileLock {
+    private let layout: DataLayout
+    private let file: any FileLock
+    private let folder = Mutex<FolderLock?>(nil)
+
+    init(_ layout: DataLayout) throws(IOError) {
+        self.layout = layout
+        file = try SystemFileSystem().lock(layout.lock)
+        try coverStore()
+    }
+
+    /// Locks the store's folder, if it exists and is not locked yet.
+    package func coverStore() throws(IOError) {
+        guard folder.withLock({ $0 == nil }), try SystemFileSystem().isDirectory(layout.snap) else { return }
+        let lock = try FolderLock(layout.snap)
+        folder.withLock { $0 = lock }
+    }
+
+    package func release() {
+        folder.withLock { $0 = nil }
+        file.release()
+    }
+}
+
+/// The lock on a folder itself. It leaves no file, and ends with the object.
+final class FolderLock: Sendable {
+    private let descriptor: Int32
+
+    /// - Parameter isShared: for a reader; other readers may hold the lock too.
+    init(_ path: String, isShared: Bool = false) throws(IOError) {
+        descriptor = martlet_open(path, Int32(MARTLET_OPEN_DIRECTORY))
+        guard descriptor >= 0 else { throw IOError(.lock, path, errno: -descriptor) }
+        // Other errors mean that the file system cannot lock a folder.
+        guard flock(descriptor, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
+            throw IOError(.lock, path, errno: EWOULDBLOCK, detail: "another process uses this data directory")
+        }
+    }
+
+    deinit { if descriptor >= 0 { close(descriptor) } }
+}

@@ -1,0 +1,52 @@
+import Glibc
+import IOInterfaces
+import MVCC
+import MemberCore
+import Primitives
+import Snapshots
+
+/// The store of a stopped member, or a copy of it, opened for reading. No member starts on it meanwhile.
+struct StoreFile {
+    private static let earlierEnd = "store/data.mdb"
+
+    private let backend: LMDBBackend
+    private let lock: AnyObject?
+
+    /// - Throws: also while a member runs on the file.
+    init(path: String) throws {
+        let files = SystemFileSystem()
+        let ends = [path, files.resolved(path)]
+        if let own = ends.first(where: { $0.hasSuffix("/" + SnapshotInstall.storeFileName) }) {
+            lock = try FolderLock(parentDirectory(of: own), isShared: true)
+        } else if let own = ends.first(where: { $0.hasSuffix("/" + Self.earlierEnd) }),
+            case let layout = DataLayout(parentDirectory(of: parentDirectory(of: own))), try files.exists(layout.lock)
+        {
+            // A directory that cannot be written has no member running on it.
+            do { lock = try files.lock(layout.lock) } catch {
+                guard error.errno == EROFS else { throw error }
+                lock = nil
+            }
+        } else {
+            lock = nil
+        }
+        var options = LMDBOptions()
+        options.isReadOnly = true
+        backend = try LMDBBackend.open(path: path, options: options)
+    }
+
+    /// Finds a member's store under the path of the other layout. Returns any other path unchanged.
+    static func locate(_ path: String) -> String {
+        let (files, end) = (SystemFileSystem(), "member/snap/" + SnapshotInstall.storeFileName)
+        guard (try? files.isReachable(path)) == false else { return path }
+        for (given, other) in [(earlierEnd, end), (end, earlierEnd)] where path.hasSuffix(given) {
+            let candidate = String(path.dropLast(given.count)) + other
+            if (try? files.isReachable(candidate)) == true { return candidate }
+        }
+        return path
+    }
+
+    /// Reads the store as a snapshot in Martlet's format.
+    func makeWriter() throws -> SnapshotWriter {
+        try SnapshotWriter(reader: try backend.makeReader(), clusterID: 0, memberID: .none)
+    }
+}

@@ -1,0 +1,76 @@
+import CPlatform
+import Glibc
+import IOInterfaces
+import Primitives
+
+extension SystemFileSystem {
+    enum Kind { case file, directory, link }
+
+    /// What has this name, without following a link; nil if nothing has.
+    func kind(of path: String) throws(IOError) -> Kind? {
+        var about = stat()
+        guard lstat(path, &about) == 0 else {
+            if errno == ENOENT || errno == ENOTDIR { return nil }
+            throw IOError(.exists, path, errno: errno)
+        }
+        switch about.st_mode & S_IFMT {
+        case S_IFDIR: return .directory
+        case S_IFLNK: return .link
+        default: return .file
+        }
+    }
+
+    /// Returns whether the path leads to something. Unlike `exists`, it accepts a file in the place of a parent.
+    func isReachable(_ path: String) throws(IOError) -> Bool {
+        do throws(IOError) { return try exists(path) } catch {
+            if error.errno == ENOTDIR { return false }
+            throw error
+        }
+    }
+
+    /// The text of a symbolic link; nil for anything else.
+    func linkTarget(_ path: String) -> String? {
+        var text = [CChar](repeating: 0, count: Int(PATH_MAX))
+        let count = readlink(path, &text, text.count)
+        return count > 0 ? String(decoding: text[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self) : nil
+    }
+
+    /// The absolute path without links. Its end need not exist.
+    func resolved(_ path: String) -> String {
+        if let result = realpath(path, nil) {
+            defer { free(result) }
+            return String(cString: result)
+        }
+        if path.count > 1, path.hasSuffix("/") { return resolved(String(path.dropLast())) }
+        let parent = parentDirectory(of: path)
+        guard parent != path, let name = path.split(separator: "/").last else { return path }
+        return resolved(parent) + "/" + name
+    }
+
+    func isMountPoint(_ path: String) -> Bool { martlet_is_mount_point(path) == 1 }
+
+    /// The names in a directory; none if it is missing.
+    func names(in path: String) throws(IOError) -> [String] { try isDirectory(path) ? try list(path) : [] }
+
+    func haveEqualContents(_ path: String, _ otherPath: String) throws(IOError) -> Bool {
+        guard try isReachable(otherPath), try size(path) == size(otherPath) else { return false }
+        let (file, other, pieceBytes) = (try open(path, .readOnly), try open(otherPath, .readOnly), 1 << 20)
+        for offset in stride(from: 0, to: try file.size(), by: pieceBytes)
+        where try file.read(count: pieceBytes, at: offset) != other.read(count: pieceBytes, at: offset) {
+            return false
+        }
+        return true
+    }
+
+    /// If this process runs as root, gives `path` and the files in it to the owner of `model`, so that the server's
+    /// user can open them.
+    func giveToOwner(of model: String, _ path: String) throws {
+        var about = stat()
+        guard geteuid() == 0, stat(model, &about) == 0, about.st_uid != 0 else { return }
+        guard lchown(path, about.st_uid, about.st_gid) == 0 || errno == EPERM else {
+            throw TransferError("chown \(path): \(errorText(errno))")
+        }
+        guard try kind(of: path) == .directory else { return }
+        for name in try list(path) { try giveToOwner(of: model, "\(path)/\(name)") }
+    }
+}
