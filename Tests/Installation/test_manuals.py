@@ -58,3 +58,8 @@ class Manuals(Case):
         stored = self.run_here("martletctl --endpoints https://10.0.0.5:2379 --cacert ca.crt --cert client.crt "
                                "--key client.key get --keys-only --prefix /registry/statefulsets/")
         self.assertEqual(stored, "/registry/statefulsets/martlet/martlet")
+        [samples] = blocks("manifests/README.md", "Objects of an API server")
+        (self.folder / "samples").symlink_to(ROOT / "manifests/samples")
+        applied = self.run_here(kubectl + "exec 2>&1\n" + samples)
+        self.assertIn("widget.example.com/bolt created", applied)
+        self.assertNotIn("PodSecurity", applied)

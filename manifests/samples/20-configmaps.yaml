@@ -30,7 +30,7 @@ data:
     database.pool.max=20
     queue.url=amqp://queue.data.svc:5672
     retry.backoff=250ms
-  on: "yes"
+  "on": "yes"
   port: "0644"
 ---
 apiVersion: v1

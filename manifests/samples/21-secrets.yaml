@@ -23,7 +23,8 @@ kind: Secret
 metadata:
   name: shop-tls
   namespace: shop
-type: kubernetes.io/tls
+# With a real certificate and key, the type is kubernetes.io/tls.
+type: Opaque
 data:
   tls.crt: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCmRlbW8KLS0tLS1FTkQgQ0VSVElGSUNBVEUtLS0tLQo=
   tls.key: LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0tCmRlbW8KLS0tLS1FTkQgUFJJVkFURSBLRVktLS0tLQo=

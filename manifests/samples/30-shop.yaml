@@ -44,6 +44,7 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           runAsNonRoot: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
         volumeMounts:
@@ -129,6 +130,7 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           runAsNonRoot: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
       serviceAccountName: orders
@@ -180,6 +182,7 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           runAsNonRoot: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
       terminationGracePeriodSeconds: 30
@@ -230,6 +233,7 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           runAsNonRoot: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
       terminationGracePeriodSeconds: 30
@@ -280,6 +284,7 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           runAsNonRoot: true
+          seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
       terminationGracePeriodSeconds: 30

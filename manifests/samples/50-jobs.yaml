@@ -14,6 +14,12 @@ spec:
       - name: run
         image: registry.example.com/shop/orders:1.19.0
         command: [orders, migrate, --to=latest]
+        securityContext:
+          allowPrivilegeEscalation: false
+          runAsNonRoot: true
+          seccompProfile: {type: RuntimeDefault}
+          capabilities:
+            drop: [ALL]
 ---
 apiVersion: batch/v1
 kind: Job
@@ -31,6 +37,12 @@ spec:
       - name: run
         image: registry.example.com/shop/search:0.9.3
         command: [search, reindex]
+        securityContext:
+          allowPrivilegeEscalation: false
+          runAsNonRoot: true
+          seccompProfile: {type: RuntimeDefault}
+          capabilities:
+            drop: [ALL]
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -71,6 +83,12 @@ spec:
           - name: run
             image: registry.example.com/shop/mailer:3.0.0-rc.1
             command: [mailer, digest]
+            securityContext:
+              allowPrivilegeEscalation: false
+              runAsNonRoot: true
+              seccompProfile: {type: RuntimeDefault}
+              capabilities:
+                drop: [ALL]
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -91,3 +109,9 @@ spec:
           - name: run
             image: registry.example.com/shop/orders:1.19.0
             command: [orders, expire-carts, --older-than=48h]
+            securityContext:
+              allowPrivilegeEscalation: false
+              runAsNonRoot: true
+              seccompProfile: {type: RuntimeDefault}
+              capabilities:
+                drop: [ALL]

@@ -137,6 +137,10 @@ webhooks:
   admissionReviewVersions: [v1]
   sideEffects: None
   failurePolicy: Fail
+  # The samples do not include the webhook's service, so only widgets that ask for it are sent there.
+  objectSelector:
+    matchLabels:
+      example.com/validate: "true"
   clientConfig:
     service:
       name: widget-webhook
