@@ -129,5 +129,7 @@ package enum KubernetesKinds {
     }
 
     /// The kind with this path below the store's prefix, or nil.
-    package static func kind(path: String) -> Entry? { all.first { $0.resource.path == path } }
+    package static func kind(path: String) -> Entry? { byPath[path] }
+
+    private static let byPath = Dictionary(all.map { ($0.resource.path, $0) }) { first, _ in first }
 }

@@ -14,14 +14,18 @@ public struct LabelSelector: Sendable, Hashable {
 
     let requirements: [Requirement]
 
+    /// True if the selector chooses everything.
+    package var isEmpty: Bool { requirements.isEmpty }
+
     /// True if the labels meet every requirement.
     public func matches(_ labels: [String: String]) -> Bool {
         requirements.allSatisfy { requirement in
             switch requirement {
-            case .exists(let key): labels[key] != nil
-            case .absent(let key): labels[key] == nil
-            case .among(let key, let values): labels[key].map { values.contains($0) } ?? false
-            case .notAmong(let key, let values): labels[key].map { !values.contains($0) } ?? true
+            case .exists(let key): labels[exactly: key] != nil
+            case .absent(let key): labels[exactly: key] == nil
+            case .among(let key, let values): labels[exactly: key].map { $0.isASCII && values.contains($0) } ?? false
+            case .notAmong(let key, let values):
+                labels[exactly: key].map { !$0.isASCII || !values.contains($0) } ?? true
             }
         }
     }

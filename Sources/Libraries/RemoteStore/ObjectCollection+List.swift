@@ -37,7 +37,8 @@ extension ObjectCollection {
         let page: StorageClient.Page
         do throws(ObjectStoreError) {
             page = try await store.storage.page(
-                prefix, from: start, limit: limit ?? 0, revision: revision, isSerializable: version == .any)
+                prefix, from: start.map { Array($0.utf8) }, limit: limit ?? 0, revision: revision,
+                isSerializable: version == .any)
         } catch {
             throw expired(error, prefix: prefix, start: start)
         }
@@ -54,11 +55,15 @@ extension ObjectCollection {
         let remaining = Int(page.count) - page.records.count
         var token: String?
         if remaining > 0, let last = page.records.last {
-            token = ContinueToken(revision: revision, start: last.key.dropFirst(prefix.count) + "\0").text
+            token = ContinueToken(revision: revision, start: Self.rest(of: last.key, after: prefix) + "\0").text
         }
         return ObjectList(
             items: items, resourceVersion: ResourceVersion(rawValue: revision), continueToken: token,
             remainingItemCount: token == nil ? nil : remaining)
+    }
+
+    private static func rest(of key: String, after prefix: String) -> String {
+        String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)
     }
 
     /// Adds the token that continues at the newest version to an `expired` error.
@@ -66,7 +71,7 @@ extension ObjectCollection {
         guard error.code == .expired, let start else { return error }
         var error = error
         error.inconsistentContinueToken =
-            ContinueToken(revision: nil, start: String(start.dropFirst(prefix.count))).text
+            ContinueToken(revision: nil, start: Self.rest(of: start, after: prefix)).text
         return error
     }
 }

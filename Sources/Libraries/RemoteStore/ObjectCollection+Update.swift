@@ -67,7 +67,8 @@ extension ObjectCollection {
             }
             var object = try await change(stored)
             let identity = codec.identity(of: object)
-            guard try store.layout.key(resource, namespace: identity.namespace, name: identity.name) == key else {
+            let newKey = try store.layout.key(resource, namespace: identity.namespace, name: identity.name)
+            guard newKey.hasSameBytes(as: key) else {
                 throw ObjectStoreError(.invalid, "an update may not change name or namespace", key: key)
             }
             if let stored {

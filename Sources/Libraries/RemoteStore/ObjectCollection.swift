@@ -170,7 +170,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
     ) throws(ObjectStoreError) {
         let identity = codec.identity(of: object)
         var reason: String?
-        if let uid = preconditions.uid, uid != identity.uid {
+        if let uid = preconditions.uid, !haveSameBytes([uid], [identity.uid]) {
             reason = "uid in precondition: \(uid), uid of the object: \(identity.uid ?? "none")"
         } else if let version = preconditions.resourceVersion, version != identity.resourceVersion {
             reason = "resource version in precondition: \(version), resource version of the object: "

@@ -89,16 +89,21 @@ struct KeyLayout: Sendable, Hashable {
     /// The namespace and name in a key of the resource; nil for keys of another form.
     func split(_ key: String, _ resource: Resource) -> (namespace: String?, name: String)? {
         let start = root + resource.path + "/"
-        guard key.hasPrefix(start) else { return nil }
-        let parts = key.dropFirst(start.count).split(separator: "/", omittingEmptySubsequences: false)
+        guard key.utf8.starts(with: start.utf8) else { return nil }
+        // As a character, a slash would merge with an accent after it.
+        let parts = key.utf8.dropFirst(start.utf8.count)
+            .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
         guard parts.count == (resource.isNamespaced ? 2 : 1), let name = parts.last else { return nil }
-        return (resource.isNamespaced ? String(parts[0]) : nil, String(name))
+        return (resource.isNamespaced ? parts[0] : nil, name)
     }
 
     /// Rejects names that would change the structure of the key. Source: Kubernetes' rule for path segments.
     private static func check(_ part: String, _ what: String) throws(ObjectStoreError) {
         if part.isEmpty { throw .invalid("the \(what) is empty") }
         if part == "." || part == ".." { throw .invalid("the \(what) may not be \"\(part)\"") }
-        if part.contains("/") || part.contains("%") { throw .invalid("the \(what) \"\(part)\" contains / or %") }
+        if part.utf8.contains(where: { "/%".utf8.contains($0) }) {
+            throw .invalid("the \(what) \"\(part)\" contains / or %")
+        }
     }
 }

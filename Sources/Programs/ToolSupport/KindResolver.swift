@@ -11,6 +11,8 @@ package struct KindResolver: Sendable {
     }
 
     private var custom: [Custom] = []
+    /// The first definition of each kind, by `GROUP/KIND`.
+    private var byKind: [String: Resource] = [:]
     private let override: Resource?
 
     /// `override` is the value of `--resource`, for unknown kinds.
@@ -32,11 +34,10 @@ package struct KindResolver: Sendable {
                 let kind = names["kind"]?.string, let plural = names["plural"]?.string
             else { continue }
             let words = [plural, names["singular"]?.string, kind.lowercased(), "\(plural).\(group)"].compactMap { $0 }
-            custom.append(
-                Custom(
-                    kind: kind, names: Set(words + (names["shortNames"]?.array ?? []).compactMap(\.string)),
-                    resource: Resource(
-                        group: group, name: plural, isNamespaced: spec["scope"]?.string != "Cluster")))
+            let resource = Resource(group: group, name: plural, isNamespaced: spec["scope"]?.string != "Cluster")
+            let shortNames = (names["shortNames"]?.array ?? []).compactMap(\.string)
+            custom.append(Custom(kind: kind, names: Set(words + shortNames), resource: resource))
+            byKind["\(group)/\(kind)"] = byKind["\(group)/\(kind)"] ?? resource
         }
     }
 
@@ -54,16 +55,14 @@ package struct KindResolver: Sendable {
     package func knows(_ object: Unstructured) -> Bool {
         let group = Self.group(of: object)
         return KubernetesKinds.kind(group: group, kind: object.kind) != nil
-            || custom.contains { $0.kind == object.kind && $0.resource.group == group }
+            || byKind["\(group)/\(object.kind)"] != nil
     }
 
     /// The resource of an object.
     package func resource(of object: Unstructured) -> Resource {
         let group = Self.group(of: object)
         if KubernetesKinds.kind(group: group, kind: object.kind) == nil {
-            if let known = custom.first(where: { $0.kind == object.kind && $0.resource.group == group }) {
-                return known.resource
-            }
+            if let known = byKind["\(group)/\(object.kind)"] { return known }
             if let override { return override }
         }
         return Resource(apiVersion: object.apiVersion, kind: object.kind)

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Glibc
 package import RemoteStore
 import YAML
 
@@ -21,6 +22,7 @@ package struct ManifestObject: Sendable {
 package enum Manifests {
     /// The extensions of manifest files in folders.
     private static let extensions: Set<String> = ["yaml", "yml", "json"]
+    private static let fileBytesMax = 64 << 20
 
     /// Reads and checks all objects. Throws one error with a line for each problem in any file.
     package static func read(
@@ -41,35 +43,71 @@ package enum Manifests {
         return objects
     }
 
-    /// The objects of one file, and a line for each problem.
+    /// The objects of one file, and a line for each problem. Warns of keys that are given twice.
     package static func parse(_ bytes: [UInt8], file: String) -> (objects: [ManifestObject], problems: [String]) {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            return ([], ["\(file):1: the file is not UTF-8"])
+        guard bytes.count <= fileBytesMax else { return ([], ["\(file): is longer than \(fileBytesMax >> 20) MiB"]) }
+        func line(_ failure: YAMLDocument.Failure) -> String {
+            "\(file):\(failure.position.line): \(failure.field.isEmpty ? "" : failure.field + ": ")\(failure.message)"
         }
+        var text: String
+        do { text = try YAMLNode.text(decoding: bytes) } catch {
+            return ([], ["\(file):\(error.position.line): \(error.message)"])
+        }
+        // kubectl ends the last line, so a block of text there keeps its line feed.
+        if text.utf8.last != 0x0a { text += "\n" }
         let documents: [YAMLDocument]
-        do throws(YAMLDocument.Failure) { documents = try YAMLDocument.documents(in: text) } catch {
-            let field = error.field.isEmpty ? "" : error.field + ": "
-            return ([], ["\(file):\(error.position.line): \(field)\(error.message)"])
-        }
+        do { documents = try YAMLDocument.documents(in: text) } catch { return ([], [line(error)]) }
         var objects: [ManifestObject] = []
         var problems: [String] = []
         for document in documents {
-            guard let fields = document.value.object else {
+            for key in document.repeatedKeys { Output.error("Warning: " + line(key)) }
+            guard let fields = withWholeNumbers(document.value).object else {
                 problems.append("\(file):\(document.position(of: "").line): a document must be an object")
                 continue
             }
-            var found = [ManifestObject(file: file, document: document, path: "", object: .init(fields: fields))]
-            if fields["kind"]?.string?.hasSuffix("List") == true, let items = fields["items"]?.array {
-                found = items.enumerated().map { index, item in
-                    ManifestObject(
-                        file: file, document: document, path: "items[\(index)]",
-                        object: .init(fields: item.object ?? [:]))
-                }
+            for (path, object) in items(of: Unstructured(fields: fields)) {
+                let found = ManifestObject(file: file, document: document, path: path, object: withoutBlanks(object))
+                problems += ObjectRules.problems(of: found)
+                objects.append(found)
             }
-            for object in found { problems += ObjectRules.problems(of: object) }
-            objects += found
         }
         return (objects, problems)
+    }
+
+    /// The object itself, or the items of a list. The items of a `ConfigMapList` need not name their kind.
+    private static func items(of object: Unstructured) -> [(path: String, object: Unstructured)] {
+        guard object.kind.hasSuffix("List"), let items = object["items"]?.array else { return [("", object)] }
+        return items.enumerated().map { index, value in
+            var item = Unstructured(fields: value.object ?? [:])
+            if item.kind.isEmpty, item.apiVersion.isEmpty {
+                item.apiVersion = object.apiVersion
+                item.kind = String(object.kind.dropLast("List".count))
+            }
+            return ("items[\(index)]", item)
+        }
+    }
+
+    /// Templates leave fields empty, which to Kubernetes is the same as missing.
+    private static func withoutBlanks(_ object: Unstructured) -> Unstructured {
+        guard var metadata = object["metadata"]?.object else { return object }
+        for field in ["namespace", "uid", "resourceVersion"] {
+            if let value = metadata[field], value == .null || value == .string("") {
+                metadata.removeValue(forKey: field)
+            }
+        }
+        var object = object
+        object["metadata"] = .object(metadata)
+        return object
+    }
+
+    /// kubectl sends `1.0` and `1e3` as whole numbers.
+    private static func withWholeNumbers(_ value: JSONValue) -> JSONValue {
+        switch value {
+        case .number(let number): Int64(exactly: number).map { .integer($0) } ?? value
+        case .array(let elements): .array(elements.map(withWholeNumbers))
+        case .object(let members): .object(members.mapValues(withWholeNumbers))
+        default: value
+        }
     }
 
     private static func files(
@@ -93,10 +131,16 @@ package enum Manifests {
         return result
     }
 
+    /// Stops reading soon after the limit, because a pipe or a device has no size and may have no end.
     private static func contents(_ path: String) throws(CommandError) -> [UInt8] {
-        do { return Array(try Data(contentsOf: URL(fileURLWithPath: path))) } catch {
-            throw CommandError(.io, "\(path): cannot be read")
+        guard let file = fopen(path, "r") else { throw CommandError(.io, "\(path): cannot be read") }
+        defer { fclose(file) }
+        var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: 65536))
+        while bytes.count <= fileBytesMax, case let count = Int(fread(&chunk, 1, 65536, file)), count > 0 {
+            bytes += chunk[..<count]
         }
+        guard ferror(file) == 0 else { throw CommandError(.io, "\(path): cannot be read") }
+        return bytes
     }
 }
 
@@ -120,7 +164,8 @@ package enum ObjectRules {
             wrong("metadata", "must be given, with the object's name")
             return problems
         }
-        if let reason = reasonAgainst(name: metadata["name"]) { wrong("metadata.name", reason) }
+        let isRBAC = Resource.group(ofAPIVersion: object.apiVersion) == "rbac.authorization.k8s.io"
+        if let reason = reasonAgainst(name: metadata["name"], isFreeText: isRBAC) { wrong("metadata.name", reason) }
         if let namespace = metadata["namespace"], let reason = reasonAgainst(name: namespace) {
             wrong("metadata.namespace", reason)
         }
@@ -130,7 +175,7 @@ package enum ObjectRules {
                 wrong("metadata.\(field)", "must be a mapping of texts")
                 continue
             }
-            for (key, value) in entries.sorted(by: { $0.key < $1.key }) where value != .null {
+            for (key, value) in entries.sortedMembers where value != .null {
                 guard let text = value.string else {
                     wrong("metadata.\(field).\(key)", "must be a text: put it in quotes")
                     continue
@@ -146,14 +191,15 @@ package enum ObjectRules {
         return problems
     }
 
-    private static func reasonAgainst(name: JSONValue?) -> String? {
+    private static func reasonAgainst(name: JSONValue?, isFreeText: Bool = false) -> String? {
         guard let name, name != .null else { return "must be given" }
         guard let text = name.string else { return "must be a text: put it in quotes" }
         if text.isEmpty { return "must not be empty" }
         if text.utf8.count > nameBytesMax { return "is longer than \(nameBytesMax) bytes" }
-        // RBAC names may contain colons and capitals. Only characters that cannot be part of a key are rejected.
-        let isGood = text.utf8.allSatisfy {
-            $0 > 0x20 && $0 < 0x7f && $0 != UInt8(ascii: "/") && $0 != UInt8(ascii: "%")
+        // Only characters that cannot be part of a key are rejected. RBAC names may also have blanks and accents.
+        let isGood = text.utf8.allSatisfy { byte in
+            let isPrintable = byte > 0x20 && byte < 0x7f || isFreeText && (byte == 0x20 || byte > 0x7f)
+            return isPrintable && byte != UInt8(ascii: "/") && byte != UInt8(ascii: "%")
         }
         return isGood && text != "." && text != ".." ? nil : "\"\(text)\" cannot be part of a key"
     }

@@ -2,11 +2,14 @@ import Glibc
 
 /// Writes to stdout and stderr without buffering.
 package enum Output {
-    /// Writes bytes to stdout. Ends the process if the reader has closed the pipe.
+    /// Writes raw bytes to stdout, for etcdctl's formats. Ends the process if the reader has closed the pipe.
     package static func write(_ bytes: [UInt8]) { write(bytes, to: 1) }
 
-    /// Writes a line to stderr.
-    package static func error(_ line: String) { write(Array((line + "\n").utf8), to: 2) }
+    /// Writes a text of our own formats to stdout, with control characters escaped.
+    package static func write(text: String) { write(Array(TerminalText.lines(text).utf8), to: 1) }
+
+    /// Writes a line to stderr, with control characters escaped.
+    package static func error(_ line: String) { write(Array((TerminalText.lines(line) + "\n").utf8), to: 2) }
 
     /// Writes `text` to stderr without a newline.
     package static func progress(_ text: String) { write(Array(text.utf8), to: 2) }
@@ -26,22 +29,28 @@ package enum Output {
 
 /// Reads standard input by lines or as a whole. It buffers input, so one instance must read all lines.
 package struct StandardInput {
-    private var buffer: [UInt8] = []
+    /// The limit of a line, and of input that is read as a whole. More ends the process with an error.
+    private static let bytesMax = 256 << 20
+
+    /// The input that has been read and not returned.
+    private var buffer: ArraySlice<UInt8> = []
     private var isAtEnd = false
 
     package init() {}
 
     /// The next line without its newline; nil at the end. A last line without a newline does not count, as in etcdctl.
     package mutating func nextLine() -> [UInt8]? {
+        var line: [UInt8] = []
         while true {
             if let newline = buffer.firstIndex(of: UInt8(ascii: "\n")) {
-                defer { buffer.removeSubrange(...newline) }
-                return Array(buffer[..<newline])
+                defer { buffer = buffer[(newline + 1)...] }
+                return line + buffer[..<newline]
             }
             if isAtEnd { return nil }
-            let chunk = Self.readChunk()
-            isAtEnd = chunk.isEmpty
-            buffer += chunk
+            line += buffer
+            Self.checkSize(line, "a line of standard input")
+            buffer = Self.readChunk()[...]
+            isAtEnd = buffer.isEmpty
         }
     }
 
@@ -52,7 +61,14 @@ package struct StandardInput {
             let chunk = readChunk()
             if chunk.isEmpty { return bytes }
             bytes += chunk
+            checkSize(bytes, "standard input")
         }
+    }
+
+    private static func checkSize(_ bytes: [UInt8], _ what: String) {
+        guard bytes.count > bytesMax else { return }
+        Output.error("Error: \(what) is longer than \(bytesMax >> 20) MiB")
+        exit(CommandError.Code.invalidInput.rawValue)
     }
 
     private static func readChunk() -> [UInt8] {

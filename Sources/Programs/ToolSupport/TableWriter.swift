@@ -11,7 +11,7 @@ package struct TableWriter {
 
     /// Adds a row with a cell for each column.
     package mutating func append(_ cells: [String]) {
-        rows.append(cells.map { Self.wrap($0) })
+        rows.append(cells.map { Self.wrap(TerminalText.line($0)) })
     }
 
     /// The table as text.

@@ -9,6 +9,11 @@ package struct YAMLNode: Sendable {
         package let column: Int
 
         package static let start = Position(line: 1, column: 1)
+
+        package init(line: Int, column: Int) {
+            self.line = line
+            self.column = column
+        }
     }
 
     /// The reason why a text cannot be read.

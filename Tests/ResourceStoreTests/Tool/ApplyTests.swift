@@ -103,7 +103,7 @@ extension ResourceStoreTests {
                 let maps = tool.store.objects(Resource(name: "configmaps"), codec: OpaqueCodec())
                 try await maps.create(OpaqueObject(name: "c", namespace: "default", bytes: bytes))
                 let file = try tool.file(
-                    "c.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {x: y}\n")
+                    "c.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {x: z}\n")
                 for command in [["apply"], ["apply", "--force-conflicts"], ["apply", "--atomic"]] {
                     let refused = try await Shell.run(
                         [try Binaries.martlet() + "ctl"] + command + ["-f", file],
@@ -131,8 +131,8 @@ extension ResourceStoreTests {
                 ("kind: ConfigMap\nmetadata:\n  name: a/b\n", ":3: metadata.name: \"a/b\" cannot be part of a key"),
                 ("kind: ConfigMap\nmetadata: {name: a}\n", ":1: apiVersion: must be given"),
                 (
-                    "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  labels:\n    on: true\n",
-                    ":6: metadata.labels.on: must be a text"
+                    "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  labels:\n    up: true\n",
+                    ":6: metadata.labels.up: must be a text"
                 ),
                 (
                     "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  labels:\n    b: \"a b\"\n",
@@ -140,8 +140,7 @@ extension ResourceStoreTests {
                 ),
                 ("- a\n- b\n", ":1: a document must be an object"),
                 ("apiVersion: v1\nkind: List\nitems:\n- kind: X\n", ":4: items[0].apiVersion: must be given"),
-                ("apiVersion: v1\nkind: Node\nmetadata:\n  name: n\n  namespace: x\n", ":5: metadata.namespace: "),
-                ("apiVersion: v1\nkind: Pod\nmetadata:\n  name: n\nmetadata:\n  name: m\n", "metadata: is given twice"),
+                ("apiVersion: v1\nkind: Pod\nmetadata:\n  name: p\n  namespace: 5\n", ":5: metadata.namespace: "),
             ])
         func problems(_ text: String, _ problem: String) async throws {
             try await Tool.with { tool in

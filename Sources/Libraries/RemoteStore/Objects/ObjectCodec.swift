@@ -36,6 +36,9 @@ public enum ObjectFormat: Sendable, Hashable {
         if ObjectHeader.isProtobuf(bytes) {
             throw ObjectStoreError(.undecodable, "the object is stored as protobuf, which only OpaqueCodec carries")
         }
+        if let encryption = Encryption(bytes) {
+            throw ObjectStoreError(.undecodable, "the object is \(encryption), which only an API server can read")
+        }
         let value: JSONValue
         if bytes.first == UInt8(ascii: "{") {
             value = try JSONValue(parsing: bytes)

@@ -107,7 +107,7 @@ public struct ObjectHeader: Sendable, Hashable {
         let parts = text.split { "-T:Z".contains($0) }.map { Int64($0.prefix { $0.isNumber }) }
         guard text.hasSuffix("Z"), parts.count == 6, let year = parts[0], let month = parts[1], let day = parts[2],
             let hour = parts[3], let minute = parts[4], let second = parts[5], 1...12 ~= month, 1...31 ~= day,
-            0...9999 ~= year
+            0...9999 ~= year, hour < 24, minute < 60, second <= 60
         else { return nil }
         // Years begin in March here, so that the leap day is the last day of a year.
         let shifted = month > 2 ? year : year - 1

@@ -107,8 +107,8 @@ public struct Unstructured: Sendable, Hashable {
         generation = Self.wanted(self) == Self.wanted(stored) ? before : before + 1
     }
 
-    private static func wanted(_ object: Unstructured) -> [String: JSONValue]? {
-        object.fields.object?.filter { $0.key != "metadata" && $0.key != "status" }
+    private static func wanted(_ object: Unstructured) -> JSONValue {
+        .object((object.fields.object ?? [:]).filter { $0.key != "metadata" && $0.key != "status" })
     }
 
     private func metadata(_ key: String) -> String? { fields["metadata"]?[key]?.string }

@@ -8,10 +8,12 @@ import Transport
 package struct StorageClient: Sendable {
     /// A stored record.
     package struct Record: Sendable {
-        package let key: String
+        package let keyBytes: [UInt8]
         package let value: [UInt8]
         package let createRevision: Int64
         package let modRevision: Int64
+
+        package var key: String { String(decoding: keyBytes, as: UTF8.self) }
     }
 
     /// The response to a range request.
@@ -50,11 +52,11 @@ package struct StorageClient: Sendable {
 
     /// The records from `start` (or `prefix` itself) to the prefix's end, in order of keys.
     package func page(
-        _ prefix: String, from start: String? = nil, limit: Int = 0, revision: Int64 = 0, isSerializable: Bool = false,
+        _ prefix: String, from start: [UInt8]? = nil, limit: Int = 0, revision: Int64 = 0, isSerializable: Bool = false,
         keysOnly: Bool = false
     ) async throws(ObjectStoreError) -> Page {
         var request = Etcdserverpb_RangeRequest()
-        request.key = Data((start ?? prefix).utf8)
+        request.key = Data(start ?? Array(prefix.utf8))
         request.rangeEnd = Data(KeyRange.prefixEnd(Array(prefix.utf8)))
         request.limit = Int64(limit)
         request.revision = revision
@@ -137,7 +139,7 @@ package struct StorageClient: Sendable {
 
 extension StorageClient.Record {
     init(_ record: Mvccpb_KeyValue) {
-        key = String(decoding: record.key, as: UTF8.self)
+        keyBytes = Array(record.key)
         value = Array(record.value)
         createRevision = record.createRevision
         modRevision = record.modRevision

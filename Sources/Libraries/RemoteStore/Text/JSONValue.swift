@@ -2,6 +2,9 @@ import Primitives
 
 /// A JSON document as a value. Numbers keep the distinction that Kubernetes makes: whole numbers are 64-bit integers,
 /// all others doubles.
+///
+/// Texts and names are equal only if they have the same bytes. A dictionary cannot hold two names that Unicode calls
+/// equivalent, so an object with both keeps them under substitute keys, and writes them back unchanged.
 public enum JSONValue: Sendable, Hashable {
     case null
     case bool(Bool)
@@ -15,9 +18,14 @@ public enum JSONValue: Sendable, Hashable {
 extension JSONValue {
     /// Parses one JSON document. Throws an `invalid` error that names line and column.
     public init(parsing text: some Sequence<UInt8>) throws(ObjectStoreError) {
+        try self.init(parsing: text, allowsRepeats: false)
+    }
+
+    /// - Parameter allowsRepeats: The later of two members with the same name counts, as in Go.
+    package init(parsing text: some Sequence<UInt8>, allowsRepeats: Bool) throws(ObjectStoreError) {
         var json = JSONScanner(Array(text))
         do throws(JSONError) {
-            self = try json.value()
+            self = try json.value(allowsRepeats)
             if json.peek() != nil { throw json.failure("unexpected text after the document") }
         } catch {
             throw .invalid(error.description)
@@ -86,18 +94,20 @@ extension JSONValue {
 
 extension JSONScanner {
     /// Reads the next value with all its members and elements.
-    fileprivate mutating func value() throws(JSONError) -> JSONValue {
+    fileprivate mutating func value(_ allowsRepeats: Bool) throws(JSONError) -> JSONValue {
         switch peek() {
         case UInt8(ascii: "{"):
             var members: [String: JSONValue] = [:]
+            var isASCII = true
             try object { (json, name) throws(JSONError) in
-                let earlier = members.updateValue(try json.value(), forKey: name)
-                if case .some = earlier { throw json.failure("\"\(name)\" is given twice") }
+                isASCII = isASCII && name.isASCII
+                let earlier = members.updateValue(try json.value(allowsRepeats), forKey: MemberKey.exact(name))
+                if case .some = earlier, !allowsRepeats { throw json.failure("\"\(name)\" is given twice") }
             }
-            return .object(members)
+            return .object(isASCII ? members : Dictionary(members: members.sortedMembers))
         case UInt8(ascii: "["):
             var elements: [JSONValue] = []
-            try array { (json) throws(JSONError) in elements.append(try json.value()) }
+            try array { (json) throws(JSONError) in elements.append(try json.value(allowsRepeats)) }
             return .array(elements)
         case UInt8(ascii: "\""): return .string(try string())
         case UInt8(ascii: "t"), UInt8(ascii: "f"): return .bool(try bool())
@@ -124,7 +134,7 @@ extension JSONText {
         case .array(let elements): array { json in for element in elements { json.value(element) } }
         case .object(let members):
             object { json in
-                for (name, value) in members.sorted(by: { $0.key < $1.key }) {
+                for (name, value) in members.sortedMembers {
                     json.name(name)
                     json.value(value)
                 }
@@ -142,7 +152,7 @@ extension JSONValue: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, Ex
     public init(floatLiteral value: Double) { self = .number(value) }
     public init(arrayLiteral elements: JSONValue...) { self = .array(elements) }
     public init(dictionaryLiteral elements: (String, JSONValue)...) {
-        self = .object(Dictionary(elements) { _, last in last })
+        self = .object(Dictionary(members: elements.map { (name: $0.0, value: $0.1) }))
     }
     public init(nilLiteral: ()) { self = .null }
 }
@@ -176,7 +186,13 @@ extension JSONValue: Codable {
         case .number(let value): try container.encode(value)
         case .string(let value): try container.encode(value)
         case .array(let value): try container.encode(value)
-        case .object(let value): try container.encode(value)
+        case .object(let value):
+            // Encoders collect members in a dictionary of their own.
+            guard !value.keys.contains(where: MemberKey.isMarked) else {
+                let reason = "two names differ only in their Unicode form; store the object as Unstructured"
+                throw EncodingError.invalidValue(self, .init(codingPath: encoder.codingPath, debugDescription: reason))
+            }
+            try container.encode(value)
         }
     }
 }

@@ -1,9 +1,8 @@
 package import YAML
 
-/// A document of a YAML text, with the line and column of every field. JSON texts can be read, too.
+/// A document of a YAML text, or a value of a JSON text, with the line and column of every field.
 ///
-/// Scalars have the types that Kubernetes' tools give them: `yes` and `on` are true, `0644` is octal, `22:22` and dates
-/// are strings.
+/// Scalars, keys and merges follow `YAMLNode`, which reads them as kubectl does.
 package struct YAMLDocument: Sendable {
     package typealias Position = YAMLNode.Position
 
@@ -19,41 +18,52 @@ package struct YAMLDocument: Sendable {
         }
     }
 
-    package private(set) var value: JSONValue
-    /// The position of each field by its path (`spec.ports[0].name`). The path of the document is "".
-    private let positions: [String: Position]
-
-    /// The position of a field, or of the nearest enclosing field that the text has.
-    package func position(of field: String) -> Position {
-        var path = field[...]
-        while true {
-            if let position = positions[String(path)] { return position }
-            guard let end = path.lastIndex(where: { $0 == "." || $0 == "[" }) else { break }
-            path = path[..<end]
-        }
-        return positions[""] ?? .start
+    /// The position of a value, and the places of its parts by their steps of a path: `.name` or `[0]`.
+    private struct Place {
+        var position: Position
+        var parts: [String: Place] = [:]
     }
 
-    /// All documents of a text, without those that are empty.
+    package private(set) var value: JSONValue
+    /// The keys that a mapping has twice. The later value counts.
+    package let repeatedKeys: [Failure]
+    private let place: Place
+    /// The number of lines before the part of the text that `place` describes.
+    private var linesBefore = 0
+
+    /// The position of a field such as `spec.ports[0].name`, or of the nearest enclosing field that the text has.
+    package func position(of field: String) -> Position {
+        var (place, rest) = (place, Array(("." + field).utf8)[...])
+        // A name can contain dots, so every end of a step is tried, the last one first.
+        search: while !rest.isEmpty {
+            for end in (rest.startIndex + 1...min(rest.endIndex, rest.startIndex + FieldPath.stepBytesMax)).reversed() {
+                guard end == rest.endIndex || ".[".utf8.contains(rest[end]),
+                    let part = place.parts[String(decoding: rest[..<end], as: UTF8.self)]
+                else { continue }
+                (place, rest) = (part, rest[end...])
+                continue search
+            }
+            break
+        }
+        return Position(line: place.position.line + linesBefore, column: place.position.column)
+    }
+
+    /// All documents of a text, without those that are empty. JSON objects at its beginning are read as JSON, which has
+    /// escapes that YAML lacks, and need no separator.
     package static func documents(in text: String) throws(Failure) -> [YAMLDocument] {
-        let nodes: [YAMLNode]
-        do { nodes = try YAMLNode.documents(in: text) } catch {
-            throw Failure(position: error.position, field: "", message: error.message)
-        }
         var documents: [YAMLDocument] = []
-        for node in nodes {
-            var builder = Builder()
-            let value = try builder.value(of: node, path: "")
-            if case .null = value { continue }
-            documents.append(YAMLDocument(value: value, positions: builder.positions))
+        var (rest, lines) = (Array(text.utf8)[...], 0)
+        while let object = firstObject(in: rest), let value = try? JSONValue(parsing: object, allowsRepeats: true) {
+            lines += rest[..<object.startIndex].count { $0 == 0x0a }
+            let blank = YAMLDocument(value: .null, repeatedKeys: [], place: Place(position: .start))
+            var document = (try? yaml(String(decoding: object, as: UTF8.self), linesBefore: lines))?.first ?? blank
+            (document.value, document.linesBefore) = (value, lines)
+            documents.append(document)
+            lines += object.count { $0 == 0x0a }
+            rest = rest[object.endIndex...]
         }
-        // A JSON text is parsed as JSON, because the YAML parser changes some rare characters.
-        if documents.count == 1, text.first(where: { !$0.isWhitespace }) == "{",
-            let value = try? JSONValue(parsing: text.utf8)
-        {
-            documents[0].value = value
-        }
-        return documents
+        if rest.allSatisfy(isBlank) { return documents }
+        return documents + (try yaml(String(decoding: rest, as: UTF8.self), linesBefore: lines))
     }
 
     /// The one document of a text.
@@ -67,110 +77,121 @@ package struct YAMLDocument: Sendable {
         return first
     }
 
+    private static func isBlank(_ byte: UInt8) -> Bool { " \t\r\n".utf8.contains(byte) }
+
+    /// The text from a brace at the beginning to the brace that closes it.
+    private static func firstObject(in text: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+        let text = text.drop(while: isBlank)
+        guard text.first == UInt8(ascii: "{") else { return nil }
+        var (depth, isQuoted, index) = (0, false, text.startIndex)
+        while index < text.endIndex {
+            switch text[index] {
+            case UInt8(ascii: "\""): isQuoted.toggle()
+            case UInt8(ascii: "\\"): index += 1
+            case UInt8(ascii: "{") where !isQuoted: depth += 1
+            case UInt8(ascii: "}") where !isQuoted: depth -= 1
+            default: break
+            }
+            if depth == 0 { return text[...index] }
+            index += 1
+        }
+        return nil
+    }
+
+    private static func yaml(_ text: String, linesBefore: Int) throws(Failure) -> [YAMLDocument] {
+        let nodes: [YAMLNode]
+        do { nodes = try YAMLNode.documents(in: text) } catch {
+            throw Builder(linesBefore: linesBefore).failure(error.position, error.message)
+        }
+        var documents: [YAMLDocument] = []
+        for node in nodes where !node.isNull {
+            var builder = Builder(linesBefore: linesBefore)
+            let (value, place) = try builder.read(node)
+            documents.append(
+                YAMLDocument(value: value, repeatedKeys: builder.repeatedKeys, place: place, linesBefore: linesBefore))
+        }
+        return documents
+    }
+
     /// Converts nodes to values and records their positions.
     private struct Builder {
-        var positions: [String: Position] = [:]
+        private static let repeatedKeysMax = 20
 
-        mutating func value(of node: YAMLNode, path: String) throws(Failure) -> JSONValue {
-            positions[path] = node.position
-            switch node.content {
-            case .string(let text): return .string(text)
-            case .plain(let text):
-                guard let value = PlainScalar.value(of: text) else {
-                    throw failure(node, path, "\(text) cannot be represented in JSON")
-                }
-                return value
-            case .sequence(let sequence):
+        let linesBefore: Int
+        var repeatedKeys: [Failure] = []
+        /// The path of the current node.
+        var steps: [String] = []
+
+        mutating func read(_ node: YAMLNode) throws(Failure) -> (value: JSONValue, place: Place) {
+            var place = Place(position: node.position)
+            if let scalar = node.scalar { return (try value(of: scalar, node), place) }
+            if let nodes = node.elements {
                 var elements: [JSONValue] = []
-                for (index, element) in sequence.enumerated() {
-                    elements.append(try value(of: element, path: "\(path)[\(index)]"))
+                for (index, element) in nodes.enumerated() {
+                    elements.append(try read(element, "[\(index)]", at: element.position, into: &place))
                 }
-                return .array(elements)
-            case .mapping(let entries): return .object(try members(of: entries, path: path))
+                return (.array(elements), place)
+            }
+            let entries: [YAMLNode.Member]
+            do { entries = try node.members() ?? [] } catch { throw failure(error.position, error.message) }
+            var members: [(name: String, value: JSONValue)] = []
+            for entry in entries {
+                let step = "." + FieldPath.clipped(entry.name)
+                if !entry.replaced.isEmpty, repeatedKeys.count < Self.repeatedKeysMax {
+                    steps.append(step)
+                    repeatedKeys.append(failure(entry.key.position, "is given twice; the later value counts"))
+                    steps.removeLast()
+                }
+                members.append((entry.name, try read(entry.value, step, at: entry.key.position, into: &place)))
+            }
+            return (.object(Dictionary(members: members)), place)
+        }
+
+        private mutating func read(
+            _ node: YAMLNode, _ step: String, at position: Position, into parent: inout Place
+        ) throws(Failure) -> JSONValue {
+            steps.append(step)
+            defer { steps.removeLast() }
+            let part = try read(node)
+            parent.parts[step] = Place(position: position, parts: part.place.parts)
+            return part.value
+        }
+
+        private func value(of scalar: YAMLScalar, _ node: YAMLNode) throws(Failure) -> JSONValue {
+            switch scalar {
+            case .null: return .null
+            case .bool(let value): return .bool(value)
+            case .string(let text): return .string(text)
+            case .integer(let value): return Int64(exactly: value).map { .integer($0) } ?? .number(Double(value))
+            case .float(let value):
+                if value.isFinite { return .number(value) }
+                throw failure(node.position, "\(node.text ?? "") cannot be represented in JSON")
             }
         }
 
-        private mutating func members(
-            of entries: [YAMLNode.Entry], path: String
-        ) throws(Failure) -> [String: JSONValue] {
-            var members: [String: JSONValue] = [:]
-            var merged: [String: JSONValue] = [:]
-            for (key, node) in entries {
-                guard let name = key.text else { throw failure(key, path, "a key must be a plain text") }
-                if case .plain("<<") = key.content {
-                    for source in node.elements ?? [node] {
-                        guard let entries = source.entries else { throw failure(node, path, "<< takes a mapping") }
-                        merged.merge(try self.members(of: entries, path: path)) { first, _ in first }
-                    }
-                    continue
-                }
-                let field = path.isEmpty ? name : "\(path).\(name)"
-                if members[name] != nil { throw failure(key, field, "is given twice") }
-                members[name] = try value(of: node, path: field)
-                positions[field] = key.position
-            }
-            return members.merging(merged) { own, _ in own }
-        }
-
-        private func failure(_ node: YAMLNode, _ path: String, _ message: String) -> Failure {
-            Failure(position: node.position, field: path, message: message)
+        func failure(_ position: Position, _ message: String) -> Failure {
+            let path = steps.joined().utf8
+            return Failure(
+                position: Position(line: position.line + linesBefore, column: position.column),
+                field: String(decoding: path.dropFirst(path.first == UInt8(ascii: ".") ? 1 : 0), as: UTF8.self),
+                message: message)
         }
     }
 }
 
-/// The value of an unquoted scalar.
-enum PlainScalar {
-    private static let truths: Set<String> = ["true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON"]
-    private static let falsehoods: Set<String> = ["false", "False", "FALSE", "no", "No", "NO", "off", "Off", "OFF"]
-    private static let nulls: Set<String> = ["", "~", "null", "Null", "NULL"]
-    private static let outsideJSON: Set<String> = [".inf", ".Inf", ".INF", ".nan", ".NaN", ".NAN"]
+/// The paths of fields in messages, such as `spec.ports[0].name`.
+package enum FieldPath {
+    /// Longer names are cut, or a long name with many fields below it would cost quadratic time. The longest name of a
+    /// label has 317 bytes.
+    private static let nameBytesMax = 320
+    fileprivate static let stepBytesMax = nameBytesMax + 8
 
-    /// Returns nil for infinities, which JSON cannot represent.
-    static func value(of text: String) -> JSONValue? {
-        if nulls.contains(text) { return .null }
-        if truths.contains(text) { return .bool(true) }
-        if falsehoods.contains(text) { return .bool(false) }
-        guard let first = text.utf8.first, isNumberStart(first) else { return .string(text) }
-        if outsideJSON.contains(String(text.drop { $0 == "+" || $0 == "-" })) { return nil }
-        if let integer = integer(text) { return .integer(integer) }
-        if isDecimal(text), let number = Double(text.replacing("_", with: "")), number.isFinite {
-            return .number(number)
-        }
-        return .string(text)
+    /// The path of the member with this key.
+    package static func member(_ path: String, _ key: String) -> String {
+        (path.isEmpty ? "" : path + ".") + clipped(MemberKey.name(key))
     }
 
-    private static func isNumberStart(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "+"), UInt8(ascii: "."): true
-        default: false
-        }
-    }
-
-    private static func integer(_ text: String) -> Int64? {
-        var digits = text[...]
-        let sign = digits.first == "-" ? "-" : ""
-        if let first = digits.first, "+-".contains(first) { digits = digits.dropFirst() }
-        guard let first = digits.first, first.isASCII, first.isNumber else { return nil }
-        let clean = digits.filter { $0 != "_" }
-        for (prefix, radix) in [("0x", 16), ("0o", 8), ("0b", 2)] where clean.hasPrefix(prefix) {
-            let rest = clean.dropFirst(2)
-            return rest.first.map { $0.isHexDigit } == true ? Int64(sign + rest, radix: radix) : nil
-        }
-        guard clean.allSatisfy({ $0.isASCII && $0.isNumber }) else { return nil }
-        if clean.count > 1, clean.first == "0" { return Int64(sign + clean, radix: 8) }
-        return Int64(sign + clean)
-    }
-
-    /// True for digits with a point or an exponent. `Double` alone would also accept `0x1p3`.
-    private static func isDecimal(_ text: String) -> Bool {
-        text.contains { $0.isASCII && $0.isNumber }
-            && text.utf8.allSatisfy {
-                switch $0 {
-                case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "."), UInt8(ascii: "e"), UInt8(ascii: "E"),
-                    UInt8(ascii: "+"), UInt8(ascii: "-"), UInt8(ascii: "_"):
-                    true
-                default: false
-                }
-            }
+    fileprivate static func clipped(_ name: String) -> String {
+        name.utf8.count <= nameBytesMax ? name : String(decoding: name.utf8.prefix(nameBytesMax), as: UTF8.self) + "..."
     }
 }

@@ -1,8 +1,12 @@
 import Primitives
+import YAML
 
 /// Writes values as YAML in block style, with sorted keys. Strings that a parser could read as a number, boolean or
 /// date are quoted.
 package struct YAMLWriter {
+    /// YAML allows 1,024 characters in a key without `?`.
+    private static let simpleKeyBytesMax = 1000
+
     private var text = ""
 
     /// The value as a YAML document, ending in a newline.
@@ -26,9 +30,9 @@ package struct YAMLWriter {
         switch value {
         case .object(let members) where !members.isEmpty:
             if context == .key { text += "\n" }
-            for (index, member) in members.sorted(by: { $0.key < $1.key }).enumerated() {
+            for (index, member) in members.sortedMembers.enumerated() {
                 if index > 0 || context != .dash { indent(level) }
-                text += Self.scalar(member.key) + ":"
+                writeKey(member.name, level: level)
                 write(member.value, level: Self.isArray(member.value) ? level : level + 1, context: .key)
             }
         case .array(let elements) where !elements.isEmpty:
@@ -42,6 +46,17 @@ package struct YAMLWriter {
             if context == .key { text += " " }
             writeScalar(value, level: level)
         }
+    }
+
+    private mutating func writeKey(_ name: String, level: Int) {
+        let key = Self.scalar(name)
+        if key.utf8.count > Self.simpleKeyBytesMax {
+            text += "? \(key)\n"
+            indent(level)
+        } else {
+            text += key
+        }
+        text += ":"
     }
 
     private static func isArray(_ value: JSONValue) -> Bool {
@@ -90,7 +105,8 @@ package struct YAMLWriter {
     private static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         case 0x20...0x7e, 0xa0...0xd7ff, 0xe000...0xfefe, 0xff00...0xfffd, 0x10000...0x10ffff:
-            scalar.value != 0x2028 && scalar.value != 0x2029
+            // Line separators, and the characters that reverse the direction of text on a terminal.
+            !(0x2028...0x202e ~= scalar.value || 0x2066...0x2069 ~= scalar.value)
         default: false
         }
     }
@@ -101,14 +117,15 @@ package struct YAMLWriter {
     }
 
     private static func isPlain(_ string: String) -> Bool {
-        guard case .string? = PlainScalar.value(of: string), let first = string.unicodeScalars.first,
+        guard case .string = YAMLScalar(plain: string), let first = string.unicodeScalars.first,
             let last = string.unicodeScalars.last
         else { return false }
         if "-?:,[]{}#&*!|>'\"%@`= ~<".unicodeScalars.contains(first) || last == " " || last == ":" { return false }
         if first.properties.numericType != nil || first == "." || first == "+" { return looksSafe(string) }
-        if ["y", "Y", "n", "N"].contains(string) || string == "---" || string == "..." { return false }
-        return string.unicodeScalars.allSatisfy(isPrintable) && !string.contains(": ") && !string.contains(" #")
-            && !string.contains("\n") && !string.contains("\u{85}")
+        // A search for characters would miss a blank that an accent follows.
+        let scalars = string.unicodeScalars
+        return scalars.allSatisfy(isPrintable)
+            && !zip(scalars, scalars.dropFirst()).contains { $0 == ":" && $1 == " " || $0 == " " && $1 == "#" }
     }
 
     /// A string that begins like a number is plain only if no YAML version reads it as a number or date.

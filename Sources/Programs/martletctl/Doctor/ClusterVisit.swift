@@ -56,6 +56,11 @@ struct ClusterVisit {
                 verdict.findings = findings(table.report)
             } catch { verdict.notChecked.append("the contents of the store (\(error))") }
         }
+        // Without a leader, reads would only wait for their timeout.
+        if !verdict.findings.contains(where: { ["quorum-lost", "no-leader"].contains($0.rule) }) {
+            var objects = ObjectVisit(sight.client)
+            await objects.run(&verdict)
+        }
         for member in cluster.members where member.answers && member.report == nil {
             verdict.notChecked.append("\(member.name), which has no console")
         }

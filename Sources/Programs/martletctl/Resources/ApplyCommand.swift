@@ -14,6 +14,7 @@ struct ApplyCommand: AsyncParsableCommand {
 
     @OptionGroup var manifests: ManifestOptions
     @OptionGroup var options: ResourceOptions
+    @OptionGroup var bypass: BypassOptions
     @OptionGroup var global: GlobalOptions
 
     @Flag(help: "Write all objects in one transaction, or none.")
@@ -31,6 +32,7 @@ struct ApplyCommand: AsyncParsableCommand {
     func run() async throws {
         let objects = try Manifests.read(manifests.filename, standardInput: { StandardInput.readAll() })
         try await global.store(options) { store, client in
+            if !dryRun, try await bypass.protects(store) { throw CommandError.failure(BypassOptions.refusal("apply")) }
             let resolver = try await options.resolver(for: objects, store)
             var planning = ApplyPlan.Options()
             planning.namespace = options.namespace

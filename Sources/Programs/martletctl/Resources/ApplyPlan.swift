@@ -32,7 +32,7 @@ struct ApplyPlan: Sendable {
     private(set) var refusals: [String] = []
 
     static func name(_ resource: Resource, _ kind: String, _ name: String) -> String {
-        "\(kind.lowercased())\(resource.group.isEmpty ? "" : "." + resource.group)/\(name)"
+        TerminalText.line("\(kind.lowercased())\(resource.group.isEmpty ? "" : "." + resource.group)/\(name)")
     }
 
     /// The options for the whole set.
@@ -49,13 +49,16 @@ struct ApplyPlan: Sendable {
         _ manifests: [ManifestObject], store: ObjectStore, resolver: KindResolver, options: Options
     ) async throws(ObjectStoreError) -> ApplyPlan {
         var plan = ApplyPlan()
-        var seen: [String: ManifestObject] = [:]
+        var seen: [[UInt8]: ManifestObject] = [:]
         for manifest in manifests {
             var object = manifest.object
             let resource = resolver.resource(of: object)
             if let problem = place(&object, resource, manifest, options.namespace) {
                 plan.refusals.append(problem)
                 continue
+            }
+            plan.refusals += FieldTypes.problems(of: object.fields, in: resource).map {
+                manifest.problem($0.field, $0.message)
             }
             let key: String
             do throws(ObjectStoreError) {
@@ -64,7 +67,7 @@ struct ApplyPlan: Sendable {
                 plan.refusals.append(manifest.problem("metadata", error.message))
                 continue
             }
-            if let other = seen.updateValue(manifest, forKey: key) {
+            if let other = seen.updateValue(manifest, forKey: Array(key.utf8)) {
                 plan.refusals.append(
                     manifest.problem("metadata.name", "duplicate of \(other.problem("", "the same object"))"))
                 continue
@@ -80,8 +83,9 @@ struct ApplyPlan: Sendable {
         _ object: inout Unstructured, _ resource: Resource, _ manifest: ManifestObject, _ wanted: String?
     ) -> String? {
         guard resource.isNamespaced else {
-            guard object.namespace != nil else { return nil }
-            return manifest.problem("metadata.namespace", "\(resource.fullName) belong to no namespace")
+            // Tools such as Helm give every object a namespace, and kubectl drops it.
+            object.namespace = nil
+            return nil
         }
         if let own = object.namespace, let wanted, own != wanted {
             return manifest.problem("metadata.namespace", "\"\(own)\" is not the \"\(wanted)\" of --namespace")
@@ -100,10 +104,7 @@ struct ApplyPlan: Sendable {
         var annotated = wanted
         annotated.annotations[ThreeWayMerge.annotation] = String(decoding: wanted.fields.bytes, as: UTF8.self) + "\n"
         guard let live else {
-            if uid != nil || version != nil {
-                refusals.append(manifest.problem("metadata.resourceVersion", "the object is no longer in the store"))
-                return
-            }
+            // An exported object gets a new uid and version.
             annotated.fields = annotated.fields.withoutNulls
             annotated.prepareForCreation()
             steps.append(
@@ -113,7 +114,8 @@ struct ApplyPlan: Sendable {
         }
         guard let stored = Self.decode(live) else {
             let form =
-                ObjectHeader.isProtobuf(live.value) ? "as protobuf, by an API server" : "in a form not known here"
+                Encryption(live.value)?.description
+                ?? (ObjectHeader.isProtobuf(live.value) ? "as protobuf, by an API server" : "in a form not known here")
             refusals.append(manifest.problem("", "\(key) is stored \(form): apply does not change it"))
             return
         }
@@ -158,7 +160,11 @@ struct ApplyPlan: Sendable {
     private static func removeServerFields(_ object: inout Unstructured) {
         object["status"] = nil
         var metadata = object["metadata"] ?? [:]
-        for field in ["uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink"] {
+        let fields = [
+            "uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp",
+            "deletionGracePeriodSeconds", "managedFields", "selfLink",
+        ]
+        for field in fields {
             metadata[field] = nil
         }
         // Removes only this annotation. Annotations with the value null must stay, because null requests their removal.

@@ -32,23 +32,36 @@ struct DescribeCommand: AsyncParsableCommand {
                 guard let record = try await client.range(request).kvs.first else {
                     throw CommandError.failure("\(key): there is no such object")
                 }
-                Output.write(text: (index > 0 ? "\n" : "") + Self.describe(record, key))
+                let place = ObjectIdentity(namespace: namespace, name: name)
+                Output.write(text: (index > 0 ? "\n" : "") + Self.describe(record, key, place, resource))
             }
         }
     }
 
-    private static func describe(_ record: Mvccpb_KeyValue, _ key: String) -> String {
+    private static func describe(
+        _ record: Mvccpb_KeyValue, _ key: String, _ place: ObjectIdentity, _ resource: Resource
+    ) -> String {
         let bytes = Array(record.value)
-        let header = ObjectHeader(bytes)
+        let (header, encryption) = (ObjectHeader(bytes), Encryption(bytes))
+        // Only the key tells anything about an encrypted object.
+        func field(_ text: String) -> String { encryption == nil ? text : "<encrypted>" }
+        let line = TerminalText.line
         var lines: [(String, String)] = [
-            ("Name", header?.name ?? "?"), ("Namespace", header?.namespace ?? "<none>"),
-            ("Kind", header?.kind ?? "?"), ("API Version", header?.apiVersion ?? "?"), ("UID", header?.uid ?? "<none>"),
-            ("Generation", header?.generation.map(String.init) ?? "<none>"),
-            ("Age", header?.creationSeconds.map { ObjectRow.age(max(0, ObjectRow.nowSeconds() - $0)) } ?? "<unknown>"),
-            ("Labels", pairs(header?.labels ?? [:])), ("Annotations", pairs(shortened(header?.annotations ?? [:]))),
-            ("Key", key), ("Encoding", header?.encoding.rawValue ?? "unknown"), ("Size", "\(bytes.count) bytes"),
-            ("Created at revision", "\(record.createRevision)"), ("Changed at revision", "\(record.modRevision)"),
-            ("Writes", "\(record.version)"),
+            ("Name", line(header?.name ?? place.name)),
+            ("Namespace", line((header == nil ? place.namespace : header?.namespace) ?? "<none>")),
+            ("Kind", line(header?.kind ?? resource.builtInKind ?? "?")),
+            ("API Version", field(line(header?.apiVersion ?? "?"))), ("UID", field(line(header?.uid ?? "<none>"))),
+        ]
+        lines += [
+            ("Generation", field(header?.generation.map { "\($0)" } ?? "<none>")),
+            ("Age", field(ObjectRow.age(since: header?.creationSeconds, now: ObjectRow.nowSeconds()))),
+            ("Labels", field(pairs(header?.labels ?? [:]))),
+            ("Annotations", field(pairs(shortened(header?.annotations ?? [:])))),
+        ]
+        lines += [
+            ("Key", line(key)), ("Encoding", line(encryption?.description ?? header?.encoding.rawValue ?? "unknown")),
+            ("Size", "\(bytes.count) bytes"), ("Created at revision", "\(record.createRevision)"),
+            ("Changed at revision", "\(record.modRevision)"), ("Writes", "\(record.version)"),
         ]
         if record.lease != 0 { lines.append(("Lease", String(record.lease, radix: 16))) }
         let width = lines.map(\.0.count).max() ?? 0
@@ -65,7 +78,7 @@ struct DescribeCommand: AsyncParsableCommand {
     }
 
     private static func pairs(_ map: [String: String]) -> String {
-        let lines = map.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
+        let lines = map.sortedMembers.map { TerminalText.line("\($0.name)=\($0.value)") }
         return lines.isEmpty ? "<none>" : lines.joined(separator: "\n")
     }
 

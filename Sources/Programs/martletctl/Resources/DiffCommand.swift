@@ -40,8 +40,8 @@ struct DiffCommand: AsyncParsableCommand {
             result["metadata"]?["creationTimestamp"] = nil
         }
         let after = shown(result)
-        guard before != after else { return "" }
-        return "--- stored \(step.key)\n+++ \(step.manifest.file) \(step.name)\n"
+        guard !before.hasSameBytes(as: after) else { return "" }
+        return "--- stored \(step.key)\n+++ \(TerminalText.line(step.manifest.file)) \(step.name)\n"
             + LineDiff.unified(from: before, to: after)
     }
 
@@ -50,89 +50,5 @@ struct DiffCommand: AsyncParsableCommand {
         var object = object
         object.annotations[ThreeWayMerge.annotation] = nil
         return YAMLWriter.text(of: object.fields)
-    }
-}
-
-/// The line differences between two texts.
-enum LineDiff {
-    /// Number of equal lines before and after a change.
-    private static let contextLines = 3
-
-    /// The hunks of a unified diff; empty for equal texts.
-    static func unified(from old: String, to new: String) -> String {
-        let before = lines(old)
-        let after = lines(new)
-        let edits = script(before, after)
-        var text = ""
-        var index = 0
-        while index < edits.count {
-            guard edits[index].kind != .keep else {
-                index += 1
-                continue
-            }
-            let start = max(0, index - contextLines)
-            var end = index
-            var quiet = 0
-            // Changes are in one hunk if their contexts touch.
-            while end < edits.count, quiet <= 2 * contextLines {
-                quiet = edits[end].kind == .keep ? quiet + 1 : 0
-                end += 1
-            }
-            end -= max(0, quiet - contextLines)
-            text += hunk(edits[start..<end], edits[..<start])
-            index = end
-        }
-        return text
-    }
-
-    private enum Kind { case keep, delete, insert }
-    private typealias Edit = (kind: Kind, line: Substring)
-
-    private static func lines(_ text: String) -> [Substring] {
-        var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
-        if lines.last == "" { lines.removeLast() }
-        return lines
-    }
-
-    private static func hunk(_ edits: ArraySlice<Edit>, _ earlier: ArraySlice<Edit>) -> String {
-        func count(_ edits: ArraySlice<Edit>, without kind: Kind) -> Int { edits.count { $0.kind != kind } }
-        let (old, new) = (count(edits, without: .insert), count(edits, without: .delete))
-        let oldStart = count(earlier, without: .insert) + (old > 0 ? 1 : 0)
-        let newStart = count(earlier, without: .delete) + (new > 0 ? 1 : 0)
-        var text = "@@ -\(oldStart),\(old) +\(newStart),\(new) @@\n"
-        for edit in edits {
-            text += edit.kind == .keep ? " " : edit.kind == .delete ? "-" : "+"
-            text += edit.line + "\n"
-        }
-        return text
-    }
-
-    /// The edits that change one list of lines into the other, deletions before insertions.
-    private static func script(_ before: [Substring], _ after: [Substring]) -> [Edit] {
-        let changes = after.difference(from: before)
-        var removed: Set<Int> = []
-        var inserted: Set<Int> = []
-        for change in changes {
-            switch change {
-            case .remove(let offset, _, _): removed.insert(offset)
-            case .insert(let offset, _, _): inserted.insert(offset)
-            }
-        }
-        var edits: [Edit] = []
-        var (old, new) = (0, 0)
-        while old < before.count || new < after.count {
-            if removed.contains(old) {
-                edits.append((.delete, before[old]))
-                old += 1
-            } else if inserted.contains(new) {
-                edits.append((.insert, after[new]))
-                new += 1
-            } else {
-                edits.append((.keep, before[old]))
-                old += 1
-                new += 1
-            }
-        }
-        return edits
     }
 }

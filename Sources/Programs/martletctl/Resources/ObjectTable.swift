@@ -1,20 +1,30 @@
 import FoundationEssentials
 import RemoteStore
+import ToolSupport
 
 /// A table in kubectl's form: cells aligned to the left with three blanks between columns.
 struct ObjectTable {
+    /// A longer cell does not widen its column, or one long name would pad every row.
+    private static let columnWidthMax = 512
+
     private var rows: [[String]]
 
     init(_ headings: [String]) { rows = [headings] }
 
-    mutating func append(_ cells: [String]) { rows.append(cells) }
+    mutating func append(_ cells: [String]) { rows.append(cells.map(TerminalText.line)) }
 
     func render() -> String {
         var widths = [Int](repeating: 0, count: rows[0].count)
         for row in rows {
-            for (column, cell) in row.enumerated() { widths[column] = max(widths[column], cell.count) }
+            Self.widen(&widths, for: row)
         }
         return rows.map { Self.line($0, widths) }.joined()
+    }
+
+    static func widen(_ widths: inout [Int], for cells: [String]) {
+        for (column, cell) in cells.enumerated() where cell.count <= columnWidthMax {
+            widths[column] = max(widths[column], cell.count)
+        }
     }
 
     /// Formats one row, padding the cells to `widths`. The last cell is not padded.
@@ -40,13 +50,16 @@ struct ObjectRow: Sendable {
     let revision: Int64
     let labels: [String: String]
     let creationSeconds: Int64?
+    let encryption: Encryption?
 
-    init(_ object: OpaqueObject) {
+    /// An encrypted object has its name, namespace and kind from its key.
+    init(_ object: OpaqueObject, of resource: Resource) {
         let header = object.header
+        encryption = Encryption(object.bytes)
         namespace = object.identity.namespace
         name = object.identity.name
-        kind = header?.kind ?? "?"
-        encoding = header?.encoding.rawValue ?? "unknown"
+        kind = header?.kind ?? resource.builtInKind ?? "?"
+        encoding = encryption.map { "encrypted:\($0.provider):\($0.keyName)" } ?? header?.encoding.rawValue ?? "unknown"
         bytes = object.bytes.count
         revision = object.identity.resourceVersion?.rawValue ?? 0
         labels = header?.labels ?? [:]
@@ -59,11 +72,17 @@ struct ObjectRow: Sendable {
     }
 
     func cells(isWide: Bool, hasNamespace: Bool, now: Int64) -> [String] {
-        let age = creationSeconds.map { Self.age(max(0, now - $0)) } ?? "<unknown>"
-        let pairs = labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
+        let hidden = encryption.map { "<encrypted:\($0.provider)>" }
+        let age = hidden ?? Self.age(since: creationSeconds, now: now)
+        let pairs = labels.sortedMembers.map { "\($0.name)=\($0.value)" }
+        let shownLabels = hidden ?? (pairs.isEmpty ? "<none>" : pairs.joined(separator: ","))
         return (hasNamespace ? [namespace ?? ""] : []) + [name, kind, age]
-            + (isWide
-                ? ["\(bytes)", "\(revision)", encoding, pairs.isEmpty ? "<none>" : pairs.joined(separator: ",")] : [])
+            + (isWide ? ["\(bytes)", "\(revision)", encoding, shownLabels] : [])
+    }
+
+    static func age(since seconds: Int64?, now: Int64) -> String {
+        guard let seconds, !now.subtractingReportingOverflow(seconds).overflow else { return "<unknown>" }
+        return age(max(0, now - seconds))
     }
 
     /// A duration in seconds as one or two units, in kubectl's form.
@@ -79,4 +98,9 @@ struct ObjectRow: Sendable {
     }
 
     static func nowSeconds() -> Int64 { Int64(Date().timeIntervalSince1970) }
+}
+
+extension Resource {
+    /// The kind of a built-in resource's objects.
+    var builtInKind: String? { KubernetesKinds.kind(group: group, plural: name)?.kind }
 }

@@ -55,8 +55,3 @@ extension GlobalOptions {
         }
     }
 }
-
-extension Output {
-    /// Writes a text to stdout.
-    static func write(text: String) { write(Array(text.utf8)) }
-}

@@ -6,7 +6,7 @@ import ToolSupport
 ///
 /// This deletes stored records. It does not wait for finalizers and does not delete dependent objects. Therefore
 /// objects with finalizers and objects in protobuf need an extra flag. If one object cannot be deleted, the others
-/// still are.
+/// still are. In the store of an API server, only objects that it cannot decode need no flag.
 struct ResourceDeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Delete objects",
@@ -17,6 +17,7 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
 
     @OptionGroup var manifests: ManifestOptions
     @OptionGroup var options: ResourceOptions
+    @OptionGroup var bypass: BypassOptions
     @OptionGroup var global: GlobalOptions
 
     @Option(name: [.customShort("l"), .long], help: "All objects of the kind with these labels.")
@@ -55,7 +56,8 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
             ? [] : try Manifests.read(manifests.filename, standardInput: { StandardInput.readAll() })
         try await global.store(options) { store, _ in
             var problems: [String] = []
-            let targets = try await targets(store, files)
+            let isProtected = try await bypass.protects(store)
+            let targets = try await targets(store, files, &problems)
             let progress = ProgressDisplay(global)
             defer { progress.end() }
             for (done, target) in targets.enumerated() {
@@ -63,8 +65,9 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
                 let objects = store.objects(target.resource, codec: OpaqueCodec())
                 do {
                     let gone = try await objects.delete(
-                        target.name, namespace: target.namespace, preconditions: target.preconditions, validate: check)
-                    let kind = gone.header?.kind ?? target.resource.name
+                        target.name, namespace: target.namespace, preconditions: target.preconditions
+                    ) { try check($0, of: target.resource, isProtected: isProtected) }
+                    let kind = gone.header?.kind ?? target.resource.builtInKind ?? target.resource.name
                     progress.print("\(ApplyPlan.name(target.resource, kind, target.name)) deleted\n")
                 } catch let error as ObjectStoreError where Self.isOfOneObject(error) {
                     if error.code != .notFound || !ignoreNotFound { problems.append(error.description) }
@@ -81,7 +84,9 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         [.notFound, .conflict, .invalid, .undecodable].contains(error.code)
     }
 
-    private func targets(_ store: ObjectStore, _ files: [ManifestObject]) async throws -> [Target] {
+    private func targets(_ store: ObjectStore, _ files: [ManifestObject], _ problems: inout [String]) async throws
+        -> [Target]
+    {
         if !files.isEmpty {
             let resolver = try await options.resolver(for: files, store)
             return files.map { file in
@@ -97,10 +102,11 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         let namespace = resource.isNamespaced ? options.namespace ?? "default" : nil
         if let selector {
             guard names.isEmpty else { throw CommandError.badArguments("--selector cannot be used with names") }
-            let wanted: LabelSelector
-            do { wanted = try LabelSelector(selector) } catch { throw CommandError.badArguments(error.message) }
+            var choice = try ObjectChoice(selector)
             let list = try await store.objects(resource, codec: OpaqueCodec()).list(namespace: namespace)
-            return list.items.filter { wanted.matches($0.header?.labels ?? [:]) }.map { item in
+            let chosen = list.items.filter { choice.includes($0) }
+            if let warning = choice.takeWarning() { problems.append(warning) }
+            return chosen.map { item in
                 Target(
                     resource: resource, namespace: item.identity.namespace, name: item.identity.name,
                     preconditions: Preconditions(uid: item.header?.uid))
@@ -110,9 +116,14 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         return names.map { Target(resource: resource, namespace: namespace, name: $0) }
     }
 
-    private func check(_ object: OpaqueObject) throws {
-        let name = object.identity.name
-        if object.header?.encoding == .protobuf, !allowProtobuf {
+    private func check(_ object: OpaqueObject, of resource: Resource, isProtected: Bool) throws {
+        let name = TerminalText.line(object.identity.name)
+        let isProtobuf = object.header?.encoding == .protobuf
+        // --allow-protobuf already says that the user goes past the API server.
+        if isProtected, !(isProtobuf && allowProtobuf), Decodability.fault(of: object.bytes, in: resource) == nil {
+            throw CommandError.failure("\(name): \(BypassOptions.refusal("delete"))")
+        }
+        if isProtobuf, !allowProtobuf, !bypass.bypassApiServer {
             throw CommandError.failure("\(name) is an API server's protobuf; use --allow-protobuf to delete it")
         }
         let finalizers = (try? JSONValue(parsing: object.bytes))?["metadata"]?["finalizers"]?.array ?? []

@@ -54,10 +54,7 @@ struct ResourceGetCommand: AsyncParsableCommand {
                 ("--all-namespaces", allNamespaces), ("--selector", self.selector != nil), ("--watch", watch),
             ] where isGiven { throw CommandError.badArguments("\(flag) cannot be used with names") }
         }
-        let selector: LabelSelector
-        do { selector = try LabelSelector(self.selector ?? "") } catch {
-            throw CommandError.badArguments(error.message)
-        }
+        var choice = try ObjectChoice(selector)
         try await global.store(options) { store, _ in
             let resource = try await options.resolve(kind, store)
             let objects = store.objects(resource, codec: OpaqueCodec())
@@ -69,14 +66,15 @@ struct ResourceGetCommand: AsyncParsableCommand {
                 try printer.print(found, isList: names.count > 1)
                 return
             }
-            if watch { return try await follow(objects, namespace, selector, &printer) }
+            if watch { return try await follow(objects, namespace, &choice, &printer) }
             var found: [OpaqueObject] = []
             var token: String?
             repeat {
                 let page = try await objects.list(namespace: namespace, limit: chunkSize, continueToken: token)
-                found += page.items.filter { selector.matches($0.header?.labels ?? [:]) }
+                found += page.items.filter { choice.includes($0) }
                 token = page.continueToken
             } while token != nil
+            if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
             if found.isEmpty, output == .table || output == .wide {
                 Output.error("No resources found\(namespace.map { " in \($0) namespace" } ?? "").")
                 return
@@ -88,17 +86,18 @@ struct ResourceGetCommand: AsyncParsableCommand {
     /// Prints existing objects, then changes. An object counts as deleted when its labels no longer match, and as added
     /// when they begin to match, as in the API server's watch. Starts again when the history has been compacted.
     private func follow(
-        _ objects: ObjectCollection<OpaqueCodec>, _ namespace: String?, _ selector: LabelSelector,
+        _ objects: ObjectCollection<OpaqueCodec>, _ namespace: String?, _ choice: inout ObjectChoice,
         _ printer: inout ObjectPrinter
     ) async throws {
         while true {
             // The objects that match now, by namespace and name.
-            var chosen: Set<[String?]> = []
+            var chosen: Set<ObjectIdentity> = []
             do {
                 for try await event in objects.watch(namespace: namespace) {
                     guard let object = event.object else { continue }
-                    let place = [object.identity.namespace, object.identity.name]
-                    var isChosen = selector.matches(object.header?.labels ?? [:])
+                    let place = ObjectIdentity(namespace: object.identity.namespace, name: object.identity.name)
+                    var isChosen = choice.includes(object)
+                    if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
                     if case .deleted = event { isChosen = false }
                     let wasChosen = isChosen ? !chosen.insert(place).inserted : chosen.remove(place) != nil
                     switch (wasChosen, isChosen) {
@@ -149,7 +148,8 @@ struct ObjectPrinter {
             let now = ObjectRow.nowSeconds()
             for object in objects {
                 table.append(
-                    ObjectRow(object).cells(isWide: output == .wide, hasNamespace: hasNamespace, now: now))
+                    ObjectRow(object, of: resource).cells(isWide: output == .wide, hasNamespace: hasNamespace, now: now)
+                )
             }
             Output.write(text: table.render())
         case .name: Output.write(text: objects.map { name($0) + "\n" }.joined())
@@ -168,11 +168,11 @@ struct ObjectPrinter {
         case .table, .wide:
             let isWide = output == .wide
             let headings = ["EVENT"] + ObjectRow.headings(isWide: isWide, hasNamespace: hasNamespace)
-            let cells =
-                [event]
-                + ObjectRow(object).cells(isWide: isWide, hasNamespace: hasNamespace, now: ObjectRow.nowSeconds())
+            let row = ObjectRow(object, of: resource)
+                .cells(isWide: isWide, hasNamespace: hasNamespace, now: ObjectRow.nowSeconds())
+            let cells = [event] + row.map(TerminalText.line)
             if widths.isEmpty { widths = headings.map { $0 == "NAME" ? 24 : $0.count + 2 } }
-            for (column, cell) in cells.enumerated() { widths[column] = max(widths[column], cell.count) }
+            ObjectTable.widen(&widths, for: cells)
             if !hasHeadings { Output.write(text: ObjectTable.line(headings, widths)) }
             hasHeadings = true
             Output.write(text: ObjectTable.line(cells, widths))
@@ -180,12 +180,12 @@ struct ObjectPrinter {
         case .yaml: Output.write(text: "---\n# \(event)\n" + YAMLWriter.text(of: try tree(object)))
         case .json:
             let value: JSONValue = ["type": .string(event), "object": try tree(object)]
-            Output.write(value.bytes + [0x0a])
+            Output.write(text: String(decoding: value.bytes, as: UTF8.self) + "\n")
         }
     }
 
     private func name(_ object: OpaqueObject) -> String {
-        ApplyPlan.name(resource, object.header?.kind ?? resource.name, object.identity.name)
+        ApplyPlan.name(resource, object.header?.kind ?? resource.builtInKind ?? resource.name, object.identity.name)
     }
 
     private func tree(_ object: OpaqueObject) throws(CommandError) -> JSONValue {

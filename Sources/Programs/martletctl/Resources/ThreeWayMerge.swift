@@ -35,7 +35,8 @@ struct ThreeWayMerge: Sendable {
         result = live
         // Nulls are never stored, so they are dropped from the last manifest. The new manifest keeps its nulls, which
         // the merge treats as removals.
-        result = merge(last: last?.withoutNulls, wanted: wanted, live: live, path: "")
+        let known = last?.withoutNulls.withExactKeys
+        result = merge(last: known, wanted: wanted.withExactKeys, live: live.withExactKeys, path: "").withPlainKeys
     }
 
     private mutating func merge(last: JSONValue?, wanted: JSONValue, live: JSONValue?, path: String) -> JSONValue {
@@ -59,7 +60,7 @@ struct ThreeWayMerge: Sendable {
     ) -> [String: JSONValue] {
         var result = live
         for (key, value) in wanted.sorted(by: { $0.key < $1.key }) {
-            let field = path.isEmpty ? key : "\(path).\(key)"
+            let field = FieldPath.member(path, key)
             if value == .null {
                 if let current = live[key] { noteUnknown(field, last?[key], current) }
                 result[key] = nil
@@ -71,7 +72,7 @@ struct ThreeWayMerge: Sendable {
             }
         }
         for (key, value) in (last ?? [:]).sorted(by: { $0.key < $1.key }) where wanted[key] == nil {
-            let field = path.isEmpty ? key : "\(path).\(key)"
+            let field = FieldPath.member(path, key)
             guard let current = live[key] else { continue }
             result[key] = remove(value, from: current, path: field)
         }
@@ -83,7 +84,7 @@ struct ThreeWayMerge: Sendable {
         if case .object(let applied) = last, case .object(var current) = live {
             for (key, value) in applied.sorted(by: { $0.key < $1.key }) {
                 guard let inner = current[key] else { continue }
-                current[key] = remove(value, from: inner, path: "\(path).\(key)")
+                current[key] = remove(value, from: inner, path: FieldPath.member(path, key))
             }
             return current.isEmpty ? nil : .object(current)
         }
@@ -94,15 +95,18 @@ struct ThreeWayMerge: Sendable {
     private mutating func merge(
         last: [JSONValue], _ wanted: [JSONValue], _ live: [JSONValue], by key: String, path: String
     ) -> [JSONValue] {
-        func element(_ list: [JSONValue], _ name: JSONValue) -> JSONValue? { list.first { $0[key] == name } }
+        func byName(_ list: [JSONValue]) -> [JSONValue: JSONValue] {
+            Dictionary(list.compactMap { item in item[key].map { ($0, item) } }) { first, _ in first }
+        }
+        let (lastItems, wantedItems, liveItems) = (byName(last), byName(wanted), byName(live))
         var result: [JSONValue] = []
         for item in wanted {
             guard let name = item[key] else { continue }
             let field = "\(path)[\(key)=\(name.short)]"
-            if let current = element(live, name) {
-                result.append(merge(last: element(last, name), wanted: item, live: current, path: field))
+            if let current = liveItems[name] {
+                result.append(merge(last: lastItems[name], wanted: item, live: current, path: field))
             } else {
-                if let applied = element(last, name) { noteRemoved(field, applied, item) }
+                if let applied = lastItems[name] { noteRemoved(field, applied, item) }
                 result.append(item.withoutNulls)
             }
         }
@@ -110,8 +114,8 @@ struct ThreeWayMerge: Sendable {
         // dropped is removed entirely, even if other clients added fields to it. Fields that they changed are
         // conflicts.
         for item in live {
-            guard let name = item[key], element(wanted, name) == nil else { continue }
-            if let applied = element(last, name) {
+            guard let name = item[key], wantedItems.index(forKey: name) == nil else { continue }
+            if let applied = lastItems[name] {
                 _ = remove(applied, from: item, path: "\(path)[\(key)=\(name.short)]")
             } else {
                 result.append(item)

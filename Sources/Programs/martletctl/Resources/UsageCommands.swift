@@ -27,7 +27,8 @@ struct DuCommand: AsyncParsableCommand {
         commandName: "du", abstract: "Show keys, bytes and writes by resource",
         discussion: """
             HISTORY is the size of the old versions that a compaction removes. WRITES counts the writes of the live \
-            keys since their creation. With etcd, HISTORY and WATCHERS are unknown, and BYTES with ~ are estimates.
+            keys since their creation. WATCHERS counts those of the member that answers, not of the cluster. \
+            With etcd, HISTORY and WATCHERS are unknown, and BYTES with ~ are estimates.
             """)
 
     @OptionGroup var usage: UsageOptions

@@ -1,5 +1,6 @@
 import Client
 import Diagnosis
+import EtcdAPI
 import Primitives
 import RemoteStore
 import ToolSupport
@@ -28,9 +29,21 @@ struct UsageTable {
                 } else {
                     Output.write(text: (round > 0 ? "\n" : "") + table.render(by: usage.sort))
                 }
+                if round == 0, table.isFromConsole {
+                    Output.error("WATCHERS counts only the watchers of \(await member(client)).")
+                }
                 round += 1
             }
         }
+    }
+
+    /// The member that answers the client.
+    private static func member(_ client: EtcdClient) async -> String {
+        let endpoints = client.configuration.endpoints
+        // A single endpoint may be a metrics URL, which has no status call.
+        if endpoints.count == 1 { return "the member at \(endpoints[0])" }
+        guard let status = try? await client.status() else { return "the member that answered" }
+        return "member \(status.header.memberID.hex())"
     }
 
     /// - Parameter seconds: How long to count writes.

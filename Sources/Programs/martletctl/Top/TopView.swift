@@ -24,7 +24,7 @@ package struct TopView: Sendable {
 
     /// The lines without newlines.
     func lines() -> [String] {
-        var table = [Self.headings] + now.members.map(cells)
+        var table = [Self.headings] + now.members.map { cells($0).map(TerminalText.line) }
         let widths = Self.headings.indices.map { column in table.map { $0[column].count }.max() ?? 0 }
         for row in table.indices {
             for column in widths.indices {
@@ -39,7 +39,7 @@ package struct TopView: Sendable {
             while line.hasSuffix(" ") { line.removeLast() }
             return line
         }
-        return [summary, ""] + rows
+        return [TerminalText.line(summary), ""] + rows
     }
 
     private var summary: String {

@@ -1,0 +1,64 @@
+import Client
+import Diagnosis
+import RemoteStore
+
+/// Looks for objects that the API server of a store cannot decode.
+struct ObjectVisit {
+    private static let pageObjects = 200
+    /// The doctor reads no more than this, so that it stays quick on a large store.
+    private static let bytesMax = 128 << 20
+    private static let namedObjectsMax = 5
+
+    private let store: ObjectStore
+    private var count = 0
+    private var examples: [String] = []
+
+    init(_ client: EtcdClient) { store = ObjectStore(client: client, prefix: "/registry") }
+
+    /// Adds its finding to the verdict, or says what it could not check.
+    mutating func run(_ verdict: inout Verdict) async {
+        do throws(ObjectStoreError) {
+            guard try await store.hasAPIServer() else { return }
+            if let key = try await scan() { verdict.notChecked.append("the objects from \(key) on (too many)") }
+        } catch {
+            verdict.notChecked.append("whether an API server can decode its objects (\(error.message))")
+        }
+        guard count > 0 else { return }
+        let finding = Finding(
+            .critical, "undecodable-object",
+            "The API server cannot decode \(count) object\(count == 1 ? "" : "s"): \(examples.joined(separator: "; ")).",
+            why: "Lists of such a kind fail in all namespaces, and kubectl cannot delete the object.",
+            remedy: "Delete each one here, and create it again with kubectl:",
+            command: "martletctl delete KIND NAME -n NAMESPACE")
+        verdict.findings.insert(finding, at: verdict.findings.count { $0.severity == .critical })
+    }
+
+    /// Returns the key at which the limit ended the scan.
+    private mutating func scan() async throws(ObjectStoreError) -> String? {
+        var (start, bytes) = ([UInt8]?.none, 0)
+        while true {
+            let page = try await store.storage.page(store.root, from: start, limit: Self.pageObjects)
+            for record in page.records {
+                bytes += record.value.count + record.keyBytes.count
+                if bytes > Self.bytesMax { return record.key }
+                guard let resource = resource(of: record.key),
+                    let fault = Decodability.fault(of: record.value, in: resource)
+                else { continue }
+                count += 1
+                if count <= Self.namedObjectsMax { examples.append("\(record.key) \(fault)") }
+            }
+            guard page.count > page.records.count, let last = page.records.last else { return nil }
+            start = last.keyBytes + [0]
+        }
+    }
+
+    /// The built-in or custom resource of a key; nil for keys that hold no objects.
+    private func resource(of key: String) -> Resource? {
+        let parts = key.split(separator: "/").dropFirst().map(String.init)
+        guard parts.count >= 2 else { return nil }
+        if let known = KubernetesKinds.kind(path: parts[0]) ?? KubernetesKinds.kind(path: "\(parts[0])/\(parts[1])") {
+            return known.resource
+        }
+        return parts[0].contains(".") && parts.count > 2 ? Resource(group: parts[0], name: parts[1]) : nil
+    }
+}

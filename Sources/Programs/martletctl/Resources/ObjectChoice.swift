@@ -1,0 +1,38 @@
+import RemoteStore
+import ToolSupport
+
+/// Applies a label selector to stored objects, and remembers those whose labels cannot be read.
+struct ObjectChoice {
+    private static let namedObjectsMax = 5
+
+    private let selector: LabelSelector
+    private var unjudged = 0
+    private var examples: [String] = []
+
+    init(_ text: String?) throws(CommandError) {
+        do { selector = try LabelSelector(text ?? "") } catch { throw .badArguments(error.message) }
+    }
+
+    /// An object without readable labels matches only the empty selector: `!app` must not choose it.
+    mutating func includes(_ object: OpaqueObject) -> Bool {
+        if selector.isEmpty { return true }
+        let labels =
+            object.header?.labels ?? (try? UnstructuredCodec().decode(object.bytes, at: object.identity))?.labels
+        if let labels { return selector.matches(labels) }
+        unjudged += 1
+        if unjudged <= Self.namedObjectsMax {
+            let name = [object.identity.namespace, object.identity.name].compactMap { $0 }.joined(separator: "/")
+            examples.append("\(name) is \(Encryption(object.bytes)?.description ?? "in an unknown form")")
+        }
+        return false
+    }
+
+    /// Describes the objects that could not be judged since the last call; nil if there are none.
+    mutating func takeWarning() -> String? {
+        defer { (unjudged, examples) = (0, []) }
+        guard unjudged > 0 else { return nil }
+        return TerminalText.line(
+            "the selector cannot judge \(unjudged) object\(unjudged == 1 ? "" : "s"), left out here (use kubectl): "
+                + examples.joined(separator: "; "))
+    }
+}
