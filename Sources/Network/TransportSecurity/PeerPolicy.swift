@@ -63,7 +63,7 @@ final class PeerVerifier {
 
     /// OpenSSL's verify callback. OpenSSL calls it for each certificate of the chain, from the root to the peer's own,
     /// with its own verdict. A certificate that OpenSSL refuses is accepted only if OpenSSL had chosen the wrong
-    /// issuer.
+    /// issuer, or if Go would accept its purpose.
     static let callback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { accepted, store in
         guard let store, let ssl = martlet_store_ctx_ssl(store), let owner = martlet_ssl_owner(ssl) else { return 0 }
         let verifier = Unmanaged<PeerVerifier>.fromOpaque(owner).takeUnretainedValue()
@@ -80,9 +80,7 @@ final class PeerVerifier {
     private func check(_ store: OpaquePointer, accepted: Bool) -> Bool {
         let certificate = X509_STORE_CTX_get_current_cert(store)
         if !accepted {
-            if let certificate, Self.issuerErrors.contains(X509_STORE_CTX_get_error(store)),
-                martlet_store_ctx_is_vouched_for(store, certificate) == 1
-            {
+            if let certificate, Self.isAcceptedByGo(certificate, store) {
                 // OpenSSL passes the certificate here once more, for the checks below.
                 X509_STORE_CTX_set_error(store, X509_V_OK)
                 return true
@@ -99,6 +97,13 @@ final class PeerVerifier {
         X509_STORE_CTX_set_error(store, refusal.code)
         refuse(refusal.message)
         return false
+    }
+
+    private static func isAcceptedByGo(_ certificate: OpaquePointer, _ store: OpaquePointer) -> Bool {
+        let error = X509_STORE_CTX_get_error(store)
+        // An issuer that is no CA has another error.
+        if error == X509_V_ERR_INVALID_PURPOSE { return martlet_store_ctx_allows_role(store, certificate) == 1 }
+        return issuerErrors.contains(error) && martlet_store_ctx_is_vouched_for(store, certificate) == 1
     }
 
     private func refuse(_ message: String) {

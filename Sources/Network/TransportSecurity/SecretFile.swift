@@ -26,6 +26,10 @@ enum SecretFile {
     /// Reads a file. Throws `file` with the path if it cannot be read, or if it is larger than
     /// `TLSLimits.fileBytesMax`.
     static func read(_ path: String) throws(TLSError) -> [UInt8] {
+        // The message omits the text, which can be a private key.
+        if FileForm.isContent(path) {
+            throw TLSError(.file, "a setting has the contents of a file instead of its name")
+        }
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw failure("cannot open", path) }
         defer { close(descriptor) }

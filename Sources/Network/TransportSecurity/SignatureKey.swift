@@ -66,7 +66,10 @@ package final class SignatureKey: Sendable {
     package init(_ algorithm: Algorithm, privateKeyFile: String, publicKeyFile: String) throws(TLSError) {
         self.algorithm = algorithm
         if algorithm.family == .hmac {
-            let secret = privateKeyFile.isEmpty ? [] : try SecretFile.read(privateKeyFile)
+            // The message omits the name, because people write the secret itself in its place.
+            guard let secret = privateKeyFile.isEmpty ? [] : try? SecretFile.read(privateKeyFile) else {
+                throw TLSError(.file, "priv-key names no file that can be read: the secret belongs in a file")
+            }
             if secret.isEmpty { throw TLSError(.key, "missing key data") }
             guard let key = EVP_PKEY_new_raw_private_key(EVP_PKEY_HMAC, nil, secret, secret.count) else {
                 throw .fromLibrary(.key, "\(privateKeyFile) cannot be used")

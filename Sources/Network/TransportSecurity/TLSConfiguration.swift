@@ -109,9 +109,10 @@ package struct TLSConfiguration: Sendable, Equatable {
             throw TLSError(.configuration, "cipher suites cannot be configured when only TLS1.3 is enabled")
         }
         if (certificateFile == nil) != (keyFile == nil) {
+            let key = keyFile.map { FileForm.isContent($0) ? "(hidden)" : $0 } ?? ""
             throw TLSError(
-                .configuration,
-                "KeyFile and CertFile must both be present[key: \(keyFile ?? ""), cert: \(certificateFile ?? "")]")
+                .configuration, "KeyFile and CertFile must both be present[key: \(key), cert: \(certificateFile ?? "")]"
+            )
         }
         if role == .server, certificateFile == nil {
             throw TLSError(.configuration, "a TLS server needs a certificate file and a key file")

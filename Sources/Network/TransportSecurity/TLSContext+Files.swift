@@ -102,7 +102,7 @@ extension TLSContext {
                 return found
             }
             found.forEach { X509_free($0) }
-            throw .fromLibrary(.certificate, "\(file) holds no readable certificate")
+            throw FileForm.refusal(of: content, in: file, wanted: .certificate)
         }
     }
 
@@ -112,7 +112,7 @@ extension TLSContext {
         return try SecretFile.withBIO(content) { (bio) throws(TLSError) -> OpaquePointer in
             ERR_clear_error()
             guard let key = PEM_read_bio_PrivateKey(bio, nil, refusePassword, nil) else {
-                throw .fromLibrary(.key, "\(file) holds no readable, unencrypted private key")
+                throw FileForm.refusal(of: content, in: file, wanted: .key)
             }
             ERR_clear_error()
             return key

@@ -70,6 +70,8 @@ package final class TLSContext: @unchecked Sendable {
             throw .fromLibrary(.configuration, "this OpenSSL refuses the cipher suites \(suites.tls13)")
         }
         martlet_ctx_set_defaults(context)
+        // Level 1 has Go's limits: RSA keys from 1024 bits on, and no signatures with SHA-1. Distributions set others.
+        SSL_CTX_set_security_level(context, 1)
         var mode = SSL_VERIFY_NONE
         if configuration.verifiesPeer { mode = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT }
         SSL_CTX_set_verify(context, mode, PeerVerifier.callback)

@@ -45,6 +45,12 @@ extension ServerTests {
             Row(name: "RSA", key: ["rsa:2048"], isAccepted: true),
             Row(name: "address only", extensions: "subjectAltName=IP:10.0.0.1", isAccepted: true),
             Row(name: "for servers only", extensions: "extendedKeyUsage=serverAuth", isAccepted: false),
+            Row(name: "key not for signatures", extensions: "keyUsage=keyEncipherment", isAccepted: true),
+            Row(name: "any extended usage", extensions: "extendedKeyUsage=anyExtendedKeyUsage", isAccepted: true),
+            Row(name: "Netscape's type for servers", extensions: "nsCertType=server", isAccepted: true),
+            Row(name: "unknown usage only", extensions: "extendedKeyUsage=1.2.3.4", isAccepted: false),
+            Row(name: "CA for any usage", signer: "any", chain: ["any"], isAccepted: true),
+            Row(name: "CA for servers only", signer: "servers", chain: ["servers"], isAccepted: false),
             Row(name: "expired", days: -1, isAccepted: false),
         ]
 
@@ -103,6 +109,10 @@ private struct ClientCertificateFiles: Sendable {
         try await issue(
             "renewal", signer: "root", subject: "/CN=root",
             extensions: Self.authority + "subjectKeyIdentifier=hash\nauthorityKeyIdentifier=none\n")
+        for (name, usage) in [("any", "anyExtendedKeyUsage"), ("servers", "serverAuth")] {
+            let extensions = Self.authority + "extendedKeyUsage=\(usage)"
+            try await issue(name, signer: "ca", subject: "/CN=\(name)", extensions: extensions)
+        }
         try await issue("leaf", signer: "ca", subject: "/CN=leaf", extensions: "basicConstraints=CA:FALSE")
         try await issue("server", signer: "ca", subject: "/CN=server", extensions: "subjectAltName=IP:127.0.0.1")
         try write("trusted.pem", of: ["new", "old", "ca", "twice-old", "twice", "expired", "root"])

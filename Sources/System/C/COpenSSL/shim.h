@@ -8,6 +8,7 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
+#include <openssl/pkcs12.h>
 #include <openssl/rand.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -157,21 +158,27 @@ static inline SSL *martlet_store_ctx_ssl(X509_STORE_CTX *store) {
     return (SSL *)X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
 }
 
+/// Returns whether a certificate of the peer's chain allows the peer's TLS role. Go, and therefore etcd, looks only at
+/// the extended key usage, and "any" allows both roles. OpenSSL also looks at the key usage and Netscape's type.
+static inline int martlet_store_ctx_allows_role(X509_STORE_CTX *store, X509 *certificate) {
+    uint32_t role = SSL_is_server(martlet_store_ctx_ssl(store)) ? XKU_SSL_CLIENT : XKU_SSL_SERVER;
+    // Without the extension, all bits are set.
+    return (X509_get_extended_key_usage(certificate) & (role | XKU_ANYEKU)) != 0;
+}
+
 /// Returns whether a trusted CA signed the certificate at which verification stopped. The CA must have the issuer's
 /// name, be valid now, and be allowed to sign for the peer's TLS role. OpenSSL tries only one issuer, chosen by name
 /// and key identifier. Go, and therefore etcd, tries every CA with that name.
 static inline int martlet_store_ctx_is_vouched_for(X509_STORE_CTX *store, X509 *certificate) {
     STACK_OF(X509) *authorities = X509_STORE_CTX_get1_certs(store, X509_get_issuer_name(certificate));
-    SSL *ssl = martlet_store_ctx_ssl(store);
-    int purpose = SSL_is_server(ssl) ? X509_PURPOSE_SSL_CLIENT : X509_PURPOSE_SSL_SERVER;
     int depth = X509_STORE_CTX_get_error_depth(store);
     int found = 0;
     for (int index = 0; !found && index < sk_X509_num(authorities); index++) {
         X509 *authority = sk_X509_value(authorities, index);
         long path = X509_get_pathlen(authority);
         // Reject CAs with name constraints: OpenSSL checks those only for the issuer that it picked.
-        found = X509_check_purpose(authority, purpose, 1) > 0 && (path < 0 || path >= depth) &&
-                X509_get_ext_by_NID(authority, NID_name_constraints, -1) < 0 &&
+        found = X509_check_ca(authority) > 0 && martlet_store_ctx_allows_role(store, authority) &&
+                (path < 0 || path >= depth) && X509_get_ext_by_NID(authority, NID_name_constraints, -1) < 0 &&
                 X509_cmp_current_time(X509_get0_notBefore(authority)) < 0 &&
                 X509_cmp_current_time(X509_get0_notAfter(authority)) > 0 &&
                 X509_verify(certificate, X509_get0_pubkey(authority)) == 1;
