@@ -36,6 +36,11 @@ struct ExaminationTests {
         #expect(findings { ($0.answers, $0.name) = (false, "") }.first?.command == "martletctl member remove 1")
     }
 
+    @Test func peerPort() {
+        #expect(rules { $0.report?.peerPortGap = PeerPortGap.sharedAuthority.rawValue } == ["peer-port-open"])
+        #expect(rules { $0.report?.peerPortGap = "of a later version" } == [])
+    }
+
     @Test func slowAnswerIsNoClockDifference() {
         #expect(rules { $0.compareClock(110, asked: 100, answered: 110) } == [])
         #expect(rules { $0.compareClock(112, asked: 100, answered: 110) } == ["clocks-apart"])

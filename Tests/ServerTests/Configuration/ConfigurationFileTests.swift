@@ -5,7 +5,9 @@ import Testing
 
 /// Tests the YAML or JSON file that replaces the flags.
 @Suite struct ConfigurationFileTests {
-    private static func read(_ text: String) throws -> ServerConfiguration {
+    private static func read(_ text: String) throws -> ServerConfiguration { try read(bytes: Array(text.utf8)) }
+
+    private static func read(bytes: [UInt8]) throws -> ServerConfiguration {
         var template = Array("/tmp/martlet-configuration-XXXXXX".utf8CString)
         let descriptor = mkstemp(&template)
         #expect(descriptor >= 0)
@@ -14,7 +16,6 @@ import Testing
             close(descriptor)
             unlink(path)
         }
-        let bytes = Array(text.utf8)
         #expect(write(descriptor, bytes, bytes.count) == bytes.count)
         let command = try ServerCommand(
             arguments: ["--config-file", path], environment: [:], readFile: ConfigurationFile.read)
@@ -83,6 +84,17 @@ import Testing
             ("client-transport-security: foo", "client-transport-security: not a mapping of settings"),
             ("peer-transport-security: [a]", "peer-transport-security: not a mapping of settings"),
             ("proxy: 'on'", "there is no proxy"), ("name: {a: b}", "name: not a single value"), ("name: \"\\q\"", ""),
+            ("max-txn-ops: 1.5", "must be a whole number"),
+            (
+                "client-transport-security:\n  client-cert-aut: true",
+                "line 2: client-transport-security.client-cert-aut"
+            ),
+            ("peer-transport-security: {<<: {crl: a}}", "peer-transport-security.crl: no such setting"),
+            ("discovery-config: {client: {secure: {server-name: a}}}", "server-name: no such setting"),
+            ("client_transport_security: {client-cert-auth: true}", "did you mean client-transport-security?"),
+            ("peer-transport-security: {allowed-cn: [{a: b}]}", "not a list of values"),
+            ("peer-transport-security: {allowed-cn: ['']}", "only empty names"),
+            ("peer-transport-security: {allowed-cn: [a]}\npeer-transport-security:", "would lose peer-cert-allowed-cn"),
         ])
     func wrong(text: String, reason: String) {
         let refusal = Self.refusal(text)
@@ -153,13 +165,14 @@ import Testing
             listen-client-urls: http://localhost:1
             max-txn-ops: "64"
             grpc-keepalive-timeout: 20s
-            client-transport-security: {allowed-cn: [x], cipher: none}
+            client-transport-security: {allowed-cn: [x], skip-client-san-verification: true}
+            socket: {reuse: true}
             no-such-flag: {a: [b]}
             experimental-enable-v2v3:
             """)
         #expect(configuration.name == "a" && configuration.reusesPort && configuration.maxTxnOperations == 64)
         #expect(configuration.clientAllowedCommonNames == ["x"])
-        let keys = ["client-transport-security.cipher", "no-such-flag"]
+        let keys = ["socket", "no-such-flag"]
         #expect(configuration.notes.count == keys.count)
         for key in keys { #expect(configuration.notes.contains { $0.hasSuffix("\(key): unrecognized key, ignored") }) }
         let former = try Self.read("SocketOpts: x\nsocket-options: {ReusePort: true}")
@@ -169,6 +182,35 @@ import Testing
             "discovery-config: {token: t, client: {endpoints: [a, b], dial-timeout: 3000000000, auth: {username: u}}}"
         ).discovery
         #expect(discovery.endpoints == ["a", "b"] && discovery.dialSeconds == 3 && discovery.user == "u")
+    }
+
+    @Test("Merge keys, scalars and encodings are read as by etcd")
+    func yaml() throws {
+        let text = """
+            base: &base {name: no, max-txn-ops: 010}
+            <<: *base
+            peer-transport-security: &tls {trusted-ca-file: /ca, client-cert-auth: on, cert-file: /p, key-file: /k}
+            client-transport-security: {<<: *tls, cert-file: /c}
+            pre-vote: no
+            quota-backend-bytes: 8.589934592e+09
+            max-request-bytes: 2_000_000
+            grpc-keepalive-timeout: 3e9
+            """
+        let utf16: [UInt8] = ("\u{FEFF}" + text).utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
+        for bytes in [Array(text.utf8), utf16] {
+            let configuration = try Self.read(bytes: bytes)
+            #expect(configuration.clientCertificateAuth && configuration.trustedCAFile == "/ca")
+            #expect(configuration.certificateFile == "/c" && configuration.peerTLS.certificateFile == "/p")
+            #expect(configuration.name == "no" && configuration.maxTxnOperations == 8 && !configuration.preVote)
+            #expect(configuration.quotaBytes == 8 << 30 && configuration.maxRequestBytes == 2_000_000)
+            #expect(configuration.keepaliveTimeoutSeconds == 3)
+        }
+    }
+
+    @Test("A repeated key and a second document are warnings")
+    func ignoredParts() throws {
+        let configuration = try Self.read("name: a\nname: b\n---\nname: c")
+        #expect(configuration.name == "b" && configuration.notes.count == 2, "\(configuration.notes)")
     }
 
     @Test("The error for a missing file has its name")

@@ -24,6 +24,8 @@ package struct MemberReport: Report {
     package var backupTime = 0.0
     package var backupFailures = 0
     package var certificates: [CertificateReport] = []
+    /// The name of a `PeerPortGap`; empty if there is none.
+    package var peerPortGap = ""
     /// The flags that should be equal on all members.
     package var flags: [FlagReport] = []
     /// The clients that wrote the most bytes to this member in the last five minutes. Only administrators see them.
@@ -51,6 +53,7 @@ package struct MemberReport: Report {
         field("backupTime", &backupTime)
         field("backupFailures", &backupFailures)
         field("certificates", &certificates)
+        field("peerPortGap", &peerPortGap)
         field("flags", &flags)
         field("writers", &writers)
     }

@@ -37,6 +37,7 @@ package struct Examination {
         for member in cluster.members {
             guard let report = member.report else { continue }
             checkCertificates(report.certificates, of: member.title, now: report.time)
+            checkPeerPort(member, report)
             checkLag(member, report)
             checkWatches(member, report)
             checkBackups(member, report)

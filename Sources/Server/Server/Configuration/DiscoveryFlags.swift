@@ -24,7 +24,8 @@ package struct DiscoveryFlags: Sendable {
         let isSecure = !allowsPlaintext || skipsVerification || !certificateFile.isEmpty || !trustedCAFile.isEmpty
         return try endpoints.map { (text) throws(ConfigurationError) in
             guard let url = ServerURL(endpoint: text, defaultScheme: isSecure ? .https : .http) else {
-                throw ConfigurationError("--discovery-endpoints: error parsing endpoint \"\(text)\"")
+                let reason = Flag.error(about: endpoints.joined(), "error parsing endpoint \"\(text)\"")
+                throw ConfigurationError("--discovery-endpoints: \(reason)")
             }
             return url
         }

@@ -13,9 +13,11 @@ struct Flag: Sendable {
 
     /// The form of a flag's value.
     enum Form: Sendable {
-        /// The value is optional on the command line. If given, it must follow `=`.
+        /// The value is optional on the command line.
         case boolean
         case text
+        /// A whole number. The configuration file may spell it as YAML does, such as `8e9`.
+        case number
         /// A duration such as `5s`. The configuration file may also give a number of nanoseconds.
         case duration
     }
@@ -67,11 +69,15 @@ extension Flag {
         }
     }
 
-    static func urls(_ name: String, _ help: String, _ path: Path<[ServerURL]>) -> Flag {
+    static func urls(_ name: String, _ help: String, _ path: Path<[ServerURL]>, emptyHost: String = "") -> Flag {
         let defaultText = defaults[keyPath: path].map(\.description).joined(separator: ",")
         return custom(name, "URL,...", help, default: defaultText) { (configuration, text) throws(ConfigurationError) in
-            do throws(ServerURLError) { configuration[keyPath: path] = try ServerURL.list(text) } catch {
-                throw ConfigurationError(error.description)
+            let tidied = tidy(urls: text, emptyHost: emptyHost)
+            do throws(ServerURLError) { configuration[keyPath: path] = try ServerURL.list(tidied) } catch {
+                throw Self.error(about: text, error.description)
+            }
+            if tidied != tidy(urls: text) {
+                configuration.notes.append("--\(name) has a URL without a host: other machines cannot connect to it")
             }
         }
     }
@@ -91,7 +97,7 @@ extension Flag {
     }
 
     static func number(_ name: String, _ help: String, _ range: ClosedRange<Int>, _ path: Path<Int>) -> Flag {
-        custom(name, "N", help, default: "\(defaults[keyPath: path])") {
+        custom(name, "N", help, default: "\(defaults[keyPath: path])", form: .number) {
             (configuration, text) throws(ConfigurationError) in
             configuration[keyPath: path] = try integer(text, range)
         }

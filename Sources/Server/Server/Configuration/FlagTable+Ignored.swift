@@ -92,20 +92,19 @@ extension FlagTable {
         if text != "zap" { configuration.notes.append("--logger has no effect: the log has the format of zap") }
     }
 
-    // The notes have etcd's texts, because monitoring searches for them.
+    // The notes end with etcd's texts, because monitoring searches for them.
     private static let maxSnapshots = Flag.custom("max-snapshots", "N", "no snapshot files are kept") {
         (configuration, _) throws(ConfigurationError) in
-        configuration.notes.append("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.")
+        configuration.notes.append(
+            "--max-snapshots has no effect: no snapshot files are kept "
+                + "(etcd says: --max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.)")
     }
 
     private static let v2Deprecation = Flag.custom("v2-deprecation", "PHASE", "there is no v2 store") {
-        (configuration, text) throws(ConfigurationError) in
-        guard ["", "write-only", "write-only-drop-data", "gone"].contains(text) else {
-            throw ConfigurationError("invalid value \"\(text)\"")
-        }
+        (configuration, _) throws(ConfigurationError) in
         configuration.settingsWithoutEffect["v2-deprecation"] = "write-only"
         configuration.notes.append(
-            "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, "
-                + "ignoring user input.")
+            "--v2-deprecation has no effect: there is no v2 store (etcd says: --v2-deprecation is deprecated and "
+                + "scheduled for removal in v3.8. The default value is enforced, ignoring user input.)")
     }
 }

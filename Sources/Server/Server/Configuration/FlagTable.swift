@@ -29,16 +29,22 @@ enum FlagTable {
     private static let member: [Flag] = [
         .text("name", "NAME", "human-readable name of this member", \.name),
         .text("data-dir", "DIR", "data directory", default: "NAME.martlet", \.dataDirectory),
+        .custom(
+            DataDirectoryChoice.defaultFlag, "DIR", "data directory if nothing else names one; for units and images"
+        ) { (_, _) throws(ConfigurationError) in },
         .text(
             "wal-dir", "DIR", "directory of the write-ahead log", default: "inside the data directory", \.walDirectory),
         .boolean("dry-run", "check etcd's data directory, say what a start would convert, and exit", \.isDryRun),
         .urls("listen-client-urls", "where clients connect", \.listenClientURLs),
-        .urls("advertise-client-urls", "client URLs told to the cluster", \.advertiseClientURLs),
+        .advertisedURLs("advertise-client-urls", "client URLs told to the cluster", \.advertiseClientURLs),
         .urls("listen-peer-urls", "where peers connect", \.listenPeerURLs),
-        .urls("initial-advertise-peer-urls", "peer URLs told to the cluster", \.initialAdvertisePeerURLs),
+        .advertisedURLs("initial-advertise-peer-urls", "peer URLs told to the cluster", \.initialAdvertisePeerURLs),
         .urls("listen-metrics-urls", "metrics and health without gRPC", \.listenMetricsURLs),
         .urls("listen-client-http-urls", "plain HTTP for clients, away from the gRPC port", \.listenClientHTTPURLs),
-        .text("initial-cluster", "NAME=URL,...", "members at first start", default: "this member", \.initialCluster),
+        .custom("initial-cluster", "NAME=URL,...", "members at first start", default: "this member") {
+            (configuration, text) throws(ConfigurationError) in
+            configuration.initialCluster = Flag.tidy(urls: text, emptyHost: "0.0.0.0")
+        },
         .choice("initial-cluster-state", "new or existing", \.initialClusterState),
         .text(
             "initial-cluster-token", "TOKEN", "part of the cluster's identity, to tell clusters apart",
@@ -47,7 +53,10 @@ enum FlagTable {
         .custom(
             "socket-reuse-address", "", "listen on addresses in state TIME_WAIT (SO_REUSEADDR); always done",
             default: "true", form: .boolean
-        ) { (_, _) throws(ConfigurationError) in },
+        ) { (configuration, text) throws(ConfigurationError) in
+            guard Flag.truth(of: text) != true else { return }
+            configuration.notes.append("--socket-reuse-address has no effect: addresses are always reused")
+        },
     ]
 
     private static let http: [Flag] = [
@@ -76,14 +85,16 @@ enum FlagTable {
     private static let limits: [Flag] = [
         .custom(
             "quota-backend-bytes", "BYTES",
-            "limit on keys and history that is not compacted; 0 is 2 GiB, negative is no limit", default: "0"
+            "limit on keys and history that is not compacted; 0 is 2 GiB, negative is no limit", default: "0",
+            form: .number
         ) {
             (configuration, text) throws(ConfigurationError) in
             let bytes = try Flag.integer(text, Int.min...Int.max)
             configuration.quotaBytes = bytes == 0 ? 2 << 30 : Int64(bytes)
         },
         .number("max-txn-ops", "operations in one transaction", 0...1_000_000, \.maxTxnOperations),
-        .custom("max-request-bytes", "BYTES", "size of one request, at most 64 MiB", default: "1572864") {
+        .custom("max-request-bytes", "BYTES", "size of one request, at most 64 MiB", default: "1572864", form: .number)
+        {
             (configuration, text) throws(ConfigurationError) in
             let bytes = try Flag.integer(text, 1...Int.max)
             configuration.maxRequestBytes = min(bytes, ServerConfiguration.requestBytesMax)
@@ -92,7 +103,7 @@ enum FlagTable {
                     "--max-request-bytes is taken as \(configuration.maxRequestBytes): members send each other no more")
             }
         },
-        .custom("max-concurrent-streams", "N", "streams of one connection", default: "4294967295") {
+        .custom("max-concurrent-streams", "N", "streams of one connection", default: "4294967295", form: .number) {
             (configuration, text) throws(ConfigurationError) in
             let count = try Flag.integer(text, 1...Int(UInt32.max))
             configuration.maxConcurrentStreams = UInt32(count)
@@ -121,7 +132,10 @@ enum FlagTable {
             "auto-compaction-retention", "N",
             "history to keep: hours or a duration, or revisions; 0 is off; less is kept before writes are refused for space",
             \.autoCompactionRetention),
-        .custom("compaction-batch-limit", "N", "keys in one step of removing compacted history", default: "512") {
+        .custom(
+            "compaction-batch-limit", "N", "keys in one step of removing compacted history", default: "512",
+            form: .number
+        ) {
             (configuration, text) throws(ConfigurationError) in
             let count = try Flag.integer(text, 0...Int(Int32.max))
             configuration.compactionStepKeys = count > 0 ? count : ServerConfiguration().compactionStepKeys
@@ -157,14 +171,25 @@ enum FlagTable {
             guard ["", "simple", "jwt"].contains(String(text.prefix { $0 != "," })) else {
                 throw ConfigurationError("must be simple or jwt,...")
             }
+            // Checked here, where no message quotes the text: an option can be a secret.
+            let options = text.split(separator: ",", omittingEmptySubsequences: false).dropFirst()
+                .map { $0.split(separator: "=", omittingEmptySubsequences: false) }
+            let isValid = options.allSatisfy { $0.count == 2 } && Set(options.map { $0[0] }).count == options.count
+            guard isValid || !text.hasPrefix("jwt") else {
+                throw ConfigurationError("invalid option: write each once, as NAME=VALUE; keys belong in files")
+            }
             configuration.authToken = text
         },
-        .custom("auth-token-ttl", "SECONDS", "life of a simple token after its last use", default: "300") {
+        .custom("auth-token-ttl", "SECONDS", "life of a simple token after its last use", default: "300", form: .number)
+        {
             (configuration, text) throws(ConfigurationError) in
             let seconds = try Flag.integer(text, 0...Int(UInt32.max))
             configuration.authTokenSeconds = seconds == 0 ? 300 : seconds
         },
-        .custom("bcrypt-cost", "N", "work for hashing a password, 4 to 31; doubles with each step", default: "10") {
+        .custom(
+            "bcrypt-cost", "N", "work for hashing a password, 4 to 31; doubles with each step", default: "10",
+            form: .number
+        ) {
             (configuration, text) throws(ConfigurationError) in
             let cost = try Flag.integer(text, 0...Int(UInt32.max))
             configuration.bcryptCost = (4...31).contains(cost) ? cost : PasswordHasher.costDefault
@@ -261,7 +286,7 @@ enum FlagTable {
 }
 
 /// Levenshtein's edit distance: the number of changed characters.
-private func editDistance(_ a: String, _ b: String) -> Int {
+func editDistance(_ a: String, _ b: String) -> Int {
     let (x, y) = (Array(a.utf8), Array(b.utf8))
     var row = Array(0...y.count)
     for i in x.indices {

@@ -25,22 +25,6 @@ extension ServerConfiguration {
         do throws(ServerURLError) {
             try InitialCluster(parsing: effectiveInitialCluster)
                 .validate(own: name, advertised: initialClusterState == .new ? initialAdvertisePeerURLs : nil)
-        } catch { throw ConfigurationError(error.description) }
-    }
-
-    /// Refuses advertised URLs without a host, because no one can connect to them. Source: etcd's start-up checks.
-    func validateAdvertisedURLs() throws(ConfigurationError) {
-        let forms = [
-            ("initial-advertise-peer-urls", initialAdvertisePeerURLs, "must be \"host:port\""),
-            (
-                "advertise-client-urls", advertiseClientURLs,
-                "must be in the format \"host:port\", \"unix:/path/to/socket\" or \"unixs:/path/to/socket\""
-            ),
-        ]
-        for (flag, urls, form) in forms {
-            guard let bad = urls.first(where: { $0.host == "" }) else { continue }
-            let list = urls.map(\.description).joined(separator: ",")
-            throw ConfigurationError("--\(flag) \"\(list)\" \(form) (unexpected empty host (\(bad)))")
-        }
+        } catch { throw Flag.error(about: initialCluster, error.description) }
     }
 }

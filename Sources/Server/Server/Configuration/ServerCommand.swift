@@ -1,3 +1,5 @@
+import YAML
+
 /// The action that the command line asks for.
 package enum ServerCommand: Sendable {
     case run(ServerConfiguration)
@@ -8,13 +10,19 @@ package enum ServerCommand: Sendable {
 }
 
 /// A flag's name and value, from the command line, the environment or the configuration file.
-private struct Setting {
+struct Setting {
     let name: String
     let value: String
     /// Where the setting came from. Errors and warnings show it.
     let source: String
 
     var isFromCommandLine: Bool { source.hasPrefix("--") }
+}
+
+extension Setting {
+    fileprivate init(_ entry: (name: String, value: String), in file: String) {
+        self.init(name: entry.name, value: entry.value, source: "\(file): \(entry.name)")
+    }
 }
 
 extension ServerCommand {
@@ -51,26 +59,37 @@ extension ServerCommand {
             return
         }
         var configuration = ServerConfiguration()
+        let flags = given.filter { FlagTable.flag($0.name) != nil }
+        var variableNotes: [String] = []
+        let variables = Self.settings(in: environment, besides: flags, notes: &variableNotes)
+        var applied = variables + flags
         // An empty variable counts as not set.
         let files = [given.last { $0.name == "config-file" }?.value, environment["ETCD_CONFIG_FILE"]]
-        if let file = files.compactMap({ $0 }).first(where: { !$0.isEmpty }) {
-            try configuration.apply(
-                try readFile(file).map { Setting(name: $0.name, value: $0.value, source: "\(file): \($0.name)") })
-            if given.contains(where: { FlagTable.flag($0.name) != nil }) {
+            .compactMap { $0 }.filter { !$0.isEmpty }
+        var overridden = Self.settings(in: environment)
+        let fallback = applied.last { $0.name == DataDirectoryChoice.defaultFlag }?.value ?? ""
+        if let file = files.first {
+            if applied.contains(where: { $0.name != DataDirectoryChoice.defaultFlag }) {
                 configuration.notes.append("--config-file is given: the other flags and the environment are ignored")
             }
+            applied = try readFile(file).map { Setting($0, in: file) }
+            try configuration.apply(applied)
+            overridden += flags
+            for other in files where other != file {
+                overridden += ((try? readFile(other)) ?? []).map { Setting($0, in: other) }
+            }
         } else {
-            let flags = given.filter { FlagTable.flag($0.name) != nil }
-            let variables = Self.settings(in: environment, besides: flags, notes: &configuration.notes)
+            configuration.notes = variableNotes
             try configuration.apply(variables)
             try configuration.apply(flags)
-            let names = Set((variables + flags).map(\.name))
+            let names = Set(applied.map(\.name))
             if names.contains("listen-client-urls"), !names.contains("advertise-client-urls") {
                 throw ConfigurationError(
                     "--advertise-client-urls is required when --listen-client-urls is set explicitly")
             }
         }
         try configuration.validate()
+        try DataDirectoryChoice(applied: applied, overridden: overridden, fallback: fallback).settle(&configuration)
         self = .run(configuration)
     }
 
@@ -117,6 +136,12 @@ extension ServerCommand {
         return settings
     }
 
+    /// Returns the settings from all `ETCD_*` variables.
+    private static func settings(in environment: [String: String]) -> [Setting] {
+        var notes: [String] = []
+        return settings(in: environment, besides: [], notes: &notes)
+    }
+
     private static func currentName(_ setting: Setting) -> String {
         FlagTable.flag(setting.name)?.currentName ?? setting.name
     }
@@ -133,19 +158,22 @@ extension ServerCommand {
         var rest = arguments[...]
         while let word = rest.popFirst() {
             guard word.hasPrefix("-"), word != "-", word != "--" else {
-                throw ConfigurationError("'\(word)' is not a valid flag: write --name=value", isUsage: true)
+                // The word can be the rest of a password with a space.
+                let previous = result.last.flatMap { FlagTable.flag($0.name) }
+                let shown = previous?.shown(word) ?? word
+                throw ConfigurationError("'\(shown)' is not a valid flag: write --name=value", isUsage: true)
             }
             let body = word.drop { $0 == "-" }
             let name = String(body.prefix { $0 != "=" })
             let flag = flags.first { $0.name == name }
-            let isSwitch = ["version", "help", "h"].contains(name) || flag?.form == .boolean
+            let isSwitch = ["version", "help", "h"].contains(name)
             guard flag != nil || isSwitch || name == "config-file" else { throw unknown(name, among: flags) }
             let value: String
             if body.contains("=") {
                 value = String(body.dropFirst(name.count + 1))
             } else if isSwitch {
                 value = "true"
-            } else if let next = rest.popFirst() {
+            } else if let next = flag == nil ? rest.popFirst() : flag?.takeValue(from: &rest) {
                 value = next
             } else {
                 throw ConfigurationError("flag needs an argument: -\(name)", isUsage: true)
@@ -156,6 +184,12 @@ extension ServerCommand {
     }
 
     private static func unknown(_ name: String, among flags: [Flag]) -> ConfigurationError {
+        // A flag and its value can arrive as one word, from a list in a manifest.
+        if let space = name.firstIndex(where: \.isWhitespace) {
+            return ConfigurationError(
+                "flag provided but not defined: -\(name[..<space]) with a space in the same word: write --name=value",
+                isUsage: true)
+        }
         let hint = FlagTable.suggestion(for: name, among: flags).map { " (did you mean --\($0)?)" } ?? ""
         return ConfigurationError("flag provided but not defined: -\(name)\(hint); see --help", isUsage: true)
     }
@@ -167,31 +201,46 @@ extension ServerConfiguration {
         for isOld in [true, false] {
             for setting in settings {
                 guard let flag = FlagTable.flag(setting.name) else {
-                    if !isOld { notes.append("\(setting.source): unrecognized key, ignored") }
+                    let reason =
+                        setting.name == ConfigurationFile.warningKey ? setting.value : "unrecognized key, ignored"
+                    if !isOld { notes.append("\(setting.source): \(reason)") }
                     continue
                 }
                 guard (flag.currentName != flag.name) == isOld else { continue }
                 try apply(setting, flag)
             }
         }
+        // The settings for rotation are checked only if they are used, as in etcd.
+        if rotatesLog, let json = settings.last(where: { $0.name == "log-rotation-config-json" }), !json.value.isEmpty {
+            logRotation = try LogRotation(json: json.value)
+        }
     }
 
     fileprivate mutating func apply(_ setting: Setting, _ flag: Flag) throws(ConfigurationError) {
         switch flag.effect {
         case .set(let setter):
-            do throws(ConfigurationError) { try setter(&self, setting.value) } catch {
+            var value = setting.value
+            if flag.isTolerant, flag.form == .boolean, case .bool(let truth) = YAMLScalar(plain: value) {
+                value = "\(truth)"
+            }
+            if flag.placeholder == "URL", Flag.withoutPassword(value) != value {
+                value = Flag.withoutPassword(value)
+                notes.append("\(setting.source): the user and the password in the URL have no effect")
+            }
+            do throws(ConfigurationError) { try setter(&self, value) } catch {
                 let source = setting.isFromCommandLine ? "flag -\(setting.name)" : setting.source
-                throw ConfigurationError(
-                    "invalid value \"\(setting.value)\" for \(source): \(error)", isUsage: setting.isFromCommandLine)
+                let fault = "invalid value \"\(flag.shown(value))\" for \(source): \(error)"
+                guard flag.isTolerant else { throw ConfigurationError(fault, isUsage: setting.isFromCommandLine) }
+                notes.append("\(fault); it has no effect")
             }
         case .ignored(let reason):
             // Disabling a feature that Martlet lacks needs no warning.
             if flag.form == .boolean, Flag.truth(of: setting.value) == false { return }
             notes.append("\(setting.source) has no effect: \(reason)")
-            settingsWithoutEffect[flag.name] = setting.value
+            settingsWithoutEffect[flag.name] = flag.shown(setting.value)
         case .only(let values, let instead):
             guard values.contains(setting.value) else {
-                throw ConfigurationError("\(setting.source)=\(setting.value) is not supported: \(instead)")
+                throw ConfigurationError("\(setting.source)=\(flag.shown(setting.value)) is not supported: \(instead)")
             }
         case .renamed(let current):
             guard let flag = FlagTable.flag(current) else { return }

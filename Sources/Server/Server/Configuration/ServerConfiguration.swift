@@ -164,11 +164,6 @@ extension ServerConfiguration {
         if rotatesLog, logOutputs.count(where: \.isFile) != 1 {
             throw ConfigurationError("--log-outputs requires a single file path when --enable-log-rotation is set")
         }
-        if featureGates[.leaseCheckpointPersist], !featureGates[.leaseCheckpoint] {
-            throw ConfigurationError(
-                "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint")
-        }
-        try validateAdvertisedURLs()
         try discovery.validate(hasInitialCluster: !initialCluster.isEmpty)
         try validateTLS()
         try peerTLS.validate(isNeeded: (listenPeerURLs + initialAdvertisePeerURLs).contains { $0.isSecure })

@@ -24,6 +24,7 @@ final class ConsoleSource: MonitoredMember {
     private let loops: [NIOLoopBound<ClientLoop>]
     private let files: HostFiles
     private let flags: [FlagReport]
+    private let peerPortGap: PeerPortGap?
     private let quotaBytes: Int64
     private let startTime = Double(WallClock.nanoseconds()) / 1e9
 
@@ -38,6 +39,7 @@ final class ConsoleSource: MonitoredMember {
         self.loops = loops
         files = HostFiles(configuration, maintenance: inboxes.maintenance)
         flags = configuration.sharedFlags
+        peerPortGap = configuration.peerPortGap
         quotaBytes = configuration.quotaBytes
     }
 
@@ -61,6 +63,7 @@ final class ConsoleSource: MonitoredMember {
     private func report() -> MemberReport {
         var report = MemberReport()
         (report.version, report.flags) = (ProductVersion.product, flags)
+        report.peerPortGap = peerPortGap?.rawValue ?? ""
         (report.time, report.startTime) = (wallTime, startTime)
         let leader = MemberID(status.raft.leader.load(ordering: .relaxed))
         report.leader = leader == .none ? "" : leader.description

@@ -45,7 +45,8 @@ struct TokenDiscovery {
             let others = members.filter { $0.key != ownKey }
             guard others.count < size else { throw ConfigurationError("discovery: cluster is full") }
             if let twin = others.first(where: { $0.value.hasPrefix(name + "=") }) {
-                throw ConfigurationError("discovery: \(twin.key) has the name \"\(name)\" too: choose another --name")
+                let key = shown(twin.key)
+                throw ConfigurationError("discovery: \(key) has the name \"\(name)\" too: choose another --name")
             }
             guard members.contains(where: { $0.key == ownKey && $0.value == ownValue }) else {
                 try await service.put(ownKey, ownValue)
@@ -68,13 +69,16 @@ struct TokenDiscovery {
     private func size() async throws -> Int {
         let key = directory + "/_config/size"
         guard let text = try await service.range(key).first?.value else {
-            throw ConfigurationError("discovery: size key not found: put the number of members into \(key)")
+            throw ConfigurationError("discovery: size key not found: put the number of members into \(shown(key))")
         }
         guard let size = Int(text), size > 0 else {
-            throw ConfigurationError("discovery: size key is bad: \(key) is \"\(text)\"")
+            throw ConfigurationError("discovery: size key is bad: \(shown(key)) is \"\(text)\"")
         }
         return size
     }
+
+    /// A key as a message may show it. Whoever has the token can register a member.
+    private func shown(_ key: String) -> String { "/_etcd/registry/TOKEN" + key.dropFirst(directory.count) }
 
     /// The registered members, the oldest first.
     private func members() async throws -> [DiscoveryClient.Pair] {

@@ -20,6 +20,7 @@ struct CheckedFlags {
         rejections = RejectionLog(logger: logger)
         clientSecurity = try Front.security(configuration, logger: logger, rejections: rejections)
         peerTLS = try PeerSide.security(configuration, logger: logger)
+        for warning in configuration.warnings { logger.warning("\(warning)") }
         backups = try BackupThread(configuration.backup, logger: logger)
     }
 }

@@ -1,0 +1,108 @@
+import Glibc
+import IOInterfaces
+
+/// Decides between the data directories that the settings name. A member must not serve an empty or an old store
+/// because one setting has overridden another.
+struct DataDirectoryChoice {
+    static let defaultFlag = "default-data-dir"
+
+    /// The settings that count, from the weakest to the strongest.
+    let applied: [Setting]
+    /// The settings that others override.
+    let overridden: [Setting]
+    /// The last `--default-data-dir`. It also counts beside a configuration file.
+    let fallback: String
+
+    /// Sets the default directory if none is named. Reads the disk only if the settings name several, or a default.
+    func settle(_ configuration: inout ServerConfiguration) throws(ConfigurationError) {
+        var others = (overridden + applied).filter { $0.name == "data-dir" && !$0.value.isEmpty }
+            .map { (path: $0.value, source: $0.source) }
+        let chosenBy = applied.last { $0.name == "data-dir" }?.source
+        if configuration.dataDirectory.isEmpty {
+            for setting in overridden + applied where setting.name == "name" {
+                others += [".martlet", ".etcd"].map { (setting.value + $0, setting.source) }
+            }
+            if !fallback.isEmpty, Self.state(of: configuration.effectiveDataDirectory) != .data {
+                others.append((configuration.name + ".etcd", "etcd's default"))
+                configuration.dataDirectory = fallback
+            }
+        }
+        let chosen = configuration.effectiveDataDirectory
+        if !fallback.isEmpty, !Self.isSame(fallback, chosen) {
+            others.append((fallback, "--" + Self.defaultFlag))
+            // A unit that passed its own directory as --data-dir has kept the newest data there.
+            if chosenBy == "ETCD_DATA_DIR", Self.state(of: fallback) == .data {
+                throw ConfigurationError(
+                    "ETCD_DATA_DIR names \(chosen), but \(fallback) also holds data. To keep the data of \(fallback), "
+                        + "remove the variable. To use \(chosen), move the contents of \(fallback) away")
+            }
+        }
+        if !fallback.isEmpty, !configuration.isDryRun {
+            for path in [chosen, configuration.walDirectory] where !path.isEmpty { try Self.checkWritable(path) }
+        }
+        // The start has its own refusal for etcd's default directory.
+        let own = [chosen, configuration.dataDirectory.isEmpty ? configuration.name + ".etcd" : chosen]
+        for other in others where !own.contains(other.path) && Self.state(of: chosen) == .empty {
+            let state = Self.state(of: other.path)
+            guard state != .empty else { continue }
+            throw ConfigurationError(
+                "\(chosen) has no data, but \(other.source) names \(other.path), which \(state.rawValue). "
+                    + "Name the directory to use in one place, or move the other one away to start with an empty store")
+        }
+    }
+
+    private enum State: String {
+        case empty
+        case data = "holds data"
+        case unreadable = "may hold data and cannot be read"
+    }
+
+    /// Recognises the directories of etcd and of all releases of Martlet.
+    private static func state(of directory: String) -> State {
+        for file in ["/member/snap/db", "/store/data.mdb"] {
+            if access(directory + file, F_OK) == 0 { return .data }
+            if errno == EACCES { return .unreadable }
+        }
+        return (try? SystemFileSystem().list(directory + "/member/wal"))?.isEmpty == false ? .data : .empty
+    }
+
+    private static func isSame(_ path: String, _ other: String) -> Bool {
+        var (first, second) = (stat(), stat())
+        guard stat(path, &first) == 0, stat(other, &second) == 0 else { return path == other }
+        return (first.st_dev, first.st_ino) == (second.st_dev, second.st_ino)
+    }
+
+    /// The unit's sandbox makes other folders read-only, and has temporary folders that end with the service.
+    private static func checkWritable(_ path: String) throws(ConfigurationError) {
+        var existing = path
+        while access(existing, F_OK) != 0, errno == ENOENT, existing != "." {
+            existing = existing.dropLast().lastIndex(of: "/").map { String(existing[...$0]) } ?? "."
+        }
+        guard access(existing, W_OK) == 0 else {
+            let reason = String(cString: strerror(errno))
+            throw ConfigurationError(
+                "\(path) cannot be written: \(reason). Create it, and give it to the service's user with "
+                    + "`chown -R martlet: \(path)`. Under systemd, also run `systemctl edit martlet` and add "
+                    + "ReadWritePaths=\(path) to [Service]; below /home or /root also ProtectHome=read-only")
+        }
+        guard let resolved = realpath(existing, nil) else { return }
+        defer { free(resolved) }
+        let mounts = (try? ConfigurationFile.contents(of: "/proc/self/mountinfo")) ?? []
+        if isPrivate(String(cString: resolved), mounts: String(decoding: mounts, as: UTF8.self)) {
+            throw ConfigurationError(
+                "\(path) is in the service's private temporary folder, which systemd deletes at every stop: "
+                    + "move the data to another folder, such as /var/lib/martlet")
+        }
+    }
+
+    /// Returns whether the innermost mount of a path comes from systemd's `PrivateTmp`. Source: proc_pid_mountinfo(5).
+    static func isPrivate(_ path: String, mounts: String) -> Bool {
+        let parts = path.split(separator: "/")
+        var innermost: (depth: Int, root: Substring) = (0, "")
+        for fields in mounts.split(separator: "\n").map({ $0.split(separator: " ") }) where fields.count > 4 {
+            let point = fields[4].split(separator: "/")
+            if parts.starts(with: point), point.count >= innermost.depth { innermost = (point.count, fields[3]) }
+        }
+        return innermost.root.split(separator: "/").contains { $0.hasPrefix("systemd-private-") }
+    }
+}

@@ -1,0 +1,58 @@
+import Primitives
+import Transport
+
+/// Spellings that etcd refuses, but with which Martlet 0.1.0 starts. Its command lines must keep working.
+extension Flag {
+    /// The flags that have no effect in 0.1.0, and take any value or none there.
+    private static let tolerantNames: Set<String> = [
+        "auth-token-ttl", "bcrypt-cost", "compact-hash-check-time", "compaction-batch-limit",
+        "compaction-sleep-interval", "corrupt-check-time", "cors", "discovery-cacert", "discovery-cert",
+        "discovery-dial-timeout", "discovery-insecure-skip-tls-verify", "discovery-insecure-transport",
+        "discovery-key", "discovery-password", "discovery-request-timeout", "discovery-user", "enable-grpc-gateway",
+        "experimental-compact-hash-check-enabled", "experimental-initial-corrupt-check",
+        "experimental-stop-grpc-service-on-defrag", "host-whitelist", "log-rotation-config-json", "max-snapshots",
+        "socket-reuse-address", "v2-deprecation", "warning-apply-duration", "warning-unary-request-duration",
+    ]
+
+    /// True if a wrong or missing value is only a warning.
+    var isTolerant: Bool {
+        if case .ignored = effect { true } else { Self.tolerantNames.contains(currentName) }
+    }
+
+    /// Takes the flag's value from the words that follow it without `=`. Returns nil if it is missing.
+    func takeValue(from words: inout ArraySlice<String>) -> String? {
+        if form == .boolean {
+            guard let next = words.first, !next.hasPrefix("-"), isTolerant || Self.truth(of: next) != nil else {
+                return "true"
+            }
+        } else if isTolerant {
+            // An empty variable in a script leaves the flag without a value. The next flag must not be lost to it.
+            guard let next = words.first else { return "" }
+            let name = String(next.drop { $0 == "-" }.prefix { $0 != "=" })
+            if next.hasPrefix("-"), FlagTable.flag(name) != nil || name == "config-file" { return "" }
+        }
+        return words.popFirst()
+    }
+
+    /// Tidies a list of URLs, or of `name=URL`: drops empty parts and a slash after the port.
+    ///
+    /// - Parameter emptyHost: replaces a missing host.
+    static func tidy(urls text: String, emptyHost: String = "") -> String {
+        text.split(separator: ",").map { part in
+            var url = part.trimmed
+            // A socket's path has no port.
+            let pieces = url.split(separator: "/", omittingEmptySubsequences: false)
+            guard pieces.count >= 3, ["http:", "https:"].contains(where: pieces[0].lowercased().hasSuffix) else {
+                return url
+            }
+            if pieces[2].hasPrefix(":") { url.insert(contentsOf: emptyHost, at: pieces[2].startIndex) }
+            if pieces.count == 4, pieces[3].isEmpty { url.removeLast() }
+            return url
+        }.joined(separator: ",")
+    }
+
+    /// A flag with URLs by which others reach the member.
+    static func advertisedURLs(_ name: String, _ help: String, _ path: Path<[ServerURL]>) -> Flag {
+        urls(name, help, path, emptyHost: "0.0.0.0")
+    }
+}
