@@ -8,6 +8,9 @@ etcd:
     imageRepository: registry.example.com
     imageTag: 3.7.1-0
     extraArgs:
+    # The same CA signs the clients' certificates. Only those of members name this address.
+    - name: peer-cert-allowed-hostname
+      value: 127.0.0.1
     - name: auto-compaction-mode
       value: periodic
     - name: auto-compaction-retention

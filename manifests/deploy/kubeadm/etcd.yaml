@@ -38,6 +38,8 @@ spec:
     - --peer-key-file=/etc/kubernetes/pki/etcd/peer.key
     - --peer-trusted-ca-file=/etc/kubernetes/pki/etcd/ca.crt
     - --peer-client-cert-auth=true
+    # The same CA signs the clients' certificates. Only those of members name this address.
+    - --peer-cert-allowed-hostname=127.0.0.1
     - --listen-metrics-urls=http://127.0.0.1:2381
     - --snapshot-count=10000
     - --auto-compaction-retention=5m

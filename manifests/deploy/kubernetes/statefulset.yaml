@@ -115,6 +115,7 @@ spec:
         - --peer-cert-allowed-cn=martlet-peer
         - --peer-skip-client-san-verification=true
         - --listen-metrics-urls=http://0.0.0.0:2381
+        - --watch-progress-notify-interval=5s
         - --quota-backend-bytes=8589934592
         - --auto-compaction-mode=periodic
         - --auto-compaction-retention=1h
