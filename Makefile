@@ -40,11 +40,11 @@ libraries:
 	@find /usr/share/javascript/dygraphs/dygraph.min.js -cnewer $(EMBEDDER) -exec touch $(EMBEDDER) \;
 
 PREFIX := /usr/local
-install: build
-	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(RELEASE)/martlet $(RELEASE)/martletctl
+install: build bench-program
+	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(RELEASE)/,martlet martletctl martlet-bench)
 
 # A Debian package, a tarball and an image in .build/packages.
-package: build
+package: build bench-program
 	@./scripts/dependencies build-essential debhelper help2man python3
 	@./scripts/package .build/packages
 

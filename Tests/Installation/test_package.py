@@ -10,7 +10,7 @@ from waiting import eventually
 class Files(Case):
     def test_tarball_checksums_and_components(self):
         run("sha256sum --check SHA256SUMS", cwd=PACKAGES)
-        self.run_here(f"tar --strip-components 1 -xf {PACKAGES}/*.tar.gz; ./martlet --version")
+        self.run_here(f"tar --strip-components 1 -xf {PACKAGES}/*.tar.gz; ./martlet --version; ./martlet-bench --help")
         self.assertLess((self.folder / "martlet").stat().st_size, 15_000_000)
         components = json.loads(run(f"cat {PACKAGES}/*.spdx.json"))["packages"]
         self.assertLessEqual({"swift", "swift-nio", "liblmdb0", "libjs-dygraphs"},
@@ -43,6 +43,35 @@ class OneHost(Case):
         server = host.server_pid()
         host.run("apt-get purge -y martlet")
         host.run(f"test ! -e /proc/{server}; test ! -e /usr/bin/martlet; test -s /var/lib/martlet/store/data.mdb")
+
+    def test_socket(self):
+        host = self.host
+        read, close = blocks("manifests/README.md", "A socket for one machine")
+        self.assertIn("world", host.run(read))
+        self.assertEqual(host.run("stat -c %a:%G /run/martlet /run/martlet/martlet.sock").split(),
+                         ["750:martlet", "770:martlet"])
+        host.run(close)
+        self.assertIn("world", host.run(read))
+        for port in [2379, 2380]:
+            host.run(f"! (: </dev/tcp/127.0.0.1/{port})")
+
+    def test_data_directory_in_the_other_file(self):
+        host = self.host
+        host.run("""
+            systemctl stop martlet
+            mkdir -p /etc/martlet /etc/systemd/system/martlet.service.d /srv
+            echo ETCD_DATA_DIR=/srv/store >/etc/martlet/martlet.env
+            systemctl start --no-block martlet
+        """)
+        eventually(host.run, "journalctl --unit martlet | grep 'also holds data'")
+        host.run("""
+            systemctl stop martlet
+            mv /var/lib/martlet /srv/store
+            printf '[Service]\\nReadWritePaths=/srv/store\\n' >/etc/systemd/system/martlet.service.d/data.conf
+            systemctl daemon-reload
+            systemctl start martlet
+        """)
+        self.assertEqual(host.run("martletctl get --print-value-only /registry/hello"), "world")
 
     def test_sizing(self):
         [measure] = blocks("docs/sizing.md", "Measure a running store")
