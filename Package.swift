@@ -141,7 +141,7 @@ let package = Package(
             "DataTransfer",
             [
                 "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots", "Leasing", "StateMachine",
-                "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform",
+                "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire",
             ], in: "Sources/Server"),
         // The messages of the API as swift-protobuf types. The server does not link them.
         library("EtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),

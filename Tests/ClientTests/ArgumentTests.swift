@@ -10,30 +10,6 @@ import Transport
 @testable import martletctl
 
 struct ArgumentTests {
-    private func arrange(_ text: String, _ environment: [String: String] = [:]) -> [String] {
-        GlobalOptions.arrange(text.split(separator: " ").map(String.init), environment: { environment[$0] })
-    }
-
-    @Test func globalFlagsMayStandAnywhere() {
-        #expect(arrange("--endpoints a:1 get -w json foo") == ["get", "foo", "--endpoints=a:1", "--write-out=json"])
-        #expect(arrange("get foo --hex -wfields") == ["get", "foo", "--hex", "--write-out=fields"])
-        #expect(arrange("watch foo --hex -- sh --hex") == ["watch", "foo", "--hex", "--", "sh", "--hex"])
-    }
-
-    @Test func switchesWithValues() {
-        #expect(arrange("get --prefix=true --keys-only=false foo") == ["get", "--prefix", "foo"])
-        #expect(arrange("get --insecure-transport=false foo") == ["get", "foo", "--no-insecure-transport"])
-        #expect(arrange("get --hex=false foo") == ["get", "foo"])
-    }
-
-    @Test func environment() {
-        let environment = ["ETCDCTL_ENDPOINTS": "b:2", "ETCDCTL_HEX": "true", "ETCDCTL_DIAL_TIMEOUT": "3s"]
-        #expect(arrange("get foo", environment) == ["get", "foo", "--endpoints=b:2", "--dial-timeout=3s", "--hex"])
-        #expect(
-            arrange("--endpoints=a:1 get --hex=false foo", environment)
-                == ["get", "foo", "--endpoints=a:1", "--dial-timeout=3s"])
-    }
-
     /// Every byte sequence passes through an argument unchanged, even one that looks like the encoding itself.
     @Test(arguments: 0..<50 as Range<UInt64>)
     func rawTextKeepsAllBytes(seed: UInt64) {
@@ -90,7 +66,9 @@ struct EndpointTests {
         arguments: [
             ("127.0.0.1:2379", "127.0.0.1", 2379, .configured), ("http://a:1", "a", 1, .plaintext),
             ("https://a.b.c", "a.b.c", 2379, .tls), ("[::1]:99", "::1", 99, .configured),
-            ("https://[fe80::1]/x", "fe80::1", 2379, .tls),
+            ("https://[fe80::1]/x", "fe80::1", 2379, .tls), (":99", "127.0.0.1", 99, .configured),
+            ("https://:99", "127.0.0.1", 99, .tls), ("[10.0.0.1]:99", "10.0.0.1", 99, .configured),
+            ("http://u:p@[a]:99/x@y", "a", 99, .plaintext),
         ] as [(String, String, Int, Endpoint.Security)])
     func hosts(text: String, host: String, port: Int, security: Endpoint.Security) throws {
         let endpoint = try #require(Endpoint(text))

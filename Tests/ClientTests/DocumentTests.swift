@@ -57,7 +57,8 @@ import Testing
                 let words = command.split(separator: " ").map(String.init).filter { !["$new", "$old"].contains($0) }
                 count += 1
                 #expect(throws: Never.self, "\(path): \(line)") {
-                    _ = try Martletctl.parseAsRoot(words.map { $0.trimmingCharacters(in: ["\""]) })
+                    let words = words.map { $0.trimmingCharacters(in: ["\""]) }
+                    _ = try Martletctl.parseAsRoot(ArgumentForm(words, environment: { _ in nil }).arguments)
                 }
             }
         }

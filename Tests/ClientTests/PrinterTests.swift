@@ -222,20 +222,31 @@ struct PrinterTests {
                 == #"[{"Endpoint":"127.0.0.1:23790","Status":{"header":"# + jsonHeader
                 + #","version":"3.5.1","dbSize":24576,"leader":3319814642761637952,"raftIndex":68,"raftTerm":2,"#
                 + #""raftAppliedIndex":68,"dbSizeInUse":20480}}]"# + "\n")
+        let table = try text(.table) { try $0.endpointStatus(results) }.split(separator: "\n")
         #expect(
-            try text(.table) { try $0.endpointStatus(results) } == """
-                +-----------------+------------------+---------+---------+-----------\
-                +------------+-----------+------------+--------------------+--------+
+            table[1] == """
                 |    ENDPOINT     |        ID        | VERSION | DB SIZE | IS LEADER \
-                | IS LEARNER | RAFT TERM | RAFT INDEX | RAFT APPLIED INDEX | ERRORS |
-                +-----------------+------------------+---------+---------+-----------\
-                +------------+-----------+------------+--------------------+--------+
-                | 127.0.0.1:23790 | 2e1259d415f2a040 |   3.5.1 |   25 kB |      true \
-                |      false |         2 |         68 |                 68 |        |
-                +-----------------+------------------+---------+---------+-----------\
-                +------------+-----------+------------+--------------------+--------+
-
+                | IS LEARNER | RAFT TERM | RAFT INDEX | RAFT APPLIED INDEX | ERRORS \
+                | STORAGE VERSION | IN USE | PERCENTAGE NOT IN USE | QUOTA | DOWNGRADE TARGET VERSION | DOWNGRADE ENABLED |
                 """)
+        #expect(
+            table[3] == """
+                | 127.0.0.1:23790 | 2e1259d415f2a040 |   3.5.1 |   25 kB |      true \
+                |      false |         2 |         68 |                 68 |        \
+                |                 |  20 kB |                   17% |   0 B |                          |             false |
+                """)
+        #expect(
+            try text(.fields) { try $0.endpointStatus(results) }.hasSuffix(
+                """
+                "Endpoint" : "127.0.0.1:23790"
+                "StorageVersion" : ""
+                "DBSizeInUse" : 20480
+                "DBSizeQuota" : 0
+                "DowngradeTargetVersion" : ""
+                "DowngradeEnabled" : false
+
+
+                """))
     }
 
     /// A cell of more than 30 columns is broken at a blank. A blank at its end is kept.
@@ -330,7 +341,7 @@ struct PrinterTests {
             try text(.json, isHex: true) { try $0.memberList(response) }
                 == #"{"header":{"cluster_id":"48276a8f75b6a87","member_id":"2e1259d415f2a040","raft_term":2},"#
                 + #""members":[{"ID":"2e1259d415f2a040","name":"default","peerURLs":["http://127.0.0.1:23800"],"#
-                + #""clientURLS":["http://127.0.0.1:23790"]}]}"# + "\n")
+                + #""clientURLS":["http://127.0.0.1:23790"],"clientURLs":["http://127.0.0.1:23790"]}]}"# + "\n")
         #expect(
             try text(.table) { try $0.memberList(response) } == """
                 +------------------+---------+---------+------------------------+------------------------+------------+

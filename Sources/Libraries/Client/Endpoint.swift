@@ -1,7 +1,8 @@
 package import Transport
 
 /// A server's address as given in `--endpoints`: a `ServerURL` whose scheme and port may be missing. The default port
-/// is 2379. A path after the port is ignored.
+/// is 2379. As in etcd's client, a missing host is this machine, any host may have brackets, and a user before the host and
+/// a path after the port are ignored.
 package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// The use of TLS that the scheme demands. For an endpoint without a scheme it is `configured`: the client's
     /// settings decide.
@@ -20,8 +21,27 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     package init?(_ text: String) {
         description = text
         let hasScheme = ServerURL.scheme(of: text) != nil
-        guard let url = ServerURL(endpoint: text) else { return nil }
+        guard let url = ServerURL(endpoint: Self.plain(text)) else { return nil }
         address = url.address
         security = !hasScheme ? .configured : url.isSecure ? .tls : .plaintext
+    }
+
+    /// Rewrites the spellings that only clients accept.
+    private static func plain(_ text: String) -> String {
+        var rest = text[...]
+        if let scheme = ServerURL.scheme(of: text) {
+            rest = rest.dropFirst(scheme.rawValue.count + 1)
+            guard scheme == .http || scheme == .https, rest.hasPrefix("//") else { return text }
+            rest = rest.dropFirst(2)
+        }
+        let head = text[..<rest.startIndex]
+        if let at = rest.prefix(while: { !"/?#".contains($0) }).lastIndex(of: "@") { rest = rest[at...].dropFirst() }
+        if rest.hasPrefix(":") { return "\(head)127.0.0.1\(rest)" }
+        if rest.hasPrefix("["), let bracket = rest.firstIndex(of: "]"), !rest[..<bracket].contains(":"),
+            rest[bracket...].hasPrefix("]:")
+        {
+            return "\(head)\(rest[..<bracket].dropFirst())\(rest[bracket...].dropFirst())"
+        }
+        return "\(head)\(rest)"
     }
 }

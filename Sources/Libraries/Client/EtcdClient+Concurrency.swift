@@ -47,6 +47,17 @@ extension EtcdClient {
         }
     }
 
+    /// Returns when the key that `acquire` has returned is gone, whoever deleted it.
+    package func waitForLoss(of record: Mvccpb_KeyValue) async throws {
+        var own = Etcdserverpb_RangeRequest()
+        own.key = record.key
+        try await retrying {
+            while case let now = try await range(own), now.kvs.first?.createRevision == record.createRevision {
+                try await waitForDeletion(of: record.key, after: now.header.revision)
+            }
+        }
+    }
+
     /// Creates a key unless it exists, and then reads ranges in the same transaction.
     private func create(
         _ key: Data, value: String, lease: Int64, reading ranges: [Etcdserverpb_RangeRequest]

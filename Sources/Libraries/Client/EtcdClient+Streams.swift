@@ -1,4 +1,5 @@
 package import EtcdAPI
+import NIOCore
 package import SwiftProtobuf
 import Transport
 import Wire
@@ -74,6 +75,26 @@ extension EtcdClient {
         request.createRequest = create
         try await stream.send(request)
         return stream
+    }
+
+    /// Reads a range with etcd 3.7's RangeStream, which has no limit on the size of the answer.
+    package func rangeInParts(_ request: Etcdserverpb_RangeRequest) async throws -> Etcdserverpb_RangeResponse {
+        let stream: TypedStream<Etcdserverpb_RangeRequest, Etcdserverpb_RangeStreamResponse> =
+            try await stream(.rangeStream)
+        let limit = Task {
+            try await Task.pause(for: .nanoseconds(configuration.requestTimeout.nanoseconds))
+            stream.cancel()
+        }
+        defer { limit.cancel() }
+        try await stream.send(request)
+        stream.finish()
+        var whole = Etcdserverpb_RangeResponse()
+        do {
+            for try await part in stream { try whole.merge(serializedBytes: Self.encode(part.rangeResponse)) }
+        } catch let error as ClientError where error.code == .cancelled {
+            throw ClientError(.deadlineExceeded, "context deadline exceeded")
+        }
+        return whole
     }
 
     /// A stream that renews leases: one answer for each request.

@@ -151,7 +151,7 @@ package final class EtcdClient: Sendable {
     func stream<Request, Response>(
         _ method: Wire.RPCMethod, requiresLeader: Bool = false, headers: [(String, String)] = []
     ) async throws(ClientError) -> TypedStream<Request, Response> {
-        let deadline = NIODeadline.now() + configuration.dialTimeout
+        let deadline = NIODeadline.now() + configuration.dialTimeout * configuration.endpoints.count
         let (connection, index) = try await connection(until: deadline)
         var metadata = try await metadata(connection, until: deadline)
         if requiresLeader { metadata.append(("hasleader", "true")) }
@@ -192,7 +192,9 @@ package final class EtcdClient: Sendable {
             var lasting: [ClientError] = []
             for offset in configuration.endpoints.indices {
                 let index = (preferred + offset) % configuration.endpoints.count
-                do throws(ClientError) { return (try await open(index, until: deadline), index) } catch {
+                // A host that is switched off answers nothing. It must leave time for the endpoints after it.
+                let share = (deadline - .now()).nanoseconds / Int64(configuration.endpoints.count - offset)
+                do throws(ClientError) { return (try await open(index, within: .nanoseconds(share)), index) } catch {
                     if error.isLasting { lasting.append(error) }
                 }
             }
@@ -202,12 +204,12 @@ package final class EtcdClient: Sendable {
     }
 
     /// The connection to one endpoint. Reports a failure to `onConnectionFailure`, too.
-    private func open(_ index: Int, until deadline: NIODeadline) async throws(ClientError) -> Connection {
+    private func open(_ index: Int, within time: TimeAmount) async throws(ClientError) -> Connection {
         let known = state.withLockedValue { $0.connections[index] }
         if let known, known.isOpen { return known }
         let endpoint = configuration.endpoints[index]
         do throws(ClientError) {
-            let timeout = min(configuration.dialTimeout, max(.nanoseconds(1), deadline - .now()))
+            let timeout = min(configuration.dialTimeout, max(.nanoseconds(1), time))
             let connection = try await Connection.connect(
                 endpoint, tls: configuration.tls, timeout: timeout, transport: configuration.transport, group: group)
             // Concurrent calls may have dialled too. They all use the first connection.

@@ -11,10 +11,12 @@ import Transport
 /// `checkRefused` rejects values that are out of range. `martletctl options` lists these flags; the help of single
 /// commands does not.
 struct GlobalOptions: ParsableArguments {
-    @Option(help: .global("Endpoints, separated by commas."))
+    @Option(help: .global("Endpoints, separated by commas; may be repeated."))
     var endpoints = "127.0.0.1:2379"
 
-    @Option(name: [.customShort("w"), .long], help: .global("Output format: simple, json, fields, table or protobuf."))
+    @Option(
+        name: [.customShort("w"), .long], help: .global("Output format: simple, json, fields, table or protobuf."),
+        completion: .list(OutputFormat.allCases.map(\.rawValue)))
     var writeOut = "simple"
 
     @Flag(help: .global("Print keys and values as hexadecimal escapes."))
@@ -35,13 +37,13 @@ struct GlobalOptions: ParsableArguments {
     @Option(help: .global("Time limit for the answer to a ping."))
     var keepaliveTimeout = GoDuration.seconds(6)
 
-    @Option(help: .global("PEM file with the client's TLS certificate."))
+    @Option(help: .global("PEM file with the client's TLS certificate."), completion: .file())
     var cert = ""
 
-    @Option(help: .global("PEM file with the client's TLS key."))
+    @Option(help: .global("PEM file with the client's TLS key."), completion: .file())
     var key = ""
 
-    @Option(help: .global("PEM file with the certificate authorities that verify servers."))
+    @Option(help: .global("PEM file with the certificate authorities that verify servers."), completion: .file())
     var cacert = ""
 
     @Flag(inversion: .prefixedNo, help: .global("Connect without TLS to endpoints without https://."))
@@ -103,7 +105,10 @@ struct GlobalOptions: ParsableArguments {
     /// The endpoints in the given order, or those of the SRV records.
     func endpointList() throws(CommandError) -> [String] {
         if discoverySRV.isEmpty {
-            return endpoints.split(separator: ",").map { String($0.drop { $0 == " " }) }.filter { !$0.isEmpty }
+            let list = endpoints.split(separator: ",").map(\.trimmed).filter { !$0.isEmpty }
+            // A check of no endpoint would pass.
+            if list.isEmpty { throw CommandError(.badConnection, "etcdclient: no available endpoints") }
+            return list
         }
         let records: [ServiceRecord]
         do throws(NameLookup.Failure) {
@@ -125,7 +130,7 @@ struct GlobalOptions: ParsableArguments {
 extension ArgumentHelp {
     /// Completion scripts contain only visible options, so the options are visible while a script is generated.
     private static let showsGlobalOptions = RawText.commandLine().contains {
-        $0 == "completion" || $0.hasPrefix("--generate-completion-script")
+        $0.hasPrefix("compl") || $0.hasPrefix("--generate-completion-script")
     }
 
     /// The help of a global option, which only `martletctl options` shows.

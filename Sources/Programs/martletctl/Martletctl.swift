@@ -8,7 +8,7 @@ import Transport
 /// Owner thread: a command runs in one task; its connections belong to NIO's event loops.
 struct Martletctl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "martletctl",
+        commandName: ToolName.current.rawValue,
         abstract: "Command line client for Martlet and etcd.",
         discussion: """
             Commands that etcdctl has take etcdctl's flags and print its output. `resource get`, apply, diff, describe, \
@@ -22,7 +22,7 @@ struct Martletctl: AsyncParsableCommand {
             MoveLeaderCommand.self, AlarmCommand.self, DefragCommand.self, SnapshotCommand.self,
             AuthCommand.self, UserCommand.self, RoleCommand.self, TopCommand.self, VersionCommand.self,
             MakeMirrorCommand.self, CheckCommand.self, DowngradeCommand.self, CompletionCommand.self,
-            OptionsCommand.self, DoctorCommand.self,
+            OptionsCommand.self, DoctorCommand.self, BenchCommand.self,
             ResourceCommand.self, ApplyCommand.self, DiffCommand.self, ResourceDeleteCommand.self,
             DescribeCommand.self, DuCommand.self, MigrateCommand.self, FileHashCommand.self,
         ])
@@ -32,10 +32,11 @@ struct Martletctl: AsyncParsableCommand {
         // Ignores SIGPIPE, so that a closed pipe (`martletctl get ... | head`) causes a write error and does not kill
         // the process.
         signal(SIGPIPE, SIG_IGN)
-        let arguments = GlobalOptions.arrange(RawText.commandLine(), environment: Environment.value)
+        var advice = ""
         do {
-            if let problem = CommandTree.problem(arguments) { throw problem }
-            var command = try parseAsRoot(arguments)
+            let form = try ArgumentForm(RawText.commandLine(), environment: Environment.value)
+            advice = form.advice
+            var command = try parseAsRoot(form.arguments)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {
@@ -56,7 +57,7 @@ struct Martletctl: AsyncParsableCommand {
                 Output.write(Array((text + footer).utf8))
                 return 0
             }
-            Output.error("Error: \(message(for: error))\nRun '\(CommandTree.path(arguments)) --help' for usage.")
+            Output.error("Error: \(message(for: error))\n\(advice)")
             return CommandError.Code.failure.rawValue
         }
     }

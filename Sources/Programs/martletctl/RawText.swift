@@ -1,3 +1,4 @@
+import Glibc
 import IOInterfaces
 
 /// Represents arbitrary bytes as a `String`: the parser takes strings, but keys and values are bytes. A byte that is
@@ -35,6 +36,11 @@ enum RawText {
             }
         }
         return bytes
+    }
+
+    /// The bytes of a string of `string(_:)` for another program. The caller frees them.
+    static func cString(_ string: String) -> UnsafeMutablePointer<CChar>? {
+        strdup(bytes(string).map { CChar(truncatingIfNeeded: $0) } + [0])
     }
 
     /// The process's arguments without the program's name.

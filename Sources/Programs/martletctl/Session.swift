@@ -5,8 +5,12 @@ import IOInterfaces
 import NIOCore
 import NIOPosix
 import Primitives
+import Synchronization
 import ToolSupport
 import TransportSecurity
+
+/// The password of `--user`. A command with several clients asks for it only once.
+private let typedPassword = Mutex<[UInt8]?>(nil)
 
 /// Clients for commands.
 extension GlobalOptions {
@@ -55,7 +59,9 @@ extension GlobalOptions {
         guard !endpoints.isEmpty else { throw CommandError(.badConnection, "etcdclient: no available endpoints") }
         var configuration = EtcdClient.Configuration(endpoints: endpoints)
         configuration.tls = try tlsConfiguration(endpoints)
-        configuration.dialTimeout = .nanoseconds(dialTimeout.nanoseconds)
+        // Without a limit of its own, connecting may take the time of the command.
+        configuration.dialTimeout = .nanoseconds(
+            (dialTimeout.nanoseconds > 0 ? dialTimeout : commandTimeout).nanoseconds)
         configuration.requestTimeout = .nanoseconds(commandTimeout.nanoseconds)
         configuration.credentials = try credentials()
         configuration.token = authJwtToken.isEmpty ? nil : authJwtToken
@@ -112,7 +118,11 @@ extension GlobalOptions {
         if let colon = user.firstIndex(of: ":") {
             return .init(user: String(user[..<colon]), password: String(user[user.index(after: colon)...]))
         }
-        guard let line = readPassword() else { throw .failure("failed to read the password") }
+        let line = typedPassword.withLock { typed in
+            if typed == nil { typed = readPassword() }
+            return typed
+        }
+        guard let line else { throw .failure("failed to read the password") }
         return .init(user: user, password: String(decoding: line, as: UTF8.self))
     }
 

@@ -135,10 +135,16 @@ package struct SavedSnapshot {
 
     // MARK: Reading
 
-    /// Opens a file. The error has the same text as in etcd's tools.
+    /// Opens a file, or the snapshot in a ZIP archive. The error has the same text as in etcd's tools.
     static func open(_ path: String, operation: String) throws -> any File {
-        do { return try SystemFileSystem().open(StoreFile.locate(path), .readOnly) } catch {
+        let file: any File
+        do { file = try SystemFileSystem().open(StoreFile.locate(path), .readOnly) } catch {
             throw TransferError("\(operation) \(path): \(errorText(error.errno).lowercased())")
+        }
+        guard try ZippedSnapshot.isArchive(file) else { return file }
+        return try ZippedSnapshot(file).unpack { start in
+            try start.read(count: SnapshotFormat.headerBytes, at: 0).withUnsafeBytes(SnapshotFormat.isSnapshot)
+                || EtcdStore.isStore(start)
         }
     }
 

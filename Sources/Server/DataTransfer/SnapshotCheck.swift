@@ -34,12 +34,18 @@ struct TrailerCheck {
 extension SnapshotStatus {
     /// Reads and verifies a whole snapshot in Martlet's format, and its SHA-256 if it has one.
     ///
-    /// - Parameter read: Returns the next bytes from an offset on, and none at the end.
-    package static func verifying(_ read: (_ offset: Int) throws -> Bytes) throws -> SnapshotStatus {
+    /// - Parameters:
+    ///   - read: Returns the next bytes from an offset on, and none at the end.
+    ///   - visit: Receives each record.
+    package static func verifying(
+        _ read: (_ offset: Int) throws -> Bytes, visit: (SnapshotRecord) throws -> Void = { _ in }
+    ) throws -> SnapshotStatus {
         let reader = SnapshotReader()
         let trailer = try forEachPiece(of: read) { piece in
             reader.append(piece)
-            while try reader.next() != nil {}
+            while let part = try reader.next() {
+                if case .records(let records) = part { try records.forEach(visit) }
+            }
         }
         let status = try reader.finish()
         if status.digest != nil { try trailer.finish() }

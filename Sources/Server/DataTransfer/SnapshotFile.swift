@@ -1,8 +1,30 @@
+import Glibc
 import IOInterfaces
+
+/// Takes the stream of a snapshot, and checks its SHA-256 at the end.
+package protocol SnapshotTarget: AnyObject {
+    func append(_ bytes: UnsafeRawBufferPointer) throws
+    func finish() throws
+}
+
+/// Passes a snapshot on as it arrives. Only `finish` tells whether it was complete.
+package final class SnapshotPipe: SnapshotTarget {
+    private let write: (UnsafeRawBufferPointer) throws -> Void
+    private var trailer = TrailerCheck()
+
+    package init(_ write: @escaping (UnsafeRawBufferPointer) throws -> Void) { self.write = write }
+
+    package func append(_ bytes: UnsafeRawBufferPointer) throws {
+        trailer.append(bytes)
+        try write(bytes)
+    }
+
+    package func finish() throws { try trailer.finish() }
+}
 
 /// Saves a snapshot. The data go to `PATH.part`, which only its owner can read. The file is renamed to `PATH` when it
 /// is complete and synced, and its SHA-256 matches. An unfinished file is removed with this object.
-package final class SnapshotFile {
+package final class SnapshotFile: SnapshotTarget {
     package static let partSuffix = ".part"
     /// The file is synced after this many bytes. One large sync would delay the log of a member on the same disk.
     private static let unsyncedBytesMax = 8 << 20
@@ -17,6 +39,11 @@ package final class SnapshotFile {
     /// Creates the part file, and replaces an old one.
     package init(partOf path: String) throws(TransferError) {
         self.path = path
+        // The rename would replace a device such as /dev/null.
+        var old = stat()
+        guard stat(path, &old) != 0 || old.st_mode & S_IFMT == S_IFREG else {
+            throw TransferError("\(path) exists and is not a regular file")
+        }
         let part = path + Self.partSuffix
         try? files.remove(part)
         do { file = try files.open(part, .createExclusive) } catch {

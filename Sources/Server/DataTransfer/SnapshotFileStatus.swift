@@ -3,13 +3,14 @@ import IOInterfaces
 import MVCC
 import Primitives
 import Snapshots
+import Wire
 
 /// The result of `snapshot status` for a snapshot in Martlet's format or in etcd's, or for a member's store.
 package struct SnapshotFileStatus: Sendable, Equatable {
     /// CRC-32C over the contents. The two formats give different values for one image.
     package var hash: UInt32
     package var revision: Int64
-    /// The number of existing keys in a file with a `version`. Otherwise the number of all rows, as in etcd 3.5.
+    /// The number of existing keys. For a file that etcd 3.5 or 3.4 wrote, the number of all rows, as their tools count.
     package var keyCount: Int
     /// The size without the SHA-256 at the end.
     package var sizeBytes: Int
@@ -26,10 +27,18 @@ package struct SnapshotFileStatus: Sendable, Equatable {
     /// Reads and verifies a whole file, and its SHA-256 if it has one.
     package init(path: String) throws {
         let file = try SavedSnapshot.open(path, operation: "stat")
+        var keys: Set<Bytes> = []
+        func count(_ key: UnsafeRawBufferPointer, isTombstone: Bool) {
+            if isTombstone { keys.remove(Bytes(copying: key)) } else { keys.insert(Bytes(copying: key)) }
+        }
         if try file.read(count: SnapshotFormat.headerBytes, at: 0).withUnsafeBytes(SnapshotFormat.isSnapshot) {
-            let status = try SavedSnapshot.naming(path) { try SnapshotStatus.verifying(SavedSnapshot.pieces(file)) }
+            let status = try SavedSnapshot.naming(path) {
+                try SnapshotStatus.verifying(SavedSnapshot.pieces(file)) { record in
+                    count(try KeyValueView(decoding: record.bytes).key, isTombstone: record.isTombstone)
+                }
+            }
             self.init(
-                hash: status.hash, revision: status.revision, keyCount: Int(status.totalKeys),
+                hash: status.hash, revision: status.revision, keyCount: keys.count,
                 sizeBytes: Int(status.streamBytes))
             return
         }
@@ -51,11 +60,9 @@ package struct SnapshotFileStatus: Sendable, Equatable {
         }
         self.init(hash: hash, revision: store.currentRevision, keyCount: rowCount, sizeBytes: store.sizeBytes)
         version = store.storageVersion
-        if version == nil { return }
-        var keys: Set<Bytes> = []
-        try store.forEachRecord { record, key in
-            if record.isTombstone { keys.remove(Bytes(copying: key)) } else { keys.insert(Bytes(copying: key)) }
-        }
+        // A converted file names neither version.
+        if version == nil, store.clusterVersion != nil { return }
+        try store.forEachRecord { record, key in count(key, isTombstone: record.isTombstone) }
         keyCount = keys.count
     }
 }

@@ -17,8 +17,8 @@ extension ServerTests {
             try await withBothServers { martlet, etcd in
                 let folder = try TemporaryFolder("parity")
                 defer { folder.remove() }
-                let expectedRun = try await Run(etcd, folder)
-                let actualRun = try await Run(martlet, folder)
+                let expectedRun = try await ScriptRun(etcd, folder)
+                let actualRun = try await ScriptRun(martlet, folder)
                 for step in script.steps {
                     async let theirs = expectedRun.run(step)
                     let actual = try await actualRun.run(step)
@@ -36,7 +36,7 @@ extension ServerTests {
             try await withBothServers(["--bcrypt-cost=4"]) { martlet, etcd in
                 let folder = try TemporaryFolder("tool")
                 defer { folder.remove() }
-                let (expectedRun, actualRun) = (try await Run(etcd, folder), try await Run(martlet, folder))
+                let (expectedRun, actualRun) = (try await ScriptRun(etcd, folder), try await ScriptRun(martlet, folder))
                 for step in EtcdctlScript.users.steps {
                     let expected = try await expectedRun.run(step, program: try Binaries.referenceEtcdctl())
                     let actual = try await actualRun.run(step, program: try Binaries.martlet() + "ctl")
@@ -207,16 +207,20 @@ private struct Watching {
 }
 
 /// One server with the results of a script.
-private struct Run {
+struct ScriptRun {
     let server: TestServer
     let mask: OutputMask
     let folder: TemporaryFolder
     let memberID: String
+    let nobody: String
 
     init(_ server: TestServer, _ folder: TemporaryFolder) async throws {
         self.server = server
         self.folder = folder
-        mask = try await OutputMask(server: server, folder: folder)
+        nobody = "127.0.0.1:\(try FreePorts.next())"
+        var mask = try await OutputMask(server: server, folder: folder)
+        mask.literals += [(nobody, "NOBODY"), (":\(server.clientPort)", ":PORT")]
+        self.mask = mask
         let client = try server.client()
         memberID = String(try await client.status().header.memberID, radix: 16)
         await client.close()
@@ -227,6 +231,8 @@ private struct Run {
         try? FileManager.default.createDirectory(atPath: own, withIntermediateDirectories: true)
         let arguments = step.arguments.map {
             $0.replacingOccurrences(of: "FOLDER", with: own).replacingOccurrences(of: "MEMBER", with: memberID)
+                .replacingOccurrences(of: "PORT", with: "\(server.clientPort)")
+                .replacingOccurrences(of: "NOBODY", with: nobody)
         }
         var result = try await server.etcdctl(arguments, input: step.input, program: program)
         result.output = mask.apply(to: result.output.replacingOccurrences(of: own, with: "OWN"))

@@ -1,3 +1,4 @@
+import Glibc
 import ServerProcesses
 import TestSupport
 import Testing
@@ -9,7 +10,7 @@ extension ServerTests {
             "member list",
             "lease grant 10", "lease revoke 12", "alarm list", "compaction x", "defrag", "endpoint health",
             "endpoint status", "endpoint --cluster status", "endpoint hashkv", "move-leader 12", "move-leader zz",
-            "snapshot save", "snapshot save unwritten", "snapshot save x --endpoints=a:1,b:2", "get a --cert nofile",
+            "snapshot save", "snapshot save unwritten", "get a --cert nofile",
             "get a --cert nofile --key nofile", "get a --cacert nofile", "get a --insecure-discovery=false",
             "get a --discovery-srv-name x", "get a --endpoints=", "lock", "elect", "elect a", "elect a b --listen",
             "make-mirror", "check perf --load huge",
@@ -65,6 +66,48 @@ extension ServerTests {
                 #expect(run.output.hasPrefix("name/"))
                 let left = try await Tool.run(arguments + ["get", "name/", "--prefix"])
                 #expect(left.exitStatus == 0 && left.output == "")
+            }
+        }
+
+        @Test("get reads objects, gives a hint for a kind, and receives keys in parts; bench runs martlet-bench")
+        func forwards() async throws {
+            try await withServer(.martlet) { server in
+                func run(_ line: String) async throws -> Shell.Result {
+                    try await server.etcdctl(EtcdctlStep(line).arguments, program: Binaries.martlet() + "ctl")
+                }
+                let object = #"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a","namespace":"b"}}"#
+                #expect(try await run("put /registry/configmaps/b/a \(object)").exitStatus == 0)
+                #expect(try await run("get cm -A -oname").output == "configmap/a\n")
+                let bare = try await run("get cm")
+                #expect(bare.exitStatus == 0 && bare.output == "" && bare.errors.contains("martletctl resource get cm"))
+                let bench = try await run("bench put --total 50 --warm-up 0s --conns 1 --clients 2 --consistency s")
+                #expect(bench.exitStatus == 0 && bench.output.contains("throughput"), "\(bench.errors)")
+                for flags in ["", "--limit 20", "--keys-only --rev 30"] {
+                    let line = "get /martlet-bench/ --prefix -w json \(flags)"
+                    let whole = try await run(line).output
+                    #expect(try await run(line + " --stream").output == whole && whole.contains("kvs"))
+                }
+            }
+        }
+
+        @Test("an endpoint that accepts a connection and stays silent leaves time for the next")
+        func silentEndpoint() async throws {
+            try await withBothServers { server, silent in
+                silent.signal(SIGSTOP)
+                defer { silent.signal(SIGCONT) }
+                let endpoints = ["--endpoints", silent.endpoint, "--endpoints", server.endpoint]
+                let limits = ["--dial-timeout=60s", "--command-timeout=10s"]
+                let output = try await Tool.succeed(endpoints + limits + ["put", "a", "b"])
+                #expect(output == "OK\n")
+            }
+        }
+
+        @Test("a password from standard input serves all clients of a command")
+        func typedPassword() async throws {
+            try await withServer(.martlet) { server in
+                let arguments = ["--user", "root", "endpoint", "status", "--cluster"]
+                let result = try await server.etcdctl(arguments, input: "word\n", program: Binaries.martlet() + "ctl")
+                #expect(result.exitStatus == 0, "\(result.errors)")
             }
         }
 

@@ -114,6 +114,13 @@ extension ServerTests {
                 _martletctl martletctl val downgrade; echo "${COMPREPLY[@]}"
                 """
             #expect(try await Shell.run(["bash"], input: script + question).output == "validate\n")
+            for (words, last) in [("snapshot status", "status"), ("get --cacert", "--cacert")] {
+                let question = """
+                    COMP_WORDS=(martletctl \(words) /etc/passw) COMP_CWORD=3
+                    _martletctl martletctl /etc/passw \(last); echo "${COMPREPLY[@]}"
+                    """
+                #expect(try await Shell.run(["bash"], input: script + question).output.contains("/etc/passwd"))
+            }
         }
     }
 }

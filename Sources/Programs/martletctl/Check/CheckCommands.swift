@@ -11,6 +11,9 @@ struct CheckCommand: AsyncParsableCommand {
 }
 
 struct CheckOptions: ParsableArguments {
+    @Argument(help: .hidden)
+    var words: [String] = []
+
     @Option(help: "The size of the load: s, m, l or xl.", completion: .list(["s", "m", "l", "xl"]))
     var load = "s"
 

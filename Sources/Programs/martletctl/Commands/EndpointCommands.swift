@@ -45,9 +45,49 @@ func selectedEndpoints(_ global: GlobalOptions, isCluster: Bool) async throws ->
     isCluster ? try await global.clusterEndpoints() : try global.endpointList()
 }
 
+extension GlobalOptions {
+    /// The endpoint that first answers a linearizable read, which proves that its data are current. A single endpoint is
+    /// not asked, so that a member without a quorum can be used.
+    func healthyEndpoint() async throws -> String {
+        let endpoints = try endpointList()
+        if endpoints.count == 1 { return endpoints[0] }
+        let clients = try endpoints.map { EtcdClient(try clientConfiguration(endpoints: [$0]), group: eventLoops) }
+        return try await withThrowingTaskGroup(of: (endpoint: String, error: String).self) { group in
+            for (endpoint, client) in zip(endpoints, clients) {
+                group.addTask { (endpoint, await client.quorumError()) }
+            }
+            var reasons: [String] = []
+            var healthy: String?
+            while healthy == nil, let (endpoint, error) = try await group.next() {
+                if error.isEmpty { healthy = endpoint } else { reasons.append("\(endpoint): \(error)") }
+            }
+            group.cancelAll()
+            for client in clients { await client.close() }
+            if let healthy { return healthy }
+            throw CommandError.failure(
+                "no endpoint is healthy; name a single one to use it anyway: " + reasons.joined(separator: "; "))
+        }
+    }
+}
+
+extension EtcdClient {
+    /// Reads a key, which needs a quorum. Returns the error, or nothing. An endpoint that denies the read is healthy.
+    fileprivate func quorumError() async -> String {
+        var request = Etcdserverpb_RangeRequest()
+        request.key = Data("health".utf8)
+        do throws(ClientError) { _ = try await range(request) } catch {
+            if error.message != "etcdserver: permission denied" { return error.description }
+        }
+        return ""
+    }
+}
+
 struct EndpointHealthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "health", abstract: "Check whether endpoints can commit a proposal")
+
+    @Argument(help: .hidden)
+    var words: [String] = []
 
     @Flag(help: "Use the endpoints of all members.")
     var cluster = false
@@ -70,15 +110,10 @@ struct EndpointHealthCommand: AsyncParsableCommand {
         if results.contains(where: { !$0.error.isEmpty }) { throw CommandError.failure("unhealthy cluster") }
     }
 
-    /// Reads a key, which needs a quorum, then the alarms. An endpoint that denies the read is healthy.
+    /// Checks the quorum, then the alarms.
     private static func check(_ client: EtcdClient) async -> (took: GoDuration, error: String) {
         let start = NIODeadline.now()
-        var text = ""
-        var request = Etcdserverpb_RangeRequest()
-        request.key = Data("health".utf8)
-        do throws(ClientError) { _ = try await client.range(request) } catch {
-            if error.message != "etcdserver: permission denied" { text = error.description }
-        }
+        var text = await client.quorumError()
         let took = GoDuration(nanoseconds: (NIODeadline.now() - start).nanoseconds)
         if !text.isEmpty { return (took, text) }
         do throws(ClientError) {
@@ -96,6 +131,9 @@ struct EndpointHealthCommand: AsyncParsableCommand {
 struct EndpointStatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status", abstract: "Print the status of endpoints")
+
+    @Argument(help: .hidden)
+    var words: [String] = []
 
     @Flag(help: "Use the endpoints of all members.")
     var cluster = false
@@ -126,6 +164,9 @@ struct EndpointStatusCommand: AsyncParsableCommand {
 struct EndpointHashKVCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hashkv", abstract: "Print the hash of the key-value history of endpoints")
+
+    @Argument(help: .hidden)
+    var words: [String] = []
 
     @Flag(help: "Use the endpoints of all members.")
     var cluster = false

@@ -63,6 +63,8 @@ struct GetArguments: ParsableArguments {
             throw .badFeature("unknown consistency flag \"\(consistency)\"")
         }
         var request = Etcdserverpb_RangeRequest()
+        // etcdctl ignores further words.
+        let words = Array(words.prefix(2))
         (request.key, request.rangeEnd) = try keyRange(words, command: "get", prefix: prefix, fromKey: fromKey)
         request.serializable = consistency == "s"
         request.limit = limit
@@ -193,8 +195,7 @@ func keyRange(
 /// Parses a lease ID in hexadecimal.
 func parseLease(_ text: String, what: String) throws(CommandError) -> Int64 {
     guard let lease = Int64(text, radix: 16) else {
-        let reason = "strconv.ParseInt: parsing \(GoText.quoted(text)): invalid syntax"
-        throw .badArguments("bad \(what) (\(reason)), expecting ID in Hex")
+        throw .badArguments("bad \(what) (\(GoText.numberError(text, radix: 16))), expecting ID in Hex")
     }
     return lease
 }
@@ -203,13 +204,20 @@ struct GetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Get a key or a range of keys",
         usage: "martletctl get KEY [RANGE_END] [<options>]",
-        discussion: "Kubernetes objects are listed by `martletctl resource get KIND`.")
+        discussion: """
+            With a flag that only Kubernetes objects have, `martletctl get KIND` is `martletctl resource get KIND`: -A, \
+            --all-namespaces, -n, --namespace, -o, --output, -l, --selector, --watch, --resource, --storage-prefix, \
+            --chunk-size, or -w without a format.
+            """)
 
     @OptionGroup var arguments: GetArguments
     @OptionGroup var global: GlobalOptions
 
     @Flag(help: "Only values, with -w simple.")
     var printValueOnly = false
+
+    @Flag(help: "Receive the keys in parts, so that their size has no limit.")
+    var stream = false
 
     func run() async throws {
         let request = try arguments.request()
@@ -220,8 +228,15 @@ struct GetCommand: AsyncParsableCommand {
         if printValueOnly, printer.format != .simple {
             throw CommandError.badArguments("print-value-only is only for `--write-out=simple`")
         }
-        let response = try await global.session { client in try await client.range(request) }
+        let response = try await global.session { client in
+            stream ? try await client.rangeInParts(request) : try await client.range(request)
+        }
         Output.write(try printer.range(response, parts: printValueOnly ? .valueOnly : .keyAndValue))
+        if response.count == 0, !standsInForEtcd, !arguments.prefix, !arguments.fromKey,
+            let advice = ObjectForm.advice(arguments.words)
+        {
+            Output.error(advice)
+        }
     }
 }
 
@@ -292,8 +307,10 @@ struct CompactionCommand: AsyncParsableCommand {
     func run() async throws {
         guard words.count == 1 else { throw CommandError.badArguments("compaction command needs 1 argument") }
         guard let revision = Int64(words[0]) else {
-            throw CommandError.failure("strconv.ParseInt: parsing \(GoText.quoted(words[0])): invalid syntax")
+            throw CommandError.failure(GoText.numberError(words[0], radix: 10))
         }
+        // The output has one format, but etcdctl refuses an unknown one before it compacts.
+        _ = try global.printer()
         var request = Etcdserverpb_CompactionRequest()
         request.revision = revision
         request.physical = physical

@@ -26,8 +26,7 @@ struct LeaseGrantCommand: AsyncParsableCommand {
     func run() async throws {
         guard words.count == 1 else { throw CommandError.badArguments("lease grant command needs TTL argument") }
         guard let seconds = Int64(words[0]) else {
-            throw CommandError.badArguments(
-                "bad TTL (strconv.ParseInt: parsing \(GoText.quoted(words[0])): invalid syntax)")
+            throw CommandError.badArguments("bad TTL (\(GoText.numberError(words[0], radix: 10)))")
         }
         let printer = try global.printer()
         var request = Etcdserverpb_LeaseGrantRequest()

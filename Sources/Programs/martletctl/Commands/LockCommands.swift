@@ -10,7 +10,11 @@ import Transport
 struct LockCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lock", abstract: "Hold a lock until interrupted, or while a command runs",
-        usage: "martletctl lock NAME [<options>] [COMMAND ...]")
+        usage: "martletctl lock NAME [<options>] [COMMAND ...]",
+        discussion: """
+            If the lock is lost, the command and its processes get SIGTERM, and SIGKILL two seconds later, and the exit \
+            code is 1. Otherwise it is the command's. Signals go to the command, and the lock is held until it ends.
+            """)
 
     @Argument(help: ArgumentHelp("The lock, and a command to run while it is held.", valueName: "name"))
     var words: [String] = []
@@ -27,27 +31,42 @@ struct LockCommand: AsyncParsableCommand {
         let printer = try global.printer()
         let command = Array(words.dropFirst())
         Interruption.catchSignals()
-        let status = try await global.session { client in
-            try await HeldLease.with(client, seconds: ttl) { lease in
+        let status: Int32 = try await global.session { client in
+            try await HeldLease.with(client, seconds: ttl > 0 ? ttl : HeldLease.defaultSeconds) { lease in
                 guard let lock = try await lease.acquire(name) else {
                     throw CommandError.failure("mutex: session is expired")
                 }
-                var status: Int32 = 0
                 if command.isEmpty {
                     Output.write(try printer.range(lock))
                     guard await lease.holdUntilInterrupted() else { throw CommandError.failure("session expired") }
-                } else {
-                    let key = String(decoding: lock.kvs[0].key, as: UTF8.self)
-                    status = try ChildCommand.run(
-                        command, variables: ["ETCD_LOCK_KEY": key, "ETCD_LOCK_REV": "\(lock.header.revision)"])
+                    try await lease.release(lock)
+                    return 0
                 }
-                try await lease.release(lock)
-                return status
+                return try await Self.run(command, holding: lock, lease)
             }
         }
         guard status != 0 else { return }
         Output.error("Error: exit status \(status)")
         Glibc.exit(status)
+    }
+
+    /// Runs the command, releases the lock, and returns the command's exit status.
+    private static func run(
+        _ command: [String], holding lock: Etcdserverpb_RangeResponse, _ lease: HeldLease
+    ) async throws -> Int32 {
+        let key = String(decoding: lock.kvs[0].key, as: UTF8.self)
+        let variables = ["ETCD_LOCK_KEY": key, "ETCD_LOCK_REV": "\(lock.header.revision)"]
+        guard let status = try await GuardedCommand.run(command, variables: variables, isLost: { lease.isLost }) else {
+            throw CommandError.failure("session expired: the lock was lost, and the command was stopped")
+        }
+        guard status == 0 else {
+            _ = try? await lease.release(lock)
+            return status
+        }
+        guard try await lease.release(lock) else {
+            throw CommandError.failure("session expired: the lock was lost before the command ended")
+        }
+        return 0
     }
 }
 
@@ -63,9 +82,6 @@ struct ElectCommand: AsyncParsableCommand {
     var listen = false
 
     @OptionGroup var global: GlobalOptions
-
-    /// The time to live of a candidate's lease, seconds.
-    private static let leaseSeconds: Int64 = 60
 
     func run() async throws {
         guard (1...2).contains(words.count) else {
@@ -114,7 +130,7 @@ struct ElectCommand: AsyncParsableCommand {
     }
 
     private func campaign(_ client: EtcdClient, _ printer: Printer) async throws {
-        try await HeldLease.with(client, seconds: Self.leaseSeconds) { lease in
+        try await HeldLease.with(client, seconds: HeldLease.defaultSeconds) { lease in
             let expired = CommandError.failure("elect: session expired")
             guard let leader = try await lease.acquire(words[0], value: words[1]) else { throw expired }
             Output.write(try printer.range(leader))
@@ -126,10 +142,18 @@ struct ElectCommand: AsyncParsableCommand {
 
 /// A lease that is renewed while a command needs it.
 private final class HeldLease: Sendable {
+    /// The time to live of a session in etcd's client, seconds.
+    static let defaultSeconds: Int64 = 60
+
     private let id: Int64
     private let seconds: Int64
     private let client: EtcdClient
     private let isGone = Atomic(false)
+    private let isKeyGone = Atomic(false)
+    private let keyWatch = Mutex<Task<Void, any Error>?>(nil)
+
+    /// True if the lease has ended or was not renewed in time, or if the key of `acquire` was deleted.
+    var isLost: Bool { isGone.load(ordering: .relaxed) || isKeyGone.load(ordering: .relaxed) }
 
     private init(_ lease: Etcdserverpb_LeaseGrantResponse, _ client: EtcdClient) {
         id = lease.id
@@ -166,20 +190,28 @@ private final class HeldLease: Sendable {
         let result = await work.result
         interruption.cancel()
         if Interruption.isRaised { throw CommandError.failure("context canceled") }
-        return isGone.load(ordering: .relaxed) ? nil : try result.get()
+        guard !isLost, let record = try result.get() else { return nil }
+        let watch = Task {
+            try await client.waitForLoss(of: record.kvs[0])
+            isKeyGone.store(true, ordering: .relaxed)
+        }
+        keyWatch.withLock { $0 = watch }
+        return record
     }
 
-    /// Deletes the key that `acquire` has returned.
-    func release(_ record: Etcdserverpb_RangeResponse) async throws {
+    /// Deletes the key that `acquire` has returned. Returns false if it was gone already.
+    @discardableResult
+    func release(_ record: Etcdserverpb_RangeResponse) async throws -> Bool {
+        keyWatch.withLock { $0?.cancel() }
         var request = Etcdserverpb_DeleteRangeRequest()
         request.key = record.kvs[0].key
-        _ = try await client.deleteRange(request)
+        return try await client.deleteRange(request).deleted > 0
     }
 
-    /// Waits for a signal. Returns false if the lease ends first, or is not renewed in time.
+    /// Waits for a signal. Returns false if `isLost` becomes true first.
     func holdUntilInterrupted() async -> Bool {
         while !Interruption.isRaised, !Task.isCancelled {
-            if isGone.load(ordering: .relaxed) { return false }
+            if isLost { return false }
             try? await Task.pause(for: .milliseconds(20))
         }
         return true
@@ -191,6 +223,7 @@ private final class HeldLease: Sendable {
     }
 
     private func revoke(_ renewal: Task<Void, Never>) async {
+        keyWatch.withLock { $0?.cancel() }
         // Does not revoke a lost lease: the cluster may be unreachable, and the user must learn of the loss at once.
         if isGone.load(ordering: .relaxed) { return }
         renewal.cancel()

@@ -67,7 +67,9 @@ struct DefragCommand: AsyncParsableCommand {
     @Flag(help: "Use the endpoints of all members.")
     var cluster = false
 
-    @Option(help: "A stopped member's directory. Nothing is done, because a member returns free space by itself.")
+    @Option(
+        help: "A stopped member's directory. Nothing is done, because a member returns free space by itself.",
+        completion: .directory)
     var dataDir = ""
 
     @OptionGroup var global: GlobalOptions
@@ -85,6 +87,7 @@ struct DefragCommand: AsyncParsableCommand {
             }
             return Output.error("\(dataDir) needs no defragmentation")
         }
+        if ToolName.current == .etcdutl { throw CommandError.failure("required flag(s) \"data-dir\" not set") }
         var hasFailed = false
         for endpoint in try await selectedEndpoints(global, isCluster: cluster) {
             do {
@@ -130,8 +133,7 @@ struct MoveLeaderCommand: AsyncParsableCommand {
     func run() async throws {
         guard words.count == 1 else { throw CommandError.badArguments("move-leader command needs 1 argument") }
         guard let target = UInt64(words[0], radix: 16) else {
-            throw CommandError.badArguments(
-                "strconv.ParseUint: parsing \(GoText.quoted(words[0])): invalid syntax")
+            throw CommandError.badArguments(GoText.numberError(words[0], radix: 16, isSigned: false))
         }
         let printer = try global.printer()
         // Only the leader accepts the request, so its endpoint is needed.
@@ -162,7 +164,9 @@ struct VersionCommand: ParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() {
-        Output.write(Array("martletctl version: \(Versions.product)\nAPI version: \(Versions.api)\n".utf8))
+        // Scripts choose their flags by etcdctl's version.
+        let version = standsInForEtcd ? Versions.api + ".1" : Versions.product
+        Output.write(Array("\(ToolName.current) version: \(version)\nAPI version: \(Versions.api)\n".utf8))
     }
 }
 

@@ -31,13 +31,13 @@ struct MakeMirrorCommand: AsyncParsableCommand {
     @Flag(help: "Remove the prefix.")
     var noDestPrefix = false
 
-    @Option(help: "As --cert, for the destination.")
+    @Option(help: "As --cert, for the destination.", completion: .file())
     var destCert = ""
 
-    @Option(help: "As --key, for the destination.")
+    @Option(help: "As --key, for the destination.", completion: .file())
     var destKey = ""
 
-    @Option(help: "As --cacert, for the destination.")
+    @Option(help: "As --cacert, for the destination.", completion: .file())
     var destCacert = ""
 
     @Flag(inversion: .prefixedNo, help: "As --insecure-transport, for the destination.")

@@ -71,7 +71,7 @@ struct MemberAddCommand: AsyncParsableCommand {
 private func memberID(_ words: [String]) throws(CommandError) -> UInt64 {
     guard words.count == 1 else { throw .badArguments("member ID is not provided") }
     guard let id = UInt64(words[0], radix: 16) else {
-        let reason = "strconv.ParseUint: parsing \(GoText.quoted(words[0])): invalid syntax"
+        let reason = GoText.numberError(words[0], radix: 16, isSigned: false)
         throw .badArguments("bad member ID arg (\(reason)), expecting ID in Hex")
     }
     return id

@@ -18,9 +18,13 @@ struct SnapshotCommand: AsyncParsableCommand {
 struct SnapshotSaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "save", abstract: "Save a snapshot of the store to a file",
-        usage: "martletctl snapshot save FILE [<options>]")
+        usage: "martletctl snapshot save FILE [<options>]",
+        discussion: "Of several endpoints, the first that answers a linearizable read sends the snapshot.")
 
-    @Argument(help: ArgumentHelp("The file to write; it is replaced only by a complete snapshot.", valueName: "file"))
+    @Argument(
+        help: ArgumentHelp(
+            "The file to write, which is replaced only by a complete snapshot; - for standard output.",
+            valueName: "file"), completion: .file())
     var words: [String] = []
 
     @Option(help: "The format that a member of Martlet sends: its compressed one, or the one that etcd's tools read.")
@@ -30,24 +34,22 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard words.count == 1 else { throw CommandError.badArguments("snapshot save expects one argument") }
-        let path = words[0]
+        let path = words[0] == "/dev/stdout" ? "-" : words[0]
+        if path == "-", isatty(1) == 1 { throw CommandError.badArguments("a snapshot is not written to a terminal") }
         // Like in etcdctl, every failure from here on ends with exit code 5.
         do { try await save(to: path) } catch let error as CommandError {
             throw error.code == .failure ? CommandError(.interrupted, error.message) : error
         }
-        Output.write(Array("Snapshot saved at \(path)\n".utf8))
+        if path != "-" { Output.write(Array("Snapshot saved at \(path)\n".utf8)) }
     }
 
     private func save(to path: String) async throws {
-        let endpoints = try global.endpointList()
-        guard endpoints.count == 1 else {
-            throw CommandError.failure(
-                "snapshot must be requested to one selected node, not multiple "
-                    + "[\(endpoints.joined(separator: " "))]")
-        }
-        try await global.session { client in
+        try await global.session(endpoints: [try await global.healthyEndpoint()]) { client in
             let stream = try await client.snapshot(isCompressed: format == .martlet)
-            let file = try failingCommand { try SnapshotFile(partOf: path) }
+            let file = try failingCommand { () -> any SnapshotTarget in
+                guard path == "-" else { return try SnapshotFile(partOf: path) }
+                return SnapshotPipe { Output.write(Array($0)) }
+            }
             let progress = ProgressDisplay(global)
             defer { progress.end() }
             progress.update("saving")
@@ -72,7 +74,8 @@ struct SnapshotStatusCommand: ParsableCommand {
         commandName: "status", abstract: "Print the hash, revision, keys and size of a snapshot",
         usage: "martletctl snapshot status FILE [<options>]")
 
-    @Argument(help: ArgumentHelp("The snapshot file.", valueName: "file"))
+    @Argument(
+        help: ArgumentHelp("The snapshot file, or a ZIP archive with it.", valueName: "file"), completion: .file())
     var words: [String] = []
 
     @OptionGroup var global: GlobalOptions

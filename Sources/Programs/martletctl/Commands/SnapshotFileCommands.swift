@@ -10,10 +10,6 @@ enum SnapshotFormatName: String, CaseIterable, ExpressibleByArgument {
     case martlet, etcd
 }
 
-/// True if the tool was started as `etcdctl` or `etcdutl`. Scripts that use these names expect etcd's formats and
-/// defaults.
-var standsInForEtcd: Bool { ["etcdctl", "etcdutl"].contains(ProcessArguments.programPath.split(separator: "/").last) }
-
 /// Turns any error of `body` into the failure of the command.
 func failingCommand<R>(_ body: () throws -> R) throws(CommandError) -> R {
     do { return try body() } catch { throw .failure("\(error)") }
@@ -27,10 +23,10 @@ struct SnapshotConvertCommand: ParsableCommand {
             the store beside the new file.
             """)
 
-    @Argument(help: "The snapshot to read.")
+    @Argument(help: "The snapshot to read.", completion: .file())
     var file: String
 
-    @Argument(help: "The snapshot to write.")
+    @Argument(help: "The snapshot to write.", completion: .file())
     var newFile: String
 
     @Option(help: "The format to write; the other one unless given.")
@@ -74,7 +70,7 @@ struct FileHashCommand: ParsableCommand {
         abstract: "Print the hash of the keys in a snapshot, as endpoint hashkv does for a member",
         discussion: "The command needs room for a temporary copy of the store in TMPDIR.")
 
-    @Argument(help: "A snapshot in either format, or the store's file of a stopped member.")
+    @Argument(help: "A snapshot in either format, or the store's file of a stopped member.", completion: .file())
     var file: String
 
     @Option(help: "The last revision to hash; 0 for the latest.")

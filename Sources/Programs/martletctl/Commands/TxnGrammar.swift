@@ -72,6 +72,11 @@ enum TxnGrammar {
         }
     }
 
+    private static let flags = (
+        get: DeclaredFlags(of: GetArguments.self), put: DeclaredFlags(of: PutArguments.self),
+        del: DeclaredFlags(of: DeleteArguments.self)
+    )
+
     /// Parses a request with the arguments of `get`, `put` or `del`. Throws `invalidInput` for other lines and unknown
     /// flags, and the errors of these commands.
     static func operation(_ line: [UInt8]) throws(CommandError) -> Etcdserverpb_RequestOp {
@@ -81,19 +86,21 @@ enum TxnGrammar {
         }
         let name = words.removeFirst()
         // The arguments have the forms of the command line, but take no values from the environment.
-        let arguments = GlobalOptions.arrange(words.map(RawText.string), environment: { _ in nil })
+        func parse<Arguments: ParsableArguments>(_: Arguments.Type, _ flags: DeclaredFlags) -> Arguments? {
+            try? Arguments.parse(FlagScan(words.map(RawText.string), flags: flags).arguments())
+        }
         var operation = Etcdserverpb_RequestOp()
         switch String(decoding: name, as: UTF8.self) {
         case "get":
-            guard let parsed = try? GetArguments.parse(arguments) else { break }
+            guard let parsed = parse(GetArguments.self, flags.get) else { break }
             operation.requestRange = try parsed.request()
             return operation
         case "put":
-            guard let parsed = try? PutArguments.parse(arguments) else { break }
+            guard let parsed = parse(PutArguments.self, flags.put) else { break }
             operation.requestPut = try parsed.request(standardInput: { nil })
             return operation
         case "del":
-            guard let parsed = try? DeleteArguments.parse(arguments) else { break }
+            guard let parsed = parse(DeleteArguments.self, flags.del) else { break }
             operation.requestDeleteRange = try parsed.request()
             return operation
         default: break

@@ -101,9 +101,9 @@ struct WatchCommand: AsyncParsableCommand {
                     Output.error("Invalid command \(shown) (command type or key is not provided)")
                     continue
                 }
-                let form = GlobalOptions.arrange(Array(words.dropFirst()), environment: { _ in nil })
                 do {
-                    let parsed = try WatchArguments.parse(form)
+                    let scan = try FlagScan(Array(words.dropFirst()), flags: DeclaredFlags(of: WatchArguments.self))
+                    let parsed = try WatchArguments.parse(scan.arguments())
                     await watcher.add(try parsed.request(environment: Environment.value), command: parsed.command)
                 } catch let error as CommandError {
                     Output.error("Invalid command \(shown) (\(error.message))")

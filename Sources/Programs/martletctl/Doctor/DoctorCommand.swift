@@ -10,10 +10,11 @@ struct DoctorCommand: AsyncParsableCommand {
             prints the findings for scripts.
             """)
 
-    @Option(help: "Examine the data directory of a stopped member instead of a running cluster.")
+    @Option(
+        help: "Examine the data directory of a stopped member instead of a running cluster.", completion: .directory)
     var dataDir = ""
 
-    @Option(help: "The stopped member's WAL directory, if it has a separate one.")
+    @Option(help: "The stopped member's WAL directory, if it has a separate one.", completion: .directory)
     var walDir = ""
 
     @Option(help: "The stopped member's quota; negative for none.")

@@ -48,6 +48,35 @@ enum GoText {
         return nil
     }
 
+    /// Parses a boolean.
+    static func bool(_ text: String) -> Bool? {
+        if ["true", "1", "t", "T", "TRUE", "True"].contains(text) { return true }
+        return ["false", "0", "f", "F", "FALSE", "False"].contains(text) ? false : nil
+    }
+
+    /// Parses an integer literal, which may have `0x`, `0o` or `0b` before its digits and `_` between them.
+    ///
+    /// - Parameter allowsOctal: a leading 0 means base 8.
+    static func integer(_ text: String, _ allowsOctal: Bool) -> Int64? {
+        let sign = text.hasPrefix("-") || text.hasPrefix("+") ? text.prefix(1) : ""
+        var digits = text.dropFirst(sign.count).lowercased()
+        var radix = allowsOctal && digits.hasPrefix("0") ? 8 : 10
+        if let named = ["0x": 16, "0o": 8, "0b": 2][String(digits.prefix(2))], digits.count > 2 {
+            (radix, digits) = (named, "0" + digits.dropFirst(2))
+        }
+        let groups = digits.split(separator: "_", omittingEmptySubsequences: false)
+        guard groups.allSatisfy({ $0.first?.isHexDigit == true }) else { return nil }
+        return Int64(String(sign) + groups.joined(), radix: radix)
+    }
+
+    /// The error of `strconv.ParseInt`, or of `ParseUint`, for a text that is no 64-bit number.
+    static func numberError(_ text: String, radix: Int, isSigned: Bool = true) -> String {
+        let digits = isSigned && (text.hasPrefix("-") || text.hasPrefix("+")) ? text.dropFirst() : text[...]
+        let isNumber = !digits.isEmpty && digits.allSatisfy { $0.isASCII && $0.hexDigitValue ?? radix < radix }
+        return "strconv.Parse\(isSigned ? "Int" : "Uint"): parsing \(quoted(text)): "
+            + (isNumber ? "value out of range" : "invalid syntax")
+    }
+
     /// Formats a size in decimal units. Numbers below ten get one decimal: `25 kB`, `2.1 GB`.
     static func humanBytes(_ count: UInt64) -> String {
         if count < 10 { return "\(count) B" }

@@ -96,9 +96,10 @@ extension Printer {
             table: {
                 var table = TableWriter(headings: [
                     "ENDPOINT", "ID", "VERSION", "DB SIZE", "IS LEADER", "IS LEARNER", "RAFT TERM", "RAFT INDEX",
-                    "RAFT APPLIED INDEX", "ERRORS",
+                    "RAFT APPLIED INDEX", "ERRORS", "STORAGE VERSION", "IN USE", "PERCENTAGE NOT IN USE", "QUOTA",
+                    "DOWNGRADE TARGET VERSION", "DOWNGRADE ENABLED",
                 ])
-                for result in results { table.append(statusCells(result.endpoint, result.status)) }
+                for (endpoint, status) in results { table.append(statusCells(endpoint, status) + laterCells(status)) }
                 return table
             })
     }
@@ -109,6 +110,16 @@ extension Printer {
             GoText.humanBytes(UInt64(max(0, status.dbSize))), "\(status.leader == status.header.memberID)",
             "\(status.isLearner)", "\(status.raftTerm)", "\(status.raftIndex)", "\(status.raftAppliedIndex)",
             status.errors.joined(separator: ", "),
+        ]
+    }
+
+    /// The columns that etcdctl 3.7 adds.
+    private func laterCells(_ status: Etcdserverpb_StatusResponse) -> [String] {
+        let unused = status.dbSize > 0 ? 100 - status.dbSizeInUse &* 100 / status.dbSize : 0
+        return [
+            status.storageVersion, GoText.humanBytes(UInt64(max(0, status.dbSizeInUse))), "\(max(0, unused))%",
+            GoText.humanBytes(UInt64(max(0, status.dbSizeQuota))), status.downgradeInfo.targetVersion,
+            "\(status.downgradeInfo.enabled)",
         ]
     }
 
@@ -125,6 +136,11 @@ extension Printer {
         text.field("RaftAppliedIndex", status.raftAppliedIndex)
         text.field("Errors", "[" + status.errors.joined(separator: " ") + "]")
         text.field("Endpoint", quoted: endpoint)
+        text.field("StorageVersion", quoted: status.storageVersion)
+        text.field("DBSizeInUse", status.dbSizeInUse)
+        text.field("DBSizeQuota", status.dbSizeQuota)
+        text.field("DowngradeTargetVersion", quoted: status.downgradeInfo.targetVersion)
+        text.field("DowngradeEnabled", status.downgradeInfo.enabled)
         text.line()
     }
 
@@ -150,12 +166,13 @@ extension Printer {
                     text.header(result.hash.header)
                     text.field("Endpoint", quoted: result.endpoint)
                     text.field("Hash", result.hash.hash)
+                    text.field("HashRevision", result.hash.hashRevision)
                     text.line()
                 }
             },
             table: {
-                var table = TableWriter(headings: ["ENDPOINT", "HASH"])
-                for result in results { table.append([result.endpoint, "\(result.hash.hash)"]) }
+                var table = TableWriter(headings: ["ENDPOINT", "HASH", "HASH REVISION"])
+                for (endpoint, hash) in results { table.append([endpoint, "\(hash.hash)", "\(hash.hashRevision)"]) }
                 return table
             })
     }

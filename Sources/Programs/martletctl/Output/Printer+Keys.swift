@@ -228,6 +228,7 @@ extension JSONText {
             json.field("CompactRevision", response.compactRevision)
             json.field("Canceled", response.canceled)
             json.field("Created", response.created)
+            json.field("CancelReason", unlessEmpty: response.cancelReason)
         }
     }
 }

@@ -48,7 +48,7 @@ extension Printer {
         text.line()
     }
 
-    /// Writes the members for `--hex -w json`, with hexadecimal IDs. `clientURLS` is etcdctl's spelling.
+    /// Writes the members for `--hex -w json`, with hexadecimal IDs. `clientURLS` is etcdctl 3.5's spelling.
     private func hexMembers(_ response: Etcdserverpb_MemberListResponse, into json: inout JSONText) {
         json.field(
             "header",
@@ -67,6 +67,8 @@ extension Printer {
                         json.field("name", member.name)
                         json.field("peerURLs", strings: member.peerUrls)
                         json.field("clientURLS", strings: member.clientUrls)
+                        json.field("clientURLs", unlessEmpty: member.clientUrls)
+                        json.field("isLearner", unlessFalse: member.isLearner)
                     }
                 }
             })

@@ -1,0 +1,44 @@
+import RemoteStore
+import ToolSupport
+
+/// kubectl's way to read objects: `get KIND` with a flag that only objects have is `resource get KIND`, and `-w` without
+/// an output format is `--watch`. Under etcd's names `get` always reads keys.
+enum ObjectForm {
+    /// The arguments for `resource get`; nil if the command does not read objects.
+    static func scan(_ tree: CommandTree, flags: DeclaredFlags, tool: ToolName) throws(CommandError) -> FlagScan? {
+        let arguments = spellingOutWatch(tree.arguments)
+        if tree.path == ["resource", "get"] { return try? FlagScan(arguments, flags: flags) }
+        guard tree.path == ["get"], tool == .martletctl else { return nil }
+        if let keys = try? FlagScan(tree.arguments, flags: flags), !FlagScan.isFlag(keys.value("--write-out") ?? ""),
+            !tree.arguments.contains("-wA")
+        {
+            return nil
+        }
+        let objectFlags = DeclaredFlags(of: ResourceGetCommand.self)
+        guard let scan = try? FlagScan(arguments, flags: objectFlags.merged(with: flags)),
+            scan.given.contains(where: { flags[$0.flag.name] == nil })
+        else { return nil }
+        if let other = scan.given.first(where: { objectFlags[$0.flag.name] == nil }) {
+            throw .badArguments("flags of keys and of objects do not mix: \(other.flag.name) is for keys")
+        }
+        return scan
+    }
+
+    /// The advice for words that name no key but a kind; nil for other words.
+    static func advice(_ words: [String]) -> String? {
+        guard let (kind, names) = try? ObjectWords.parse(words, resource: nil), KubernetesKinds.kind(named: kind) != nil
+        else { return nil }
+        return "there is no such key; for objects: "
+            + (["martletctl resource get", kind] + names).joined(separator: " ")
+    }
+
+    private static func spellingOutWatch(_ arguments: [String]) -> [String] {
+        let head = arguments.prefix { $0 != "--" }
+        let spelled = head.indices.flatMap { index -> [String] in
+            if ["-Aw", "-wA"].contains(head[index]) { return ["-A", "--watch"] }
+            let hasFormat = head.dropFirst(index + 1).first.flatMap(OutputFormat.init) != nil
+            return [head[index] == "-w" && !hasFormat ? "--watch" : head[index]]
+        }
+        return spelled + arguments.dropFirst(head.count)
+    }
+}
