@@ -49,10 +49,14 @@ import Testing
         try Self.run(&driver, steps: 500, backend: backend, reopen: true)
     }
 
-    @Test(arguments: 0..<9)
+    /// The last seeds use page sizes that are not the system's, as every new file does on some arm64 systems.
+    @Test(arguments: 0..<12)
     func lmdb(seed: Int) throws {
         let directory = try TemporaryDirectory()
-        let backend = try LMDBBackend.open(path: directory.path + "/data", options: .forTests)
+        var options = LMDBOptions.forTests
+        if seed >= 9 { options.pageBytes = 8192 << (seed - 9) }
+        let backend = try LMDBBackend.open(path: directory.path + "/data", options: options)
+        #expect(backend.pageBytes == options.pageBytes && backend.catalogTable != nil)
         var driver = try Driver(
             seed: 1000 + UInt64(seed), backend: backend, options: Self.options(seed), keyCount: [5, 60, 300][seed % 3])
         try Self.run(&driver, steps: 400, backend: backend, reopen: true)

@@ -18,6 +18,8 @@ package struct LMDBOptions: Sendable {
     package var mapBytes = 256 << 30
     /// The smallest address range to try, in bytes.
     package var mapBytesMin = 1 << 30
+    /// The page size of a new file, in bytes. An existing file keeps its own.
+    package var pageBytes = 4096
     /// The maximum number of readers at the same time.
     package var readersMax: UInt32 = 512
     /// Turns off the kernel's read-ahead. Useful if the file is larger than memory, but slows down the scan at opening.
@@ -93,6 +95,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     /// Checks the structure of the file first, because LMDB trusts it.
     package static func open(path: String, options: LMDBOptions = LMDBOptions()) throws(StoreError) -> LMDBBackend {
         let pages = try PageGuard(path: path, defers: options.defersPageCheck)
+        try EmptyLMDBFile.create(path: path, pageBytes: options.pageBytes)
         let environment = try openEnvironment(path: path, options: options)
         do throws(StoreError) {
             var stale: Int32 = 0

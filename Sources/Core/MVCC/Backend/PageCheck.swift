@@ -32,7 +32,7 @@ struct PageCheck {
         var entries: Int?
     }
 
-    private enum Layout {
+    enum Layout {
         static let pageHeadBytes = 16
         static let nodeHeadBytes = 8
         static let tableBytes = 48
