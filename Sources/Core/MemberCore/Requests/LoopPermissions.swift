@@ -25,7 +25,7 @@ package struct LoopPermissions {
 
     /// A user whose identity needs no token, such as the name in a certificate. `.anonymous` without authentication.
     package func caller(named name: Bytes) -> Caller {
-        guard auth.isEnabled.load(ordering: .relaxed) else { return .anonymous }
+        guard auth.isEnabled.load(ordering: .acquiring) else { return .anonymous }
         return Caller(name: name, revision: auth.revision.load(ordering: .acquiring))
     }
 
