@@ -132,6 +132,30 @@ extension ServerTests {
             }
         }
 
+        /// k3s lists a prefix without a slash, creates its key unless that exists, and updates it by its revision.
+        @Test("the calls of k3s' bootstrap find its data, and can replace it")
+        func bootstrap() async throws {
+            try await withPlanned(count: 1) { members in
+                let row = "INSERT INTO kine VALUES (14, '/bootstrap/0a1b', 1, 0, 0, 0, 0, 'sealed', NULL);"
+                _ = try await move(
+                    try await make(Self.schema() + Self.history() + row, in: members.folder), to: members)
+                let client = try members.servers[0].client()
+                func write(_ key: String, expecting revision: Int64) async throws -> Bool {
+                    try await client.optimisticPut(
+                        key, Data("new".utf8), expected: revision, getOnFailure: revision > 0
+                    )
+                    .succeeded
+                }
+                #expect(lines(try await client.list("/bootstrap").kvs) == ["/bootstrap/0a1b sealed 14 14 1 0"])
+                #expect(try await write("/bootstrap/0a1b", expecting: 0) == false)
+                #expect(try await write("/bootstrap/0a1b", expecting: 14))
+                #expect(try await write("/bootstrap/2c3d", expecting: 0))
+                #expect(try await client.optimisticDelete("/bootstrap/0a1b", expected: 15).succeeded)
+                #expect(lines(try await client.list("/bootstrap").kvs) == ["/bootstrap/2c3d new 16 16 1 0"])
+                await client.close()
+            }
+        }
+
         @Test("the table of kine's predecessor is read while kine's own is empty")
         func predecessor() async throws {
             try await withPlanned(count: 1) { members in

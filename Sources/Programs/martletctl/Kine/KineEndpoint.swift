@@ -41,6 +41,7 @@ final class KineEndpoint: KineSource {
     private var places: [Place] = []
     private var fileBytes = 0
 
+    var keyCount: Int { places.count }
     var hasNewestWrite: Bool { places.last?.revision == revision }
 
     /// - Parameter directory: The file is made on the disk of this directory, which need not exist yet. /tmp may be memory.

@@ -12,6 +12,14 @@ struct KineFile: KineSource {
         /// The row that creates a key does not know its own revision.
         var createRevision = "CASE WHEN created THEN id ELSE create_revision END"
         var lease = "lease"
+
+        /// The part of a query that selects the newest row of each key, except kine's own, unless it is a deletion.
+        var current: String {
+            """
+            FROM \(name) WHERE id IN (SELECT MAX(id) FROM \(name) GROUP BY name) AND NOT IFNULL(\(isDeleted), 0)
+                AND name IS NOT '\(KineRecord.markerKey)'
+            """
+        }
     }
 
     private static let magic = Array("SQLite format 3\0".utf8)
@@ -19,6 +27,7 @@ struct KineFile: KineSource {
 
     let file: any File
     let revision: Int64
+    let keyCount: Int
     let hasNewestWrite: Bool
     private let reader: SQLiteReader
     private let table: Table
@@ -60,23 +69,18 @@ struct KineFile: KineSource {
             revision = max(revision, try reader.number("SELECT seq FROM sqlite_sequence WHERE name = '\(table.name)'"))
         }
         guard revision > 0 else { throw TransferError("\(path) is damaged: it has no valid revision") }
+        keyCount = Int(try reader.number("SELECT COUNT(*) \(table.current)"))
         hasNewestWrite =
             try reader.number("SELECT NOT \(table.isDeleted) FROM \(table.name) WHERE id = \(revision)") != 0
         (self.reader, self.table, self.revision) = (reader, table, revision)
     }
 
     func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
-        let query = """
-            SELECT name, value, \(table.createRevision), id, \(table.lease) FROM \(table.name)
-            WHERE id IN (SELECT MAX(id) FROM \(table.name) GROUP BY name) AND NOT IFNULL(\(table.isDeleted), 0)
-            ORDER BY id
-            """
+        let query = "SELECT name, value, \(table.createRevision), id, \(table.lease) \(table.current) ORDER BY id"
         try reader.run(query) { row in
-            let key = row.bytes(0)
-            if key == KineRecord.markerKey { return }
             try body(
                 try KineRecord(
-                    key: key, value: row.bytes(1), createRevision: row.number(2), revision: row.number(3),
+                    key: row.bytes(0), value: row.bytes(1), createRevision: row.number(2), revision: row.number(3),
                     lease: row.number(4)))
         }
         try Self.checkUnused(file.path)

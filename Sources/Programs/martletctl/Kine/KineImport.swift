@@ -59,6 +59,8 @@ protocol KineSource {
     var file: any File { get }
     /// kine's current revision.
     var revision: Int64 { get }
+    /// The number of records.
+    var keyCount: Int { get }
     /// True if the write of `revision` is one of the records.
     var hasNewestWrite: Bool { get }
     /// Passes the records to `body` in revision order.
@@ -96,7 +98,6 @@ final class KineImport {
     ) throws {
         var batch = PersistBatch()
         var ttls = Set<Int64>()
-        var copiedBytes = 0
         try source.forEachRecord { record in
             keyCount += 1
             if record.ttlSeconds > 0 {
@@ -110,8 +111,7 @@ final class KineImport {
             batch.recordBytes += record.encoded.count
             guard batch.recordBytes >= Self.commitBytes else { return }
             try backend.commit(batch)
-            copiedBytes += batch.recordBytes
-            progress.update("copying", done: copiedBytes)
+            progress.update("copying", done: keyCount, total: source.keyCount, unit: "keys")
             batch = PersistBatch()
         }
         // Every key has its whole time to live again, as after a restart of kine.
