@@ -16,7 +16,7 @@ TESTED         := .build/tested
 # swift-protobuf, and all that imports it, again. Only the compiler gets it: servers and tests keep random hashing.
 SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
-.PHONY: libraries screenshots run build install package image cluster check test upgrade test-programs downloads format lint bench bench-program bench-cluster conformance soak fuzz reference clean
+.PHONY: libraries screenshots run build install package image cluster kubernetes check test upgrade test-programs downloads format lint bench bench-program bench-cluster conformance soak fuzz reference clean
 
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
 # SMALL lets the linker drop unused functions and symbols. Line tables suffice for backtraces and profiles.
@@ -57,6 +57,12 @@ cluster: build
 	@./scripts/dependencies openssl $(if $(CHECK),etcd-client)
 	@./scripts/cluster $(if $(CHECK),--check)
 
+# A Kubernetes control plane on loopback. MEMBERS=3 gives it a cluster with TLS. CHECK=1 tries it once and stops.
+MEMBERS := 1
+kubernetes: build
+	@./scripts/dependencies openssl python3
+	@./scripts/kubernetes --members $(MEMBERS) $(if $(CHECK),--check)
+
 # The S3 server for the test of backups comes from conda-forge. Without micromamba, that test is skipped.
 MINIO := $(if $(shell command -v micromamba),$(CURDIR)/.build/minio/bin/minio)
 $(CURDIR)/.build/minio/bin/minio:
@@ -92,6 +98,8 @@ test: lint reference
 	$(TEST) suites --filter '^($(SUITES))\.'
 	$(TEST) servers --filter '^($(SERVERS))\.'
 	./scripts/test-console
+	@$(MAKE) --no-print-directory kubernetes CHECK=1 MEMBERS=1
+	@$(MAKE) --no-print-directory kubernetes CHECK=1 MEMBERS=3
 	./scripts/test-installation
 
 # Runs the browser test with two minutes of load, and keeps its pictures.
