@@ -14,12 +14,14 @@ let settings: [SwiftSetting] =
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let posix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let http1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
+let webSocket: Target.Dependency = .product(name: "NIOWebSocket", package: "swift-nio")
 let embedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
 let concurrencyHelpers: Target.Dependency = .product(name: "NIOConcurrencyHelpers", package: "swift-nio")
 let protobuf: Target.Dependency = .product(name: "SwiftProtobuf", package: "swift-protobuf")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let collections: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let trees: Target.Dependency = .product(name: "HashTreeCollections", package: "swift-collections")
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 
 /// `folder` is the folder of the target's layer.
@@ -99,7 +101,7 @@ let package = Package(
         core("Watch", ["Primitives", "Wire", "MVCC", collections]),
         core("Snapshots", ["Primitives", "MVCC", "CZlib"]),
         core("Leasing", ["Primitives", "MVCC", heap]),
-        core("Auth", ["Primitives", "Wire"]),
+        core("Auth", ["Primitives", "Wire", trees]),
         core("StateMachine", ["Primitives", "Wire", "RaftCore", "MVCC", "Leasing", "Auth"]),
         core(
             "EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"],
@@ -135,7 +137,7 @@ let package = Package(
             "Transport",
             [
                 "Primitives", "CNghttp2", "CPlatform", "CResolver", "CZlib", "TransportSecurity", nio, posix, http1,
-                concurrencyHelpers, collections,
+                webSocket, concurrencyHelpers, collections,
             ], in: "Sources/Network"),
         library(
             "DataTransfer",
@@ -296,7 +298,7 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "TestSupport", "ServerProcesses", "Server", "MemberCore", "Peers", "StateMachine", "Client",
+                "TestSupport", "ServerProcesses", "Server", "MemberCore", "Peers", "StateMachine", "Client", "Console",
                 "Transport",
                 "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,
             ]),

@@ -10,6 +10,7 @@
 // Invariants: every change but `enable` raises the revision; a refused change leaves the table as it was; while
 // authentication is enabled, a user `root` with the role `root` exists.
 
+import HashTreeCollections
 package import Primitives
 package import Wire
 
@@ -20,9 +21,9 @@ package struct AuthTable: Sendable {
         case isEnabled(Bool)
         case revision(UInt64)
         /// Nil removes the user.
-        case user(UInt64, AuthUser?)
+        case user(UInt64, StoredUser?)
         /// Nil removes the role.
-        case role(UInt64, AuthRole?)
+        case role(UInt64, StoredRole?)
     }
 
     /// A user or a role, with the auth revision that it was added at.
@@ -37,8 +38,11 @@ package struct AuthTable: Sendable {
     package private(set) var isEnabled = false
     /// Counts the changes. etcd begins with 1.
     package private(set) var revision: UInt64 = 1
-    private var usersByName: [Bytes: Numbered<AuthUser>] = [:]
-    private var rolesByName: [Bytes: Numbered<AuthRole>] = [:]
+    // Trees, because every change is published as a copy of the table. A `Dictionary` would be copied as a whole.
+    private var usersByName: TreeDictionary<Bytes, Numbered<StoredUser>> = [:]
+    private var rolesByName: TreeDictionary<Bytes, Numbered<StoredRole>> = [:]
+    /// The names of the users that have a role, by the role's name.
+    private var holders: TreeDictionary<Bytes, TreeSet<Bytes>> = [:]
     /// Changes since `takeChanges`, in order.
     private var changes: [Record] = []
 
@@ -51,7 +55,9 @@ package struct AuthTable: Sendable {
             case .isEnabled(let value): isEnabled = value
             case .revision(let value): revision = value
             case .user(let number, let user):
-                if let user { usersByName[user.name] = Numbered(number: number, value: user) }
+                guard let user else { continue }
+                usersByName[user.name] = Numbered(number: number, value: user)
+                for role in user.roles.elements { holders[role.bytes, default: []].insert(user.name) }
             case .role(let number, let role):
                 if let role { rolesByName[role.name] = Numbered(number: number, value: role) }
             }
@@ -64,8 +70,10 @@ package struct AuthTable: Sendable {
         return changes
     }
 
-    package func user(_ name: Bytes) -> AuthUser? { usersByName[name]?.value }
-    package func role(_ name: Bytes) -> AuthRole? { rolesByName[name]?.value }
+    package func user(_ name: Bytes) -> AuthUser? { usersByName[name]?.value.value }
+    package func role(_ name: Bytes) -> AuthRole? { rolesByName[name]?.value.value }
+    /// Returns whether a user has the role `root`; nil for an unknown user.
+    func isRoot(_ name: Bytes) -> Bool? { usersByName[name].map { _ in holders[Self.root]?.contains(name) == true } }
     /// The names of all users, in ascending order.
     package var userNames: [Bytes] { usersByName.keys.sorted() }
     /// The names of all roles, in ascending order.
@@ -75,8 +83,8 @@ package struct AuthTable: Sendable {
 
     package mutating func enable() throws(AuthError) {
         if isEnabled { return }
-        guard let root = user(Self.root) else { throw .rootUserMissing }
-        guard root.roles.contains(Self.root) else { throw .rootRoleMissing }
+        guard let hasRole = isRoot(Self.root) else { throw .rootUserMissing }
+        guard hasRole else { throw .rootRoleMissing }
         isEnabled = true
         changes.append(.isEnabled(true))
     }
@@ -92,16 +100,17 @@ package struct AuthTable: Sendable {
     /// - Parameter password: the bcrypt hash.
     package mutating func addUser(_ name: Bytes, password: Bytes, hasNoPassword: Bool) throws(AuthError) {
         if name.isEmpty { throw .userEmpty }
-        if user(name) != nil { throw .userExists }
+        if usersByName[name] != nil { throw .userExists }
         let user = AuthUser(name: name, password: hasNoPassword ? Bytes() : password, hasNoPassword: hasNoPassword)
-        let added = Numbered(number: revision + 1, value: user)
+        let added = Numbered(number: revision + 1, value: StoredUser(user))
         usersByName[name] = added
-        commit([.user(added.number, user)])
+        commit([.user(added.number, added.value)])
     }
 
     package mutating func deleteUser(_ name: Bytes) throws(AuthError) {
         if isEnabled, name == Self.root { throw .invalidManagement }
         guard let removed = usersByName.removeValue(forKey: name) else { throw .userNotFound }
+        for role in removed.value.roles.elements { noteLoss(of: role.bytes, by: name) }
         commit([.user(removed.number, nil)])
     }
 
@@ -111,26 +120,35 @@ package struct AuthTable: Sendable {
     }
 
     package mutating func grant(role: Bytes, to name: Bytes) throws(AuthError) {
-        guard let user = user(name) else { throw .userNotFound }
+        guard let user = usersByName[name]?.value else { throw .userNotFound }
         // The role `root` needs no record.
-        if role != Self.root, self.role(role) == nil { throw .roleNotFound }
-        if user.roles.contains(role) { return }
+        if role != Self.root, rolesByName[role] == nil { throw .roleNotFound }
+        if user.has(role: role) { return }
         try changeUser(name) { user throws(AuthError) in
-            user.roles.append(role)
-            user.roles.sort()
+            if !user.roles.isSorted { user.roles = EncodedList(user.roles.elements.sorted { $0.bytes < $1.bytes }) }
+            user.roles.insert(AuthName(role))
         }
+        holders[role, default: []].insert(name)
     }
 
     package mutating func revoke(role: Bytes, from name: Bytes) throws(AuthError) {
         if isEnabled, name == Self.root, role == Self.root { throw .invalidManagement }
         try changeUser(name) { user throws(AuthError) in
-            guard let place = user.roles.firstIndex(of: role) else { throw .roleNotGranted }
+            guard let place = user.roles.places(of: role).first else { throw .roleNotGranted }
             user.roles.remove(at: place)
         }
+        noteLoss(of: role, by: name)
+    }
+
+    /// A record from etcd can name a role twice. The user then still has it.
+    private mutating func noteLoss(of role: Bytes, by name: Bytes) {
+        guard usersByName[name]?.value.has(role: role) != true else { return }
+        holders[role, default: []].remove(name)
+        if holders[role]?.isEmpty == true { holders[role] = nil }
     }
 
     private mutating func changeUser(
-        _ name: Bytes, _ change: (inout AuthUser) throws(AuthError) -> Void
+        _ name: Bytes, _ change: (inout StoredUser) throws(AuthError) -> Void
     ) throws(AuthError) {
         guard var changed = usersByName[name] else { throw .userNotFound }
         try change(&changed.value)
@@ -142,8 +160,8 @@ package struct AuthTable: Sendable {
 
     package mutating func addRole(_ name: Bytes) throws(AuthError) {
         if name.isEmpty { throw .roleEmpty }
-        if role(name) != nil { throw .roleExists }
-        let added = Numbered(number: revision + 1, value: AuthRole(name: name))
+        if rolesByName[name] != nil { throw .roleExists }
+        let added = Numbered(number: revision + 1, value: StoredRole(AuthRole(name: name)))
         rolesByName[name] = added
         commit([.role(added.number, added.value)])
     }
@@ -153,10 +171,13 @@ package struct AuthTable: Sendable {
         if isEnabled, name == Self.root { throw .invalidManagement }
         guard let removed = rolesByName.removeValue(forKey: name) else { throw .roleNotFound }
         var records: [Record] = [.role(removed.number, nil)]
-        for userName in userNames {
-            guard var user = usersByName[userName], let place = user.value.roles.firstIndex(of: name) else { continue }
+        for userName in (holders[name] ?? []).sorted() {
+            guard var user = usersByName[userName], let place = user.value.roles.places(of: name).first else {
+                continue
+            }
             user.value.roles.remove(at: place)
             usersByName[userName] = user
+            noteLoss(of: name, by: userName)
             records.append(.user(user.number, user.value))
         }
         commit(records)
@@ -167,28 +188,24 @@ package struct AuthTable: Sendable {
         guard let permission else { throw .permissionNotGiven }
         guard KeyRanges.isValid(permission) else { throw .invalidManagement }
         try changeRole(name) { role throws(AuthError) in
-            let same = role.permissions.firstIndex {
-                $0.key == permission.key && $0.rangeEnd == permission.rangeEnd
-            }
-            if let same {
-                role.permissions[same].type = permission.type
+            if let same = role.places(key: permission.key, rangeEnd: permission.rangeEnd).first {
+                role.permissions.update(at: same, to: permission)
             } else {
-                let place = role.permissions.firstIndex { $0.key > permission.key } ?? role.permissions.count
-                role.permissions.insert(permission, at: place)
+                role.permissions.insert(permission)
             }
         }
     }
 
     package mutating func revokePermission(key: Bytes, rangeEnd: Bytes, from name: Bytes) throws(AuthError) {
         try changeRole(name) { role throws(AuthError) in
-            let rest = role.permissions.filter { $0.key != key || $0.rangeEnd != rangeEnd }
-            if rest.count == role.permissions.count { throw .permissionNotGranted }
-            role.permissions = rest
+            let places = role.places(key: key, rangeEnd: rangeEnd)
+            if places.isEmpty { throw .permissionNotGranted }
+            for place in places.reversed() { role.permissions.remove(at: place) }
         }
     }
 
     private mutating func changeRole(
-        _ name: Bytes, _ change: (inout AuthRole) throws(AuthError) -> Void
+        _ name: Bytes, _ change: (inout StoredRole) throws(AuthError) -> Void
     ) throws(AuthError) {
         guard var changed = rolesByName[name] else { throw .roleNotFound }
         try change(&changed.value)

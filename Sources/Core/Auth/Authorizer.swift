@@ -29,8 +29,12 @@ package struct Authorizer {
         var writable: KeyRanges
     }
 
+    private static let leaseWritersMax = 4096
+
     package private(set) var table: AuthTable
-    private var accesses: [Bytes: Access] = [:] { didSet { last = nil } }
+    private var accesses: [Bytes: Access] = [:]
+    /// For some leases, a user that may write all their keys.
+    private var leaseWriters: [Int64: Bytes] = [:]
     /// The result of the last lookup in `accesses`. Comparing a name is cheaper than hashing it.
     private var last: (name: Bytes, access: Access)?
 
@@ -38,7 +42,7 @@ package struct Authorizer {
 
     /// Replaces the table.
     package mutating func adopt(_ table: AuthTable) {
-        if table.revision != self.table.revision { accesses = [:] }
+        if table.revision != self.table.revision { forget() }
         self.table = table
     }
 
@@ -46,8 +50,10 @@ package struct Authorizer {
     package mutating func change<E: Error>(_ body: (inout AuthTable) throws(E) -> Void) throws(E) {
         let before = table.revision
         try body(&table)
-        if table.revision != before { accesses = [:] }
+        if table.revision != before { forget() }
     }
+
+    private mutating func forget() { (accesses, last, leaseWriters) = ([:], nil, [:]) }
 
     /// Checks that `caller` may read all keys of a range, given as in requests.
     package mutating func checkRead(
@@ -71,11 +77,27 @@ package struct Authorizer {
         if !access.isRoot, !access.writable.contains(key: key, end: end) { throw .permissionDenied }
     }
 
+    /// Checks that `caller` may change the keys of a lease, to which it attaches a key that `checkWrite` has allowed.
+    ///
+    /// The keys are read only if somebody else has attached one since. Every attachment must therefore come here.
+    package mutating func checkAttaching(
+        _ caller: Caller, to lease: Int64, keys: () -> [Bytes]
+    ) throws(AuthError) {
+        if leaseWriters[lease] == caller.name { return }
+        leaseWriters[lease] = nil
+        if try access(of: caller).isRoot { return }
+        for key in keys() {
+            try key.withUnsafeBytes { (key) throws(AuthError) in try checkWrite(caller, key: key) }
+        }
+        if leaseWriters.count >= Self.leaseWritersMax { leaseWriters = [:] }
+        leaseWriters[lease] = caller.name
+    }
+
     /// Checks that `caller` has the role `root`. As in etcd, the token's auth revision may be outdated.
     package func checkRoot(_ caller: Caller) throws(AuthError) {
         if caller.name.isEmpty { throw .userEmpty }
-        guard let user = table.user(caller.name) else { throw .userNotFound }
-        if !user.roles.contains(AuthTable.root) { throw .permissionDenied }
+        guard let isRoot = table.isRoot(caller.name) else { throw .userNotFound }
+        if !isRoot { throw .permissionDenied }
     }
 
     private mutating func access(of caller: Caller) throws(AuthError) -> Access {
@@ -86,10 +108,11 @@ package struct Authorizer {
             last = (caller.name, known)
             return known
         }
-        guard let user = table.user(caller.name) else { throw .permissionDenied }
-        let permissions = user.roles.compactMap(table.role).flatMap(\.permissions)
+        guard let isRoot = table.isRoot(caller.name) else { throw .permissionDenied }
+        let roles = isRoot ? [] : table.user(caller.name)?.roles ?? []
+        let permissions = roles.compactMap(table.role).flatMap(\.permissions)
         let access = Access(
-            isRoot: user.roles.contains(AuthTable.root),
+            isRoot: isRoot,
             readable: KeyRanges(
                 permissions.filter { $0.type == AuthPermission.read || $0.type == AuthPermission.readWrite }),
             writable: KeyRanges(

@@ -11,12 +11,26 @@ package final class SimpleTokens: Sendable {
     private struct Token {
         var user: Bytes
         var deadline: UInt64
+        /// The value of `State.issued` before the token was added.
+        let number: UInt64
     }
 
     private struct State {
         var tokens: [Bytes: Token] = [:]
         /// The time of the next search for tokens that have run out.
         var nextSweep: UInt64 = 0
+        /// The number of tokens ever added.
+        var issued: UInt64 = 0
+        /// For users whose tokens were revoked since the last sweep: the lowest number of a valid token.
+        var firstValid: [Bytes: UInt64] = [:]
+
+        func isRevoked(_ token: Token) -> Bool { token.number < firstValid[token.user, default: 0] }
+
+        /// Removes revoked tokens, and those that have run out at `now`.
+        mutating func sweep(now: UInt64) {
+            tokens = tokens.filter { $0.value.deadline > now && !isRevoked($0.value) }
+            firstValid = [:]
+        }
     }
 
     /// The shortest time between two removals of expired tokens.
@@ -35,14 +49,15 @@ package final class SimpleTokens: Sendable {
         let deadline = now &+ timeToLive.load(ordering: .relaxed)
         state.withLock { state in
             if now >= state.nextSweep {
-                state.tokens = state.tokens.filter { $0.value.deadline > now }
+                state.sweep(now: now)
                 state.nextSweep = now + Self.sweepNanoseconds
             }
             if state.tokens.count >= Self.countMax {
                 let limit = state.tokens.values.map(\.deadline).sorted()[Self.countMax / 2]
                 state.tokens = state.tokens.filter { $0.value.deadline > limit }
             }
-            state.tokens[token] = Token(user: user, deadline: deadline)
+            state.tokens[token] = Token(user: user, deadline: deadline, number: state.issued)
+            state.issued += 1
         }
     }
 
@@ -50,9 +65,9 @@ package final class SimpleTokens: Sendable {
     package func user(of token: Bytes, now: UInt64) -> Bytes? {
         let deadline = now &+ timeToLive.load(ordering: .relaxed)
         return state.withLock { state in
-            guard let place = state.tokens.index(forKey: token), state.tokens.values[place].deadline > now else {
-                return nil
-            }
+            guard let place = state.tokens.index(forKey: token), state.tokens.values[place].deadline > now,
+                !state.isRevoked(state.tokens.values[place])
+            else { return nil }
             state.tokens.values[place].deadline = deadline
             return state.tokens.values[place].user
         }
@@ -60,7 +75,11 @@ package final class SimpleTokens: Sendable {
 
     /// Forgets the tokens of a user.
     package func removeAll(of user: Bytes) {
-        state.withLock { state in state.tokens = state.tokens.filter { $0.value.user != user } }
+        state.withLock { state in
+            state.firstValid[user] = state.issued
+            // A search through all tokens for each user would make the deletion of many users quadratic.
+            if state.firstValid.count > state.tokens.count { state.sweep(now: 0) }
+        }
     }
 
     package func removeAll() { state.withLock { $0.tokens = [:] } }

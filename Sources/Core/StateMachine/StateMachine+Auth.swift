@@ -26,8 +26,8 @@ extension StateMachine {
                     records.append(
                         try value.withUnsafeBytes { (bytes) throws(WireError) -> AuthTable.Record in
                             prefix == MetaKeys.authUserPrefix
-                                ? .user(number, try AuthUser(decoding: bytes))
-                                : .role(number, try AuthRole(decoding: bytes))
+                                ? .user(number, try StoredUser(decoding: bytes))
+                                : .role(number, try StoredRole(decoding: bytes))
                         })
                 } catch { throw .unreadable(key: key, detail: "\(error)") }
             }

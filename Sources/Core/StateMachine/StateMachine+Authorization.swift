@@ -32,7 +32,11 @@ extension StateMachine {
     private func authorize(_ request: PutRequestView, by caller: Caller) throws(ApplyFailure) {
         try permitting { () throws(AuthError) in try authorizer.checkWrite(caller, key: request.key) }
         // Attaching a key to a lease needs the same permission as revoking the lease.
-        if request.lease != 0 { try authorizeKeys(of: LeaseID(request.lease), by: caller) }
+        if request.lease != 0 {
+            try permitting { () throws(AuthError) in
+                try authorizer.checkAttaching(caller, to: request.lease) { lessor.keys(of: LeaseID(request.lease)) }
+            }
+        }
         if request.prevKv {
             try permitting { () throws(AuthError) in try authorizer.checkRead(caller, key: request.key) }
         }

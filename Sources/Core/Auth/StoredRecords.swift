@@ -1,0 +1,69 @@
+import Primitives
+package import Wire
+
+/// An `AuthUser` in the form that the table changes. It has the same encoding.
+package struct StoredUser: WireEncodable, Sendable {
+    let name: Bytes
+    var password: Bytes
+    let hasNoPassword: Bool
+    var roles: EncodedList<AuthName>
+
+    init(_ user: AuthUser) {
+        (name, password, hasNoPassword) = (user.name, user.password, user.hasNoPassword)
+        roles = EncodedList(user.roles.map { AuthName($0) })
+    }
+
+    package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) { self.init(try AuthUser(decoding: bytes)) }
+
+    var value: AuthUser {
+        AuthUser(name: name, password: password, roles: roles.elements.map(\.bytes), hasNoPassword: hasNoPassword)
+    }
+
+    func has(role: Bytes) -> Bool { !roles.places(of: role).isEmpty }
+
+    package var encodedSize: Int {
+        AuthUser(name: name, password: password, hasNoPassword: hasNoPassword).encodedSize + roles.bytes.count
+    }
+
+    package func write(to writer: inout ProtoWriter) {
+        writer.bytes(1, name)
+        writer.bytes(2, password)
+        roles.bytes.withUnsafeBytes { writer.raw($0) }
+        writer.message(4, AuthUserOptions(hasNoPassword: hasNoPassword))
+    }
+}
+
+/// An `AuthRole` in the form that the table changes. It has the same encoding.
+package struct StoredRole: WireEncodable, Sendable {
+    let name: Bytes
+    var permissions: EncodedList<AuthPermission>
+
+    init(_ role: AuthRole) { (name, permissions) = (role.name, EncodedList(role.permissions)) }
+
+    package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) { self.init(try AuthRole(decoding: bytes)) }
+
+    var value: AuthRole { AuthRole(name: name, permissions: permissions.elements) }
+
+    /// The places of the permissions with exactly this range, in ascending order.
+    func places(key: Bytes, rangeEnd: Bytes) -> [Int] {
+        permissions.places(of: key).filter { permissions[$0].rangeEnd == rangeEnd }
+    }
+
+    package var encodedSize: Int { AuthRole(name: name).encodedSize + permissions.bytes.count }
+
+    package func write(to writer: inout ProtoWriter) {
+        writer.bytes(1, name)
+        permissions.bytes.withUnsafeBytes { writer.raw($0) }
+    }
+}
+
+extension AuthName: ListElement {
+    static var fieldNumber: UInt32 { 3 }
+    var sortKey: Bytes { bytes }
+    init(decoding bytes: UnsafeRawBufferPointer) { self.init(Bytes(copying: bytes)) }
+}
+
+extension AuthPermission: ListElement {
+    static var fieldNumber: UInt32 { 2 }
+    var sortKey: Bytes { key }
+}
