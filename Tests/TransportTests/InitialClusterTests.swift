@@ -24,4 +24,10 @@ import Transport
             }
         }
     }
+
+    @Test func namesOfMembersAreBytes() throws {
+        let cluster = try InitialCluster(parsing: "\u{e9}=http://a:1,e\u{301}=http://b:1")
+        #expect(cluster.names.count == 2 && cluster.position(of: "e\u{301}") == 1)
+        #expect(cluster.urls(except: "\u{e9}").map(\.description) == ["http://b:1"])
+    }
 }

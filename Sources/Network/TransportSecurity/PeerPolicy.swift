@@ -46,7 +46,9 @@ extension PeerCertificate {
         if !allowedHostnames.isEmpty, !allowedHostnames.contains(where: isValid(for:)) {
             return "the certificate of \"\(commonName)\" is valid for none of the allowed host names"
         }
-        if !allowedCommonNames.isEmpty, !allowedCommonNames.contains(commonName) {
+        // As strings, two different names would be equal if they only look the same.
+        if !allowedCommonNames.isEmpty, !allowedCommonNames.contains(where: { $0.utf8.elementsEqual(commonName.utf8) })
+        {
             return "the common name \"\(commonName)\" is none of the allowed ones"
         }
         return nil

@@ -43,7 +43,8 @@ package struct Publication {
         var own = stored
         own.name = name
         own.clientURLs = clientURLs
-        guard own != stored else { return .serve }
+        // Strings are equal if they look the same, and a name may have changed only in its bytes.
+        guard own != stored || !name.utf8.elementsEqual(stored.name.utf8) else { return .serve }
         return .propose(
             fieldNumber: InternalRaftRequest.FieldNumber.clusterMemberAttrSet,
             body: MemberCodec.encodeAttributesRequest(own))

@@ -20,7 +20,7 @@ package struct InitialCluster: Sendable, CustomStringConvertible {
             do throws(ServerURLError) { url = try ServerURL(part[name.endIndex...].dropFirst()) } catch {
                 throw ServerURLError("--initial-cluster: \(error)")
             }
-            if let position = members.firstIndex(where: { $0.name == name.trimmed }) {
+            if let position = position(of: name.trimmed) {
                 members[position].urls.append(url)
             } else {
                 members.append((name.trimmed, [url]))
@@ -31,14 +31,19 @@ package struct InitialCluster: Sendable, CustomStringConvertible {
 
     package var names: [String] { members.map(\.name) }
 
-    package func urls(of name: String) -> [ServerURL]? { members.first { $0.name == name }?.urls }
+    /// Names are compared as bytes. For a `String`, the two spellings of "é" would be one member.
+    package func position(of name: String) -> Int? { members.firstIndex { $0.name.utf8.elementsEqual(name.utf8) } }
+
+    package func urls(of name: String) -> [ServerURL]? { position(of: name).map { members[$0].urls } }
 
     /// The peer URLs of all members except `name`.
-    package func urls(except name: String) -> [ServerURL] { members.filter { $0.name != name }.flatMap(\.urls) }
+    package func urls(except name: String) -> [ServerURL] {
+        members.filter { !$0.name.utf8.elementsEqual(name.utf8) }.flatMap(\.urls)
+    }
 
     /// The list as etcd prints it, sorted by name.
     package var description: String {
-        members.sorted { $0.name < $1.name }
+        members.sorted { Bytes(utf8: $0.name) < Bytes(utf8: $1.name) }
             .flatMap { name, urls in urls.map(\.description).sorted().map { "\(name)=\($0)" } }.joined(separator: ",")
     }
 

@@ -78,7 +78,7 @@ enum Bootstrap {
                 name: isAlone || configuration.discovery.domain.isEmpty ? name : "", peerURLs: urls,
                 clientURLs: isAlone ? configuration.advertiseClientURLs.map(\.description) : [])
         }
-        guard let own = cluster.names.firstIndex(of: configuration.name).map({ members[$0] }) else {
+        guard let own = cluster.position(of: configuration.name).map({ members[$0] }) else {
             throw StartError("--initial-cluster does not name \(configuration.name)")
         }
         let clusterID = ClusterIdentity.clusterID(members: members.map(\.id), sha1: Digest.sha1)
