@@ -250,6 +250,7 @@ import Transport
         a.knows((b, b.url))
         let text = "cluster ID mismatch: the caller's is bad, this member's is c1"
         try await expectRefused(a, by: b, text, text)
+        #expect(a.log.lines("ignored by remote peer", "error=cluster ID mismatch").count == 1)
     }
 
     @Test func anotherReceiver() async throws {
@@ -261,6 +262,8 @@ import Transport
         #expect(
             try await eventually { !a.log.lines("prober detected unhealthy status", "remote-peer-id=2", text).isEmpty })
         #expect(try await eventually { !c.log.lines("refused a peer", "peer=1", text).isEmpty })
+        let words = "ignored streaming request; ID mismatch"
+        #expect(c.log.lines(words).count == 1 && a.log.lines(words).isEmpty)
         for member in [a, b, c] { await member.network.stop() }
     }
 

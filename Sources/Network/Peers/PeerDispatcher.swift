@@ -48,6 +48,8 @@ final class PeerDispatcher: RPCDispatcher {
 
     // MARK: Checks
 
+    private static let misaddressed = "the call is for member"
+
     /// Returns the ID of the calling member after checking that the caller belongs to this cluster and addresses this
     /// member. Logs and throws the reason of a refusal.
     private func check(_ call: RPCCall) throws(RPCStatus) -> MemberID {
@@ -62,7 +64,11 @@ final class PeerDispatcher: RPCDispatcher {
             return member
         } catch {
             if error != PeerProtocol.stopping {
-                core.logRefusal(from.map { "\($0)" } ?? "unknown", address: address, error.message)
+                // Start scripts take these words of etcd to mean that their own member has the wrong ID. The caller
+                // must not get them.
+                let isMisaddressed = error.message.hasPrefix(Self.misaddressed)
+                let reason = (isMisaddressed ? "ignored streaming request; ID mismatch: " : "") + error.message
+                core.logRefusal(from.map { "\($0)" } ?? "unknown", address: address, reason)
             }
             throw error
         }
@@ -110,7 +116,7 @@ final class PeerDispatcher: RPCDispatcher {
         guard to == ours.memberID.rawValue else {
             throw RPCStatus(
                 .failedPrecondition,
-                "the call is for member \(to), but this is \(ours.memberID)")
+                "\(Self.misaddressed) \(to), but this is \(ours.memberID)")
         }
         if let borrower = LentListener.borrower(call.connection), borrower != from {
             throw RPCStatus(.failedPrecondition, "the connection was lent to member \(borrower)")

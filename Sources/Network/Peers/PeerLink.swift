@@ -258,6 +258,12 @@ final class PeerLink: @unchecked Sendable {
             core.logger.warning(
                 "prober detected unhealthy status",
                 metadata: ["remote-peer-id": "\(name)", "url": "\(url)", "error": "\(reason)"])
+            // Start scripts wait for this field of etcd, with no other words in it.
+            if reason.contains("cluster ID mismatch") {
+                core.logger.warning(
+                    "request sent was ignored by remote peer due to cluster ID mismatch",
+                    metadata: ["remote-peer-id": "\(name)", "error": "cluster ID mismatch"])
+            }
         }
         core.delegate?.unreachable(member)
         urlIndex += 1
@@ -376,6 +382,10 @@ final class PeerLink: @unchecked Sendable {
             core.reasons.recovered("to \(name)")
             let url = open.connection.url?.description ?? "a connection that the peer has lent"
             core.logger.info("peer became active", metadata: ["peer-id": "\(name)", "url": "\(url)"])
+            // Start scripts wait for this line of etcd.
+            core.logger.info(
+                "established TCP streaming connection with remote peer",
+                metadata: ["local-member-id": "\(core.configuration.memberID)", "remote-peer-id": "\(name)"])
         }
         if open.connection.url == nil { loans.redial(for: self) { self.replaceBorrowed(by: $0) } }
         loans.lend(for: self, reachedAt: open.connection.url)

@@ -23,6 +23,7 @@ extension ClusterTests {
                 try await leader.server.waitForLog("\(id) became leader at term")
                 try await follower.server.waitForLog("raft.node: \(follower.hexID()) elected leader")
                 try await follower.server.waitForLog("peer became active", id)
+                try await follower.server.waitForLog("established TCP streaming connection with remote peer", id)
                 try await eventually("/debug/vars names the leader") {
                     let current = try await cluster.leader().hexID()
                     let page = try await HTTPProbe.get(port: follower.server.clientPort, "/debug/vars").body
