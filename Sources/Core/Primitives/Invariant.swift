@@ -12,9 +12,14 @@ package func invariant(
     invariantFailed(message(), file: file, line: line)
 }
 
+/// Reports a violated invariant and ends the process, in place of Swift's own message. A program with a log sets this
+/// once, before any of its threads can fail.
+package nonisolated(unsafe) var reportViolation: (@Sendable (String) -> Never)?
+
 /// Stops the process because an invariant is violated.
 @usableFromInline
 @inline(never)
 package func invariantFailed(_ message: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
+    if let reportViolation { reportViolation("invariant: \(message) (\(file):\(line))") }
     fatalError("invariant: \(message)", file: file, line: line)
 }

@@ -57,6 +57,23 @@ extension ServerTests {
             }
         }
 
+        @Test("the reason of a fatal end is JSON on a terminal too, and reaches a log file")
+        func fatalLine() async throws {
+            let folder = try TemporaryFolder("fatal")
+            defer { folder.remove() }
+            let (file, log) = (folder.path("file"), folder.path("m.log"))
+            try Data().write(to: URL(fileURLWithPath: file))
+            let terminal = ["python3", "-c", "import pty, sys; pty.spawn(sys.argv[1:])", try Binaries.martlet()]
+            let result = try await Shell.run(
+                terminal + ["--data-dir", file + "/data", "--log-outputs=stderr,\(log)"], atMost: .seconds(90))
+            for text in [result.output, Shell.read(log)] {
+                let levels = try text.split(whereSeparator: \.isNewline).map { line in
+                    (try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any])?["level"] as? String
+                }
+                #expect(levels.last == "fatal", "\(text)")
+            }
+        }
+
         @Test("the server rotates a full log file")
         func rotation() async throws {
             let folder = try TemporaryFolder("logs")

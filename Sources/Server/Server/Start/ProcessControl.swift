@@ -1,28 +1,43 @@
 import Glibc
 import Logging
+import Primitives
 
 /// Ends the process, handles its signals, and notifies the service manager.
 package enum ProcessControl {
     /// The longest time that an exiting process waits for its last output to be written.
     package static let outputMillisecondsMax = 1000
 
-    /// Ends the process with a reason. The reason is the last record of the log, or plain text on a terminal. A blocked
-    /// output delays the end by at most `outputMillisecondsMax`.
+    /// The exit code for a command line that cannot be read.
+    private static let usageExitCode: Int32 = 2
+
+    /// Ends the process with a reason, which is the last record of the log. Only a mistake in the command line is plain
+    /// text on a terminal. A blocked output delays the end by at most `outputMillisecondsMax`.
     ///
     /// - Parameter log: the queue of the log; nil before it exists.
     package static func stop(
         reason: String, exitCode: Int32 = 1, format: ServerConfiguration.LogFormat = .json, log: LogQueue? = nil
     ) -> Never {
-        let isTerminal = isatty(STDERR_FILENO) == 1
-        let record = LogLine(level: .critical, message: reason).record(format)
-        // The earlier records are written first, because they can explain the end.
-        let isLogged = log?.closeAndWait(with: isTerminal ? nil : record, milliseconds: outputMillisecondsMax) == true
-        if isTerminal {
+        if exitCode == usageExitCode, isatty(STDERR_FILENO) == 1 {
             writeToStandardError("martlet: fatal: \(reason)\n")
-        } else if !isLogged || log?.writesToStandardError == false {
-            writeToStandardError(record.text)
+        } else {
+            logLast(reason, format, log)
         }
         _exit(exitCode)
+    }
+
+    /// Makes a violated invariant the last record of the log. The process still ends by a signal, for a core dump.
+    static func logViolations(format: ServerConfiguration.LogFormat, log: LogQueue) {
+        reportViolation = { reason in
+            logLast(reason, format, log)
+            abort()
+        }
+    }
+
+    private static func logLast(_ reason: String, _ format: ServerConfiguration.LogFormat, _ log: LogQueue?) {
+        let record = LogLine(level: .critical, message: reason).record(format)
+        // The earlier records are written first, because they can explain the end.
+        let isLogged = log?.closeAndWait(with: record, milliseconds: outputMillisecondsMax) == true
+        if !isLogged || log?.writesToStandardError == false { writeToStandardError(record.text) }
     }
 
     /// Writes the text. Gives up after `outputMillisecondsMax`.

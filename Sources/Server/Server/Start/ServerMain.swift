@@ -20,6 +20,7 @@ package enum ServerMain {
         }
         _ = WorkerThread.start("martlet-logs") { queue.run() }
         martlet_name_files_in_faults(DamageMarker(configuration).path)
+        ProcessControl.logViolations(format: configuration.logFormat, log: queue)
         LMDBDamage.handle { FailStop(configuration, log: queue).reading($0) }
         TaskThreads.start()
         let (ends, life) = AsyncStream<LifeEnd>.makeStream()
@@ -113,7 +114,11 @@ package enum ServerMain {
             case .removed, nil:
                 logger.error(
                     "this member was removed from the cluster: its data directory can be deleted",
-                    metadata: ["data-dir": "\(configuration.effectiveDataDirectory)"])
+                    metadata: [
+                        "data-dir": "\(configuration.effectiveDataDirectory)",
+                        // Start scripts wait for these words of etcd.
+                        "error": "the member has been permanently removed from the cluster",
+                    ])
                 await server.stop()
                 end(queue)
                 exit(0)

@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <stdint.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 static const char *marker_path;
@@ -48,6 +49,49 @@ static void write_text(const char *text, size_t count) {
     }
 }
 
+// Writes `digits` decimal digits that end before `end`.
+static void put_digits(char *end, int digits, long value) {
+    for (; digits > 0; digits--, value /= 10) *--end = (char)('0' + value % 10);
+}
+
+// Sets the digits of a time in the form 0000-00-00T00:00:00.000000. gmtime_r(3) is not safe in a signal handler.
+static void put_time(char *text) {
+    struct timespec now = {0, 0};
+    clock_gettime(CLOCK_REALTIME, &now);
+    long days = now.tv_sec / 86400, seconds = now.tv_sec % 86400, year = 1970, month = 0;
+    for (;;) {
+        static const int lengths[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+        int is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+        int length = lengths[month] + (month == 1 && is_leap);
+        if (days < length) break;
+        days -= length;
+        month = (month + 1) % 12;
+        year += month == 0;
+    }
+    put_digits(text + 4, 4, year);
+    put_digits(text + 7, 2, month + 1);
+    put_digits(text + 10, 2, days + 1);
+    put_digits(text + 13, 2, seconds / 3600);
+    put_digits(text + 16, 2, seconds / 60 % 60);
+    put_digits(text + 19, 2, seconds % 60);
+    put_digits(text + 26, 6, now.tv_nsec / 1000);
+}
+
+// Writes a record in the JSON of the log, in one piece.
+static void write_record(const char *path) {
+    static char record[2 * sizeof(struct map_line) + 512];
+    char *time = stpcpy(record, "{\"level\":\"fatal\",\"ts\":\"");
+    char *end = stpcpy(time, "0000-00-00T00:00:00.000000Z\",\"caller\":\"CPlatform/faults.c\",\"msg\":\"the file ");
+    put_time(time);
+    for (; *path != 0; path++) {
+        if (*path == '"' || *path == '\\') *end++ = '\\';
+        *end++ = (unsigned char)*path < 0x20 ? '?' : *path;
+    }
+    end = stpcpy(end, " was cut off or cannot be read while it is in use: check the disk, then start again; if the file "
+                      "is damaged, the start says what to do\"}\n");
+    write_text(record, (size_t)(end - record));
+}
+
 static void name_file(uintptr_t address) {
     static struct map_line line;
     static char buffer[4096];
@@ -67,13 +111,7 @@ static void name_file(uintptr_t address) {
             // LMDB's lock file holds no data. A write to it faults when its disk is full.
             if (marker_path != NULL && strstr(path, "/db-lock") == NULL)
                 (void)open(marker_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-            static const char before[] = "martlet: fatal: the file ";
-            static const char after[] =
-                " was cut off or cannot be read while it is in use: check the disk, then start again; if the file is "
-                "damaged, the start says what to do\n";
-            write_text(before, sizeof before - 1);
-            write_text(path, strlen(path));
-            write_text(after, sizeof after - 1);
+            write_record(path);
             _exit(1);
         }
     }
