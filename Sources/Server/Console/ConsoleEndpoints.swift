@@ -70,6 +70,8 @@ package final class ConsoleEndpoints: HTTPResponder {
         } catch { reply.send(error) }
     }
 
+    package func readsAsItArrives(_ request: HTTPRequest) -> Bool { others.readsAsItArrives(request) }
+
     private func file(_ path: String) throws(Refusal) -> HTTPResponse {
         // The page's links are relative, so that it works behind a proxy.
         if path.isEmpty { return HTTPResponse(status: 302, headers: [("location", "console/")]) }
@@ -99,7 +101,7 @@ package final class ConsoleEndpoints: HTTPResponder {
             guard let kind = KeyRequest.Kind(rawValue: name) else { throw .notFound }
             let scope = try viewer.keys.get()
             guard let keys else { throw .notFound }
-            try KeyRequest(request, reply, keys, scope, monitor).answer(kind, query)
+            try KeyRequest(request, reply, keys, scope, viewer, monitor).answer(kind, query)
         }
     }
 }

@@ -9,8 +9,6 @@ import Transport
 final class KeyRequest {
     enum Kind: String { case usage, keys, versions, value }
 
-    /// The maximum number of these requests that a member handles at once.
-    private static let concurrentMax = 4
     /// Longer values are truncated to this size.
     private static let valueBytesMax = 2 << 20
     private static let recentSeconds = 60.0
@@ -22,21 +20,25 @@ final class KeyRequest {
     private let access: ConsoleEndpoints.KeyAccess
     private let scope: KeyScope
     private let monitor: Monitor
+    private let viewer: Viewer
     private let isAdmitted: Bool
 
     init(
         _ request: HTTPRequest, _ reply: HTTPReply, _ access: ConsoleEndpoints.KeyAccess, _ scope: KeyScope,
-        _ monitor: Monitor
+        _ viewer: Viewer, _ monitor: Monitor
     ) {
         self.request = request
         self.reply = reply
         self.access = access
         self.scope = scope
         self.monitor = monitor
-        isAdmitted = monitor.keyRequests.add(1, ordering: .relaxed).newValue <= Self.concurrentMax
+        self.viewer = viewer
+        isAdmitted = monitor.keyRequests.withLock { $0.take(for: viewer) }
     }
 
-    deinit { monitor.keyRequests.subtract(1, ordering: .relaxed) }
+    deinit {
+        if isAdmitted { monitor.keyRequests.withLock { $0.giveBack(for: viewer) } }
+    }
 
     func answer(_ kind: Kind, _ query: HTTPQuery) throws(Refusal) {
         guard isAdmitted else { throw Refusal(429, "etcdserver: too many requests") }
@@ -104,5 +106,29 @@ final class KeyRequest {
             access.onDamage(error)
             return Refusal(500, "the store cannot be read")
         }
+    }
+}
+
+/// The `KeyRequest`s that a member handles at once. Each user has a share, so that nobody can lock out the others.
+struct KeyRequestSlots {
+    private static let perUserMax = 4
+    /// The limit for all users together, except for administrators.
+    private static let ordinaryMax = 16
+
+    private var byUser: [String: Int] = [:]
+    private var ordinary = 0
+
+    /// Returns false if the request must be refused.
+    mutating func take(for viewer: Viewer) -> Bool {
+        guard byUser[viewer.name, default: 0] < Self.perUserMax, viewer.isAdministrator || ordinary < Self.ordinaryMax
+        else { return false }
+        byUser[viewer.name, default: 0] += 1
+        if !viewer.isAdministrator { ordinary += 1 }
+        return true
+    }
+
+    mutating func giveBack(for viewer: Viewer) {
+        byUser[viewer.name] = byUser[viewer.name].flatMap { $0 > 1 ? $0 - 1 : nil }
+        if !viewer.isAdministrator { ordinary -= 1 }
     }
 }

@@ -35,8 +35,8 @@ package final class Monitor: Sendable {
 
     let source: any MonitoredMember
     let history: Mutex<History>
-    /// The number of `KeyRequest`s on all event loops.
-    let keyRequests = Atomic<Int>(0)
+    /// The `KeyRequest`s on all event loops.
+    let keyRequests = Mutex(KeyRequestSlots())
     private let signal: ActivitySignal
     private let loop: any EventLoop
     private let state: NIOLoopBoundBox<State>
