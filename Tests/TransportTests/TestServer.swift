@@ -148,10 +148,12 @@ final class TestBody: SlicedBody {
 final class TestResponder: HTTPResponder {
     var later: [HTTPReply] = []
 
+    func readsAsItArrives(_ request: HTTPRequest) -> Bool { request.path == "/duplex" }
+
     func respond(to request: HTTPRequest, reply: HTTPReply) {
         switch request.path {
         case "/echo": reply.send(HTTPResponse(status: 200, body: request.body))
-        case "/later": later.append(reply)
+        case "/later", "/duplex": later.append(reply)
         case "/drop": break
         case "/parts":
             reply.start(HTTPResponse(status: 200, headers: [("content-type", "text/plain")]))

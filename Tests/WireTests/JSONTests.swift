@@ -77,6 +77,36 @@ import Testing
     }
 
     @Test(arguments: [
+        ("9007199254740993.0", 9_007_199_254_740_993), ("9.223372036854775807e18", Int64.max), ("-120e-1", -12),
+        (#"" 7 ""#, 7), (#""1E2""#, 100), ("0.0", 0),
+    ])
+    func wholeNumbersAreExact(_ text: String, _ value: Int64) throws {
+        #expect(try range(#"{"limit":\#(text)}"#).limit == value)
+    }
+
+    @Test func textThatIsNotUTF8() throws {
+        var reader = JSONRequestReader(
+            Array(#"{"name":""#.utf8) + [0xe9] + Array(#""}"#.utf8), type: try type("etcdserverpb.AuthRoleAddRequest"))
+        #expect(try reader.next() == Bytes([0x0a, 3, 0xef, 0xbf, 0xbd]))
+    }
+
+    @Test(arguments: 1...9) func messagesAreFoundInPieces(_ pieceBytes: Int) {
+        let messages = [#"{"a":"}\"{","b":[{}]}"#, "null", #"{"a":"\\"}"#, "{}"]
+        var (framing, found) = (JSONFraming(), [String]())
+        var (coming, text) = (Array(messages.joined(separator: " \n").utf8)[...], [UInt8]())
+        while !coming.isEmpty {
+            text += coming.prefix(pieceBytes)
+            coming = coming.dropFirst(pieceBytes)
+            while let length = text.withUnsafeBytes({ framing.firstLength(in: $0) }) {
+                found.append(String(decoding: text.prefix(length), as: UTF8.self).trimmed)
+                text.removeFirst(length)
+            }
+        }
+        #expect(found.filter { !$0.isEmpty } == messages)
+    }
+
+    @Test(arguments: [
+        #"{"key":[256]}"#, #"{"limit":9007199254740993.5}"#, #"{"limit":"e"}"#, #"{"limit":1e19}"#,
         "[]", "{", #"{"key":5}"#, #"{"key":"a"}"#, #"{"key":"Zg=a"}"#, #"{"limit":1.5}"#, #"{"limit":"x"}"#,
         #"{"sort_order":true}"#, #"{"serializable":"true"}"#, #"{"limit":9223372036854775808}"#,
         String(repeating: #"{"a":"#, count: 5000),

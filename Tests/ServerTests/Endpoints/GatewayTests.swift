@@ -24,6 +24,10 @@ extension ServerTests {
             #"maintenance/transfer-leadership {"targetID":1}"#,
             "auth/status {}", #"cluster/member/promote {"ID":1}"#, #"lock/lock {"name":"YQ==","lease":"12345"}"#,
             #"lock/unlock {"key":"YQ=="}"#, #"election/leader {"name":"YQ=="}"#, "election/proclaim {}",
+            #"kv/range {"key":"Zm\r\n9v\n"}"#, #"kv/range {"key":[102,111,111],"limit":" 1 ","revision":"null"}"#,
+            #"kv/range {"key":"Zm9v","key":null}"#, #"kv/range {"count_only":true,"key":"Zm9v","count_only":false}"#,
+            #"kv/txn {"success":[null]}"#, #"kv/txn {"success":[{"request_range":{"key":"Zm9v"}}],"success":[]}"#,
+            #"lease/keepalive {"ID":1} junk"#, #"kv/%72ange {"key":"Zm9v"}"#,
         ]
 
         private func post(_ server: TestServer, _ path: String, _ body: String) async throws -> HTTPProbe.Answer {
@@ -57,6 +61,11 @@ extension ServerTests {
                 #expect(try await post(server, "/v3alpha/kv/range", "{}").status == 404)
                 #expect(try await post(server, "/v3/kv/nothing", "{}").status == 404)
                 #expect(try await HTTPProbe.get(port: server.clientPort, "/v3/kv/range").status == 501)
+                let moved = try await post(server, "//v3/kv/./range", "{}")
+                #expect(moved.status == 307 && moved.headers["location"] == "/v3/kv/range")
+                let proxied = "POST http://a/v3/lease/leases HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+                let answer = try await HTTPProbe.exchange(port: server.clientPort, Array(proxied.utf8))
+                #expect(answer.starts(with: "HTTP/1.1 200".utf8))
                 let bad = try await post(server, "/v3/kv/range", #"{"key":5}"#)
                 #expect(bad.status == 400 && bad.body.contains(#""code":3"#))
             }

@@ -53,22 +53,24 @@ import Transport
         let entered: [UInt8] = try txn.serializedBytes()
         var range = Etcdserverpb_RangeResponse()
         range.header.revision = 9
-        let older: [UInt8] = try range.serializedBytes()
         if revision > 0 {
-            range.kvs = [Mvccpb_KeyValue.with { $0.createRevision = revision }]
+            range.kvs = [Mvccpb_KeyValue.with { ($0.key, $0.createRevision) = (Data("/1".utf8), revision) }]
             range.count = 1
         }
-        let own: [UInt8] = try range.serializedBytes()
+        let keys: [UInt8] = try range.serializedBytes()
 
         let status = NIOLockedValueBox<RPCStatus?>(nil)
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         loop.execute {
             let dispatcher = Dispatcher { dispatcher, call, message in
-                if call.method.index == 0 { return LockService(dispatcher: dispatcher).lock(call, message) }
+                let contest = Contest(lines: WaitingLines(), user: nil)
+                if call.method.index == 0 {
+                    return LockService(dispatcher: dispatcher).lock(call, message, in: contest)
+                }
                 if call.method.index == 1 { return call.reply(entered) }
                 guard let read = try? Etcdserverpb_RangeRequest(serializedBytes: [UInt8](message)), read.revision == 0
                 else { return call.fail(RPCStatus(.outOfRange, "compacted")) }
-                call.reply(read.rangeEnd.isEmpty ? own : older)
+                call.reply(keys)
             }
             _ = dispatcher.call(lock, on: loop, status: status)
         }

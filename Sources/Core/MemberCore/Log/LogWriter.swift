@@ -27,6 +27,8 @@ package final class LogWriter {
     private var lookedAfter: UInt64?
     /// The latest time for the next check of disk space, in nanoseconds.
     private var looksAgainAt: UInt64 = 0
+    /// Called between the writes of a round and their sync, so that an owner with a clock can measure each.
+    package var onWritten: (() -> Void)?
 
     /// - Parameter unneeded: the index that the store has persisted.
     package init(log: WriteAheadLog, unneeded: LogIndex = .zero) {
@@ -62,6 +64,7 @@ package final class LogWriter {
             owed.add(batch)
             written += 1
         }
+        onWritten?()
         if owed.mustSync { try log.sync() }
         let paid = owed
         owed = Owed()

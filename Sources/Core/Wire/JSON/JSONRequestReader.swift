@@ -1,7 +1,8 @@
 package import Primitives
 
-/// Reads messages from JSON as grpc-gateway does: both spellings of names, 64-bit integers as text or numbers, bytes in
-/// either base64, enums by name or number. Unknown fields, unknown enum names and null are skipped.
+/// Reads messages from JSON. It takes what the gateway of etcd 3.5 or that of 3.7 takes: both spellings of names,
+/// integers as text or numbers, bytes in either base64 or as a list of numbers, enums by name or number. Unknown fields
+/// and unknown enum names are skipped. Null is the default value, and the last of two equal fields counts.
 package struct JSONRequestReader: Sendable {
     /// The fixed size of an embedded message's length prefix. The space is reserved before the length is known.
     private static let lengthBytes = 4
@@ -11,7 +12,8 @@ package struct JSONRequestReader: Sendable {
 
     /// - Parameter text: any number of messages, one after another.
     package init(_ text: [UInt8], type: APISchema.MessageType) {
-        json = JSONScanner(text)
+        // As in Go, bytes that are not UTF-8 become the replacement character.
+        json = JSONScanner(Array(String(decoding: text, as: UTF8.self).utf8))
         self.type = type
     }
 
@@ -19,19 +21,38 @@ package struct JSONRequestReader: Sendable {
     package mutating func next() throws(JSONError) -> Bytes? {
         guard json.peek() != nil else { return nil }
         var output: [UInt8] = []
-        if json.peek() == UInt8(ascii: "n") { try json.null() } else { try Self.read(type, &json, &output) }
+        try Self.read(type, &json, &output)
         return Bytes(output)
     }
 
     private static func read(
         _ type: APISchema.MessageType, _ json: inout JSONScanner, _ output: inout [UInt8]
     ) throws(JSONError) {
+        if try takesNull(&json) { return }
+        // The fields in `output`, in their order.
+        var written: [(number: UInt32, length: Int)] = []
+        let start = output.count
         try json.object { (json, name) throws(JSONError) in
             guard let field = APISchema.shared.messages[type.index].field(named: name) else { return try json.skip() }
-            if json.peek() == UInt8(ascii: "n") { return try json.null() }
-            guard field.isRepeated else { return try value(field, &json, &output) }
-            try json.array { (json) throws(JSONError) in try value(field, &json, &output) }
+            if let earlier = written.firstIndex(where: { $0.number == field.number }) {
+                let offset = written[..<earlier].reduce(start) { $0 + $1.length }
+                output.removeSubrange(offset..<offset + written.remove(at: earlier).length)
+            }
+            if try takesNull(&json) { return }
+            let before = output.count
+            if field.isRepeated {
+                try json.array { (json) throws(JSONError) in try value(field, &json, &output) }
+            } else {
+                try value(field, &json, &output)
+            }
+            written.append((field.number, output.count - before))
         }
+    }
+
+    private static func takesNull(_ json: inout JSONScanner) throws(JSONError) -> Bool {
+        guard json.peek() == UInt8(ascii: "n") else { return false }
+        try json.null()
+        return true
     }
 
     private static func value(
@@ -43,12 +64,8 @@ package struct JSONRequestReader: Sendable {
         case .int32: append(field, UInt64(bitPattern: Int64(try integer(field, &json) as Int32)), &output)
         case .uint32: append(field, UInt64(try integer(field, &json) as UInt32), &output)
         case .bool: append(field, try json.bool() ? 1 : 0, &output)
-        case .string: append(field, Array(try json.string().utf8), &output)
-        case .bytes:
-            guard let bytes = Base64.decode(try json.string().utf8) else {
-                throw json.failure("\(field.name) is not base64")
-            }
-            append(field, bytes, &output)
+        case .string: append(field, try takesNull(&json) ? [] : Array(json.string().utf8), &output)
+        case .bytes: append(field, try bytes(field, &json), &output)
         case .enumeration(let index):
             guard let number = try enumerator(field, index, &json) else { return }
             append(field, UInt64(bitPattern: Int64(number)), &output)
@@ -65,14 +82,42 @@ package struct JSONRequestReader: Sendable {
         }
     }
 
+    private static func bytes(_ field: APISchema.Field, _ json: inout JSONScanner) throws(JSONError) -> [UInt8] {
+        if try takesNull(&json) { return [] }
+        var bytes: [UInt8] = []
+        if json.peek() == UInt8(ascii: "[") {
+            try json.array { (json) throws(JSONError) in bytes.append(try integer(field, &json) as UInt8) }
+            return bytes
+        }
+        // The encoders of Python, Ruby and Perl break their base64 into lines.
+        bytes = Array(try json.string().utf8)
+        bytes.removeAll { $0 == 0x0a || $0 == 0x0d }
+        guard let decoded = Base64.decode(bytes) else { throw json.failure("\(field.name) is not base64") }
+        return decoded
+    }
+
     private static func integer<T: FixedWidthInteger>(
         _ field: APISchema.Field, _ json: inout JSONScanner
     ) throws(JSONError) -> T {
-        let text = json.peek() == UInt8(ascii: "\"") ? try json.string() : try json.number()
-        if let value = T(text) { return value }
-        // A whole number may be written with an exponent.
-        if let number = Double(text), let value = T(exactly: number) { return value }
-        throw json.failure("\(field.name) is not a whole number in its range: \(text)")
+        if try takesNull(&json) { return 0 }
+        let text = json.peek() == UInt8(ascii: "\"") ? try json.string().trimmed : try json.number()
+        if text == "null" { return 0 }
+        if let value = T(text) ?? withoutExponent(text).flatMap({ T($0) }) { return value }
+        // Above 2^53 a `Double` would round to another number.
+        if let number = Double(text), abs(number) < 0x1p53, let value = T(exactly: number) { return value }
+        throw json.failure("\(field.name) is not a whole number in its range: \(text.prefix(40))")
+    }
+
+    /// The plain digits of a whole number that has a point or an exponent; nil for other texts.
+    private static func withoutExponent(_ text: String) -> String? {
+        let parts = text.lowercased().split(separator: "e", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let exponent = parts.count == 2 ? Int8(parts[1]) : 0 else { return nil }
+        let sides = parts[0].split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
+        guard sides[0].last?.isNumber == true else { return nil }
+        let digits = sides.joined()
+        let zeros = Int(exponent) - (sides.count == 2 ? sides[1].count : 0)
+        if zeros >= 0 { return digits + String(repeating: "0", count: zeros) }
+        return digits.suffix(-zeros).allSatisfy { $0 == "0" } ? String(digits.dropLast(-zeros)) : nil
     }
 
     private static func enumerator(

@@ -25,6 +25,14 @@ package final class LocalCall {
     let connection: ConnectionInfo?
     /// See `RPCCall.origin`.
     package var origin: ConnectionInfo?
+    /// The user for whom the call is made, in a type of the application. It replaces tokens and certificates.
+    package var principal: (any Sendable)?
+    /// True while the request may get more messages. Call `deliver` when it has, and when this becomes false.
+    package var isRequestOpen = false
+    /// The loop whose counters include the call; nil for a call that the server makes by itself.
+    private var loop: ServerLoop?
+    /// True if the transport does not count the bytes of the client's connection.
+    private var countsBytes = false
     private let call: RPCCall
     private let dispatcher: any RPCDispatcher
     private var answerReady: (() -> Void)?
@@ -66,6 +74,24 @@ package final class LocalCall {
         }
     }
 
+    /// Makes this the call of the HTTP client that waits for `reply`. It is then counted and logged like a gRPC call.
+    ///
+    /// - Parameter timeout: the value of the header `grpc-timeout`.
+    package func serve(_ reply: HTTPReply, from origin: ConnectionInfo, timeout: String?) throws(RPCStatus) {
+        if let timeout {
+            guard let time = Bytes(utf8: timeout).withUnsafeBytes(GRPCTimeout.parse) else {
+                throw RPCStatus(.invalidArgument, "invalid grpc-timeout: \(timeout)")
+            }
+            guard time >= ServerConnection.timeoutMin else {
+                throw RPCStatus(.deadlineExceeded, "context deadline exceeded")
+            }
+            call.deadline = call.startedAt + time
+        }
+        self.origin = origin
+        loop = reply.loop
+        countsBytes = !reply.isHTTP2
+    }
+
     // MARK: The request
 
     /// Makes the call with the messages that `nextRequest` returns. An error that it throws ends the call.
@@ -73,12 +99,24 @@ package final class LocalCall {
     /// A method that takes one message gets only the first, or an empty one if there is none. Source: grpc-gateway.
     package func begin(_ nextRequest: @escaping () throws(RPCStatus) -> Bytes?) {
         call.local = self
+        call.startedAt = call.eventLoop.now
+        loop?.noteStart(of: call)
+        if let deadline = call.deadline { loop?.wheel.schedule(call, due: deadline) }
         guard call.method.kind.takesOneMessage else { return beginStream(nextRequest) }
         let message: Bytes
         do throws(RPCStatus) { message = try nextRequest() ?? Bytes() } catch { return call.fail(error) }
-        if call.method.kind == .unary { return message.withUnsafeBytes { dispatcher.unary(call, message: $0) } }
+        isRequestOpen = false
+        if call.method.kind == .unary {
+            noteReceived(message)
+            return message.withUnsafeBytes { dispatcher.unary(call, message: $0) }
+        }
         var rest = [message]
         beginStream { () throws(RPCStatus) -> Bytes? in rest.popLast() }
+    }
+
+    private func noteReceived(_ message: Bytes) {
+        loop?.counters.messagesReceived[call.method.index] += 1
+        if countsBytes { loop?.counters.receivedBytes += UInt64(message.count) }
     }
 
     private func beginStream(_ nextRequest: @escaping () throws(RPCStatus) -> Bytes?) {
@@ -91,14 +129,17 @@ package final class LocalCall {
     }
 
     /// Hands messages of the request to the service until it pauses.
-    func deliver() {
+    package func deliver() {
         guard !isDelivering else { return }
         isDelivering = true
         defer { isDelivering = false }
         while call.isLive, !call.isReceivingPaused, let nextRequest {
             do throws(RPCStatus) {
                 if let message = try nextRequest() {
+                    noteReceived(message)
                     message.withUnsafeBytes { call.handler?.received(message: $0) }
+                } else if isRequestOpen {
+                    return
                 } else {
                     self.nextRequest = nil
                     call.handler?.halfClosed()
@@ -117,7 +158,8 @@ package final class LocalCall {
         parts = []
     }
 
-    private func cancel(with status: RPCStatus) {
+    /// Ends the call with `status`, and notifies the service and the caller.
+    func cancel(with status: RPCStatus) {
         let handler = call.handler
         guard call.isLive else { return }
         call.close(with: status)
@@ -168,12 +210,22 @@ package final class LocalCall {
         nextRequest = nil
         call.handler = nil
         call.local = nil
-        if call.method.kind == .unary { dispatcher.unaryEnded(call.method, after: call.eventLoop.now - call.startedAt) }
+        let now = call.eventLoop.now
+        if let loop {
+            loop.wheel.cancel(call)
+            loop.noteEnd(of: call, from: origin, now: now)
+        } else if call.method.kind == .unary {
+            dispatcher.unaryEnded(call, after: now - call.startedAt)
+        }
         add(.end(status))
     }
 
     private func add(_ part: Part) {
-        if case .message(let bytes, _) = part { waitingBytes += bytes.readableBytes }
+        if case .message(let bytes, let isLast) = part {
+            waitingBytes += bytes.readableBytes
+            if isLast { loop?.counters.messagesSent[call.method.index] += 1 }
+            if countsBytes { loop?.counters.sentBytes += UInt64(bytes.readableBytes) }
+        }
         parts.append(part)
         notify()
     }

@@ -5,14 +5,39 @@ import NIOCore
 extension RPCCall {
     /// Passes the complete request to `responder`. The reply retains the call, but the call does not retain the reply.
     func respond(with responder: any HTTPResponder, info: ConnectionInfo) {
-        let (path, query) = HTTPRequest.split(target: String(decoding: request.path, as: UTF8.self))
-        let httpRequest = HTTPRequest(
-            method: request.isPost ? "POST" : String(decoding: request.methodName, as: UTF8.self),
-            path: path, query: query, host: String(decoding: request.authority, as: UTF8.self),
-            headers: request.fieldList, body: ByteBuffer(bytes: inbound.readable), connection: info)
+        let httpRequest = httpRequest(info)
         server?.inboundBufferedBytes -= inbound.count
         inbound.clear(capacityKept: RawBuffer.idleCapacityMax)
         responder.respond(to: httpRequest, reply: HTTPReply(eventLoop: eventLoop, target: .http2(self)))
+    }
+
+    /// Passes the request to `responder` before its body, if the responder reads that body as it arrives.
+    func respondIfStreamed(with responder: any HTTPResponder, info: ConnectionInfo) {
+        guard request.isPost, let server else { return }
+        let head = httpRequest(info)
+        guard head.header("content-length") == nil, responder.readsAsItArrives(head) else { return }
+        let reply = HTTPReply(eventLoop: eventLoop, target: .http2(self))
+        input = HTTPInput(bytesMax: server.limits.httpBodyBytesMax) { [weak self] count in
+            guard let self, isLive, let server = self.server else { return }
+            if keptBytes == 0 { noteHolding(server) }
+            keptBytes = count
+        }
+        reply.input = input
+        responder.respond(to: head, reply: reply)
+    }
+
+    /// Passes bytes of a body that is read as it arrives.
+    func pass(_ bytes: UnsafeRawBufferPointer, to input: HTTPInput) {
+        guard !input.append(bytes), isLive else { return }
+        cut(RPCStatus(.resourceExhausted, "request body too large"))
+    }
+
+    private func httpRequest(_ info: ConnectionInfo) -> HTTPRequest {
+        let (path, query) = HTTPRequest.split(target: String(decoding: request.path, as: UTF8.self))
+        return HTTPRequest(
+            method: request.isPost ? "POST" : String(decoding: request.methodName, as: UTF8.self),
+            path: path, query: query, host: String(decoding: request.authority, as: UTF8.self),
+            headers: request.fieldList, body: ByteBuffer(bytes: inbound.readable), connection: info)
     }
 
     /// Sends a part of the response that `HTTPReply` has received.

@@ -56,6 +56,10 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     var isStarted = false
     /// True if this is a plain HTTP request, not a gRPC call.
     var isPlainHTTP = false
+    /// The body of a plain HTTP request that is read as it arrives.
+    var input: HTTPInput?
+    /// Set by the application for a call that changes nothing, although its method can. For statistics.
+    package var isReadOnly = false
 
     /// - Parameter buffers: measures the memory of the call's buffers.
     init(eventLoop: any EventLoop, buffers: BufferMeter? = nil) {
@@ -71,6 +75,12 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
 
     /// The connection that has caused the call, for statistics. Its certificate must not authorise the call.
     package var origin: ConnectionInfo? { server?.info ?? local?.origin }
+
+    /// See `LocalCall.principal`; nil for a client's call.
+    package var principal: (any Sendable)? { local?.principal }
+
+    /// True if the call has ended with OK.
+    package var hasSucceeded: Bool { isFinished && status.isOK }
 
     /// True if a response can still be sent.
     package var isLive: Bool { !isFinished && (server != nil || local != nil) }
@@ -141,7 +151,8 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         bodyBytesLeft = 0
         isFull = false
         takesTurns = false
-        isPlainHTTP = false
+        if isPlainHTTP { (isPlainHTTP, input) = (false, nil) }
+        isReadOnly = false
         isStarted = false
         method = RPCMethod(index: -1, kind: .unary)
     }
@@ -150,6 +161,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
 
     /// Called when the deadline has passed.
     package override func expired(now: NIODeadline) {
+        if let local { return local.cancel(with: RPCStatus(.deadlineExceeded, "context deadline exceeded")) }
         guard isLive, let server else { return }
         server.now = now
         let isAnswered = headersSubmitted

@@ -21,7 +21,7 @@ package protocol RPCDispatcher: AnyObject {
     func unaryCancelled(_ call: RPCCall)
 
     /// Called at the end of every unary call, with the time since its headers arrived.
-    func unaryEnded(_ method: RPCMethod, after duration: TimeAmount)
+    func unaryEnded(_ call: RPCCall, after duration: TimeAmount)
 
     /// Called when a streaming call begins. Return nil to refuse it; the client then gets UNIMPLEMENTED, or the status
     /// passed to `call.fail`.
@@ -30,7 +30,7 @@ package protocol RPCDispatcher: AnyObject {
 
 extension RPCDispatcher {
     package func unaryCancelled(_ call: RPCCall) {}
-    package func unaryEnded(_ method: RPCMethod, after duration: TimeAmount) {}
+    package func unaryEnded(_ call: RPCCall, after duration: TimeAmount) {}
 }
 
 /// The application's side of a streaming call. It is used on the event loop only. The call retains it until the call

@@ -1,6 +1,7 @@
 import DequeModule
 import NIOCore
 import NIOHTTP1
+import NIOWebSocket
 
 /// An HTTP/1.1 connection. It collects requests, has them answered one at a time in order, and keeps the connection
 /// alive. NIOHTTP1 parses the requests. Owner: the connection's event loop.
@@ -19,6 +20,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
         /// A part of the request's head has arrived.
         case head
         case body(HTTPRequestHead, ByteBuffer)
+        /// The request is being answered while its body arrives.
+        case streaming(HTTPInput)
         /// The connection is about to be closed. All further input is ignored.
         case ended
     }
@@ -30,7 +33,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
     /// `transport` and this object retain each other until the connection closes. This reference must be strong,
     /// because deferred work can run after the close.
-    private let transport: HTTPConnectionHandler
+    let transport: HTTPConnectionHandler
     private let eventLoop: any EventLoop
     private let limits: HTTP2Limits
     private let info: ConnectionInfo
@@ -51,6 +54,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private(set) var bufferedBytes = 0
     /// Produces the answer to the request being answered; nil for answers that come at once.
     private var producer: (any HTTPAnswerProducer)?
+    /// The body of the request being answered, if the responder reads it as it arrives.
+    private var input: HTTPInput?
     /// True if the producer has been told to wait.
     private var isFull = false
     /// Bytes that were read while a response was pending. They have not been parsed yet.
@@ -99,6 +104,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private func reportHeld() {
         var bytes = unparsed.readableBytes + bufferedBytes
         if case .body(_, let body) = phase { bytes += body.readableBytes }
+        bytes += input?.count ?? 0
         for request in queue { bytes += request.body.readableBytes }
         transport.noteHeld(bytes)
     }
@@ -107,6 +113,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
     /// True if a response is pending, so that the next request must wait.
     private var isBusy: Bool { serving != nil || sendingSince != nil || !queue.isEmpty }
+
+    private var isStreaming: Bool { if case .streaming = phase { true } else { false } }
 
     /// Called with bytes from the socket.
     func arrived(_ bytes: ByteBuffer) {
@@ -123,8 +131,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private func parse() {
         guard !isParsing, context != nil else { return }
         isParsing = true
-        while !isBusy, let part = unparsed.readSlice(length: min(unparsed.readableBytes, Self.parsedBytes)),
-            part.readableBytes > 0
+        while !isBusy || isStreaming,
+            let part = unparsed.readSlice(length: min(unparsed.readableBytes, Self.parsedBytes)), part.readableBytes > 0
         {
             if case .idle = phase { enter(.head) }
             transport.parse(part)
@@ -144,6 +152,10 @@ final class HTTP1Handler: ChannelDuplexHandler {
         switch unwrapInboundIn(data) {
         case .head(let head): begin(head)
         case .body(var bytes):
+            if case .streaming(let input) = phase {
+                if !bytes.withUnsafeReadableBytes(input.append) { refuse(.payloadTooLarge) }
+                return
+            }
             guard case .body(let head, var body) = phase else { return }
             guard body.readableBytes + bytes.readableBytes <= limits.httpBodyBytesMax else {
                 return refuse(.payloadTooLarge)
@@ -152,6 +164,10 @@ final class HTTP1Handler: ChannelDuplexHandler {
             body.writeBuffer(&bytes)
             phase = .body(head, body)
         case .end:
+            if case .streaming(let input) = phase {
+                enter(.idle)
+                return input.end()
+            }
             guard case .body(let head, let body) = phase else { return }
             enter(.idle)
             queue.append(Waiting(head: head, body: body))
@@ -171,7 +187,12 @@ final class HTTP1Handler: ChannelDuplexHandler {
             let part = HTTPServerResponsePart.head(HTTPResponseHead(version: head.version, status: .continue))
             context?.writeAndFlush(wrapOutboundOut(part), promise: nil)
         }
-        enter(.body(head, ByteBuffer()))
+        guard !isBusy, head.headers.contains(name: "transfer-encoding"),
+            responder?.readsAsItArrives(request(head, ByteBuffer())) == true
+        else { return enter(.body(head, ByteBuffer())) }
+        let input = HTTPInput(bytesMax: limits.httpBodyBytesMax) { [weak self] _ in self?.reportHeld() }
+        enter(.streaming(input))
+        serve(head, ByteBuffer(), input: input)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -199,8 +220,10 @@ final class HTTP1Handler: ChannelDuplexHandler {
     /// sent first.
     private func refuse(_ status: HTTPResponseStatus) {
         if case .ended = phase { return }
+        let wasStreaming = isStreaming
         phase = .ended
         queue.removeAll()
+        if wasStreaming { return cancelProducer() }
         guard !isBusy else { return }
         var headers = HTTPHeaders([("content-length", "0"), ("connection", "close")])
         headers.add(name: "content-type", value: "text/plain; charset=utf-8")
@@ -212,15 +235,27 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
     private func serveNext() {
         guard serving == nil, sendingSince == nil, let next = queue.popFirst(), context != nil else { return }
-        serving = next.head
+        serve(next.head, next.body, input: nil)
+    }
+
+    private func request(_ head: HTTPRequestHead, _ body: ByteBuffer) -> HTTPRequest {
+        let url = HTTPRequest.split(url: head.uri)
+        let (path, query) = HTTPRequest.split(target: url?.target ?? head.uri)
+        return HTTPRequest(
+            method: head.method.rawValue, path: path, query: query,
+            host: url?.host ?? head.headers.first(name: "host") ?? "",
+            headers: head.headers.map { ($0.name.lowercased(), $0.value) }, body: body, connection: info)
+    }
+
+    private func serve(_ head: HTTPRequestHead, _ body: ByteBuffer, input: HTTPInput?) {
+        serving = head
         sequence += 1
+        self.input = input
+        transport.loop.counters.httpRequests += 1
         transport.timersChanged()
-        let (path, query) = HTTPRequest.split(target: next.head.uri)
-        let request = HTTPRequest(
-            method: next.head.method.rawValue, path: path, query: query,
-            host: next.head.headers.first(name: "host") ?? "",
-            headers: next.head.headers.map { ($0.name.lowercased(), $0.value) }, body: next.body, connection: info)
+        let request = request(head, body)
         let reply = HTTPReply(eventLoop: eventLoop, target: .http1(self, sequence: sequence))
+        reply.input = input
         if let responder {
             responder.respond(to: request, reply: reply)
         } else {
@@ -231,8 +266,8 @@ final class HTTP1Handler: ChannelDuplexHandler {
     // MARK: Answers
 
     /// The producer pauses when `highWaterBytes` of its answer are buffered, and resumes below `lowWaterBytes`.
-    private static let highWaterBytes = 128 << 10
-    private static let lowWaterBytes = 32 << 10
+    static let highWaterBytes = 128 << 10
+    static let lowWaterBytes = 32 << 10
 
     /// See `HTTPReply`.
     func follow(with producer: any HTTPAnswerProducer, sequence number: Int) {
@@ -287,7 +322,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
     private func keepsAlive(_ head: HTTPRequestHead) -> Bool {
         if case .ended = phase { return false }
-        return head.isKeepAlive && !isShuttingDown && !head.headers.contains(name: "upgrade")
+        return head.isKeepAlive && !isShuttingDown && !isStreaming && !head.headers.contains(name: "upgrade")
     }
 
     private func writeHead(_ response: HTTPResponse, to head: HTTPRequestHead, length: Int?) {
@@ -324,6 +359,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         let keep = keepsAlive(head)
         serving = nil
         producer = nil
+        input = nil
         isFull = false
         guard keep else {
             write(.end(nil))
@@ -361,6 +397,28 @@ final class HTTP1Handler: ChannelDuplexHandler {
 
     private func write(_ part: HTTPServerResponsePart) { context?.write(wrapOutboundOut(part), promise: nil) }
 
+    /// Turns the connection into a WebSocket. `action` gets nil if the request that is being answered is no valid
+    /// handshake.
+    func upgrade(subprotocol: String?, then action: @escaping (WebSocketConnection?) -> Void) {
+        guard let head = serving, let context else { return action(nil) }
+        let upgrader = NIOWebSocketServerUpgrader(
+            shouldUpgrade: { channel, _ in channel.eventLoop.makeSucceededFuture(HTTPHeaders()) },
+            upgradePipelineHandler: { channel, _ in channel.eventLoop.makeSucceededVoidFuture() })
+        let response = upgrader.buildUpgradeResponse(
+            channel: context.channel, upgradeRequest: head, initialResponseHeaders: HTTPHeaders())
+        response.assumeIsolated().whenComplete { [self] result in
+            guard case .success(var headers) = result else { return action(nil) }
+            if let subprotocol { headers.add(name: "Sec-WebSocket-Protocol", value: subprotocol) }
+            // Some clients compare this word literally.
+            headers.replaceOrAdd(name: "Connection", value: "Upgrade")
+            write(.head(HTTPResponseHead(version: .http1_1, status: .switchingProtocols, headers: headers)))
+            self.context?.flush()
+            // A client must not send frames before it has this response.
+            (phase, unparsed) = (.ended, ByteBuffer())
+            action(transport.startWebSocket())
+        }
+    }
+
     // MARK: Pace and time
 
     func read(context: ChannelHandlerContext) {
@@ -394,7 +452,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         switch phase {
         case .head: return min(limit, phaseSince + limits.headersTimeout)
         case .idle where !hasHadRequest: return min(limit, phaseSince + limits.headersTimeout)
-        case .idle, .body: return min(limit, phaseSince + limits.httpIdleTimeout)
+        case .idle, .body, .streaming: return min(limit, phaseSince + limits.httpIdleTimeout)
         case .ended: return limit
         }
     }

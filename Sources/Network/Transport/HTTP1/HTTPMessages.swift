@@ -30,6 +30,31 @@ package struct HTTPRequest: Sendable {
         return header("origin").map { $0 != (connection.isSecure ? "https://" : "http://") + host } ?? false
     }
 
+    /// True if the client asks to continue with a WebSocket. Source: RFC 6455, section 4.2.1.
+    package var asksForWebSocket: Bool {
+        func lists(_ name: String, _ word: String) -> Bool {
+            headers.contains { field in
+                field.name == name && field.value.lowercased().split { $0 == "," || $0 == " " }.contains(word[...])
+            }
+        }
+        return method == "GET" && lists("upgrade", "websocket") && lists("connection", "upgrade")
+    }
+
+    /// The value of a cookie.
+    package func cookie(_ name: String) -> String? {
+        let pairs = headers.filter { $0.name == "cookie" }.flatMap { $0.value.split { $0 == ";" || $0 == " " } }
+        return pairs.first { $0.hasPrefix(name + "=") }.map { String($0.dropFirst(name.count + 1)) }
+    }
+
+    /// Splits a target in the form that clients send to proxies, `http://HOST/PATH`; nil for any other target. Source:
+    /// RFC 9112, section 3.2.2.
+    static func split(url: String) -> (host: String, target: String)? {
+        guard let scheme = ["http://", "https://"].first(where: url.hasPrefix) else { return nil }
+        let rest = url.dropFirst(scheme.count)
+        let host = rest.prefix { $0 != "/" && $0 != "?" }
+        return (String(host), String(rest[host.endIndex...]))
+    }
+
     /// Splits a request target at its `?`.
     static func split(target: String) -> (path: String, query: String) {
         guard let mark = target.utf8.firstIndex(of: UInt8(ascii: "?")) else { return (target, "") }
@@ -61,6 +86,14 @@ package struct HTTPResponse: Sendable {
 package protocol HTTPResponder: AnyObject {
     /// Handles a request. The implementation must answer once through `reply`, now or later on the same event loop.
     func respond(to request: HTTPRequest, reply: HTTPReply)
+
+    /// Asked for a request whose body has no announced length. If true, `respond` is called before the body arrives,
+    /// and reads it from `HTTPReply.input`.
+    func readsAsItArrives(_ request: HTTPRequest) -> Bool
+}
+
+extension HTTPResponder {
+    package func readsAsItArrives(_ request: HTTPRequest) -> Bool { false }
 }
 
 /// Produces a long-running answer, and receives events about the client's connection. Called on the connection's event
@@ -81,6 +114,7 @@ package final class HTTPReply: @unchecked Sendable {
     enum Target {
         case http1(HTTP1Handler, sequence: Int)
         case http2(RPCCall)
+        case webSocket(WebSocketConnection)
         case none
     }
 
@@ -95,6 +129,8 @@ package final class HTTPReply: @unchecked Sendable {
     package let eventLoop: any EventLoop
     /// Headers that are added to any response, including an error.
     package var commonHeaders: [(name: String, value: String)] = []
+    /// The rest of the request, for a WebSocket and for a body that is read as it arrives; otherwise nil.
+    package internal(set) var input: HTTPInput?
     private var target: Target
     private var hasStarted = false
 
@@ -109,6 +145,36 @@ package final class HTTPReply: @unchecked Sendable {
         eventLoop.execute {
             guard !hasStarted else { return Self.deliver(.end, to: target.value) }
             Self.deliver(.whole(HTTPResponse(status: 500, text: "no answer\n")), to: target.value)
+        }
+    }
+
+    /// The state of the connection's event loop; nil when the response has ended.
+    var loop: ServerLoop? {
+        switch target {
+        case .http1(let handler, _): handler.transport.loop
+        case .http2(let call): call.server?.loop
+        case .webSocket(let socket): socket.transport.loop
+        case .none: nil
+        }
+    }
+
+    var isHTTP2: Bool { if case .http2 = target { true } else { false } }
+
+    /// Answers a request that `asksForWebSocket`. The client's messages then arrive in `input`, with a newline after
+    /// each. Each line of the response's body becomes a message; its status and headers are not sent.
+    ///
+    /// - Parameters:
+    ///   - subprotocol: the one of the client's subprotocols that the server chooses.
+    ///   - action: called when the WebSocket is open. An invalid request gets an error instead.
+    package func openWebSocket(subprotocol: String?, then action: @escaping () -> Void) {
+        let refusal = HTTPResponse(
+            status: 400, headers: [("sec-websocket-version", "13")],
+            body: ByteBuffer(string: "a WebSocket needs HTTP/1.1, a Sec-WebSocket-Key and version 13\n"))
+        guard case .http1(let handler, _) = target else { return send(refusal) }
+        handler.upgrade(subprotocol: subprotocol) { [self] socket in
+            guard let socket else { return send(refusal) }
+            (target, input) = (.webSocket(socket), socket.input)
+            action()
         }
     }
 
@@ -137,6 +203,7 @@ package final class HTTPReply: @unchecked Sendable {
         switch target {
         case .http1(let handler, let sequence): handler.follow(with: producer, sequence: sequence)
         case .http2(let call): call.watchEnd(with: StreamProducer(producer))
+        case .webSocket(let socket): socket.follow(with: producer)
         case .none: break
         }
     }
@@ -146,6 +213,7 @@ package final class HTTPReply: @unchecked Sendable {
         switch target {
         case .http1(let handler, _): handler.isWritable
         case .http2(let call): call.isWritable
+        case .webSocket(let socket): socket.isWritable
         case .none: false
         }
     }
@@ -167,6 +235,7 @@ package final class HTTPReply: @unchecked Sendable {
         switch target {
         case .http1(let handler, _): handler.bufferedBytes
         case .http2(let call): call.bufferedBytes
+        case .webSocket(let socket): socket.bufferedBytes
         case .none: 0
         }
     }
@@ -176,6 +245,7 @@ package final class HTTPReply: @unchecked Sendable {
         switch target {
         case .http1(let handler, _): handler.isLive
         case .http2(let call): call.isLive
+        case .webSocket(let socket): socket.isLive
         case .none: false
         }
     }
@@ -190,6 +260,7 @@ package final class HTTPReply: @unchecked Sendable {
         switch target {
         case .http1(let handler, let sequence): handler.answer(part, sequence: sequence)
         case .http2(let call): call.answer(part)
+        case .webSocket(let socket): socket.answer(part)
         case .none: break
         }
     }

@@ -57,9 +57,9 @@ struct HTTP2Callbacks: @unchecked Sendable {
         }
         nghttp2_session_callbacks_set_on_frame_send_callback(pointer) { _, frame, user in
             withSession(user) { session in
-                guard session.watchesEnds else { return }
                 let header = frameHeader(frame)
-                guard header.type <= UInt8(NGHTTP2_HEADERS.rawValue),
+                if header.type == UInt8(NGHTTP2_GOAWAY.rawValue) { return goAwaySent(session, frame!.pointee.goaway) }
+                guard session.watchesEnds, header.type <= UInt8(NGHTTP2_HEADERS.rawValue),
                     header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
                 else { return }
                 session.endSent(streamID: header.stream_id)
@@ -91,6 +91,15 @@ private func headersCategory(_ frame: UnsafePointer<nghttp2_frame>?) -> nghttp2_
         return NGHTTP2_HCAT_PUSH_RESPONSE
     }
     return header.assumingMemoryBound(to: nghttp2_headers.self).pointee.cat
+}
+
+private func goAwaySent(_ session: HTTP2Session, _ frame: nghttp2_goaway) {
+    guard frame.error_code != HTTP2ErrorCode.noError.rawValue, !session.isTerminated, session.failure == nil else {
+        return
+    }
+    let debug = UnsafeRawBufferPointer(start: frame.opaque_data, count: frame.opaque_data_len)
+    let detail = debug.isEmpty ? "" : ": " + String(decoding: debug, as: UTF8.self)
+    session.libraryGaveUp(reason: String(cString: nghttp2_http2_strerror(frame.error_code)) + detail)
 }
 
 private func frameReceived(_ session: HTTP2Session, _ frame: UnsafePointer<nghttp2_frame>) {

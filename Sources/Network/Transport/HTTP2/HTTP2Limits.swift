@@ -3,7 +3,8 @@ package import NIOCore
 /// The limits for one connection, and what happens when they are exceeded. Servers and clients use the same type.
 package struct HTTP2Limits: Sendable {
     /// The maximum number of open streams, which is announced in SETTINGS. nghttp2 refuses more with REFUSED_STREAM.
-    /// There is no limit by default, as in etcd, because one API server has thousands of watches on a connection.
+    /// By default there is no limit and no announcement, as in etcd, because one API server has thousands of watches on
+    /// a connection.
     /// `ServerConfiguration.clientBytesMax` limits their memory.
     package var concurrentStreamsMax = UInt32.max
     /// The maximum size of a request's header list, with 32 bytes added for each field (RFC 9113, 6.5.2). A larger
@@ -62,7 +63,8 @@ package struct HTTP2Limits: Sendable {
     package var writeStallTimeout: TimeAmount = .seconds(60)
     /// HTTP/1.1: the maximum size of a request line with its headers. A larger request gets status 431.
     package var http1HeaderBytesMax = 16 * 1024
-    /// HTTP/1.1 and plain HTTP/2 requests: the maximum size of a body. A larger request gets status 413.
+    /// HTTP/1.1 and plain HTTP/2 requests: the maximum size of a body. A larger request gets status 413. For a
+    /// WebSocket and for a body that is read as it arrives, this limits the bytes that wait to be read (`HTTPInput`).
     package var httpBodyBytesMax = 1_572_864 + 524_288
     /// HTTP/1.1: how long a connection may wait for its next request. After that, it is closed.
     package var httpIdleTimeout: TimeAmount = .seconds(120)

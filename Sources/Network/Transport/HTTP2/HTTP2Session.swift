@@ -1,4 +1,5 @@
 import CNghttp2
+import Glibc
 import NIOCore
 import Primitives
 
@@ -33,6 +34,12 @@ package class HTTP2Session {
     final private var depth = 0
     final private var freeWanted = false
 
+    private typealias LimitSetter = @convention(c) (OpaquePointer?, UInt64, UInt64) -> Void
+    /// Exists since nghttp2 1.67. It is looked up at run time, because one binary runs with older and newer libraries.
+    private static let setGlitchLimit = dlsym(nil, "nghttp2_option_set_glitch_rate_limit").map {
+        unsafeBitCast($0, to: LimitSetter.self)
+    }
+
     /// Traps if there is not enough memory.
     init(limits: HTTP2Limits, isServer: Bool, output: OutputBuffer, now: NIODeadline) {
         self.limits = limits
@@ -52,6 +59,9 @@ package class HTTP2Session {
         nghttp2_option_set_max_continuations(options, limits.continuationsMax)
         // `HTTP2Limits.resetsBurst` limits resets instead, so that the answer can be ENHANCE_YOUR_CALM.
         nghttp2_option_set_stream_reset_rate_limit(options, UInt64(Int64.max), 1)
+        // The DATA that is on its way when a stream is reset counts as glitches, so a few refused requests or cancelled
+        // answers would end an ordinary connection.
+        Self.setGlitchLimit?(options, UInt64(Int64.max), 1)
         let status =
             isServer
             ? nghttp2_session_server_new2(&created, HTTP2Callbacks.shared.pointer, me, options)
@@ -135,7 +145,9 @@ package class HTTP2Session {
     }
 
     private final func fail(_ failure: HTTP2Failure) {
-        if self.failure == nil { self.failure = failure }
+        guard self.failure == nil else { return }
+        self.failure = failure
+        libraryGaveUp(reason: String(cString: nghttp2_strerror(Int32(failure.code))))
     }
 
     private final func submitSettings(isServer: Bool) {
@@ -149,15 +161,16 @@ package class HTTP2Session {
             // Without the priorities of RFC 7540, a client cannot make one stream wait for another.
             nghttp2_settings_entry(settings_id: Int32(NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES.rawValue), value: 1),
         ]
-        if isServer {
+        if !isServer {
+            settings.append(
+                nghttp2_settings_entry(
+                    settings_id: Int32(NGHTTP2_SETTINGS_ENABLE_PUSH.rawValue), value: 0))
+        } else if limits.concurrentStreamsMax <= Int32.max {
+            // No connection has more streams than that, and grpc-java reads a larger number as a negative one.
             settings.append(
                 nghttp2_settings_entry(
                     settings_id: Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue),
                     value: limits.concurrentStreamsMax))
-        } else {
-            settings.append(
-                nghttp2_settings_entry(
-                    settings_id: Int32(NGHTTP2_SETTINGS_ENABLE_PUSH.rawValue), value: 0))
         }
         nghttp2_submit_settings(handle, UInt8(NGHTTP2_FLAG_NONE.rawValue), &settings, settings.count)
         nghttp2_session_set_local_window_size(
@@ -275,6 +288,8 @@ package class HTTP2Session {
     func endSent(streamID: Int32) {}
     /// Called when a frame has violated the protocol and nghttp2 has reset its stream.
     func invalidFrameReceived() {}
+    /// Called when nghttp2 itself ends the connection, for a violation of the protocol or one of its own limits.
+    func libraryGaveUp(reason: String) {}
     /// Called when `receive` has handled all its bytes.
     func receiveFinished() {}
 }

@@ -19,6 +19,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         case detecting(ByteBuffer)
         case http2(ServerConnection)
         case http1(HTTP1Handler)
+        case webSocket(WebSocketConnection)
         case closed
     }
 
@@ -27,7 +28,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     private static let handshakeRecord: UInt8 = 22
     private static let preface: StaticString = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-    private let loop: ServerLoop
+    let loop: ServerLoop
     private let listener: GRPCServer.Listener
     private var state: State
     private var context: ChannelHandlerContext?
@@ -127,6 +128,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         }
         switch state {
         case .http1(let handler): handler.arrived(unwrapInboundIn(data))
+        case .webSocket(let socket): socket.arrived(unwrapInboundIn(data))
         case .detecting(var buffer):
             var bytes = unwrapInboundIn(data)
             buffer.writeBuffer(&bytes)
@@ -209,7 +211,19 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     // MARK: For HTTP1Handler
 
-    /// Passes bytes to the parser of HTTP/1.1.
+    /// Continues with a WebSocket. Returns nil, and closes the connection, if that is not possible.
+    func startWebSocket() -> WebSocketConnection? {
+        let socket = WebSocketConnection(transport: self)
+        guard case .http1 = state, let context, (try? socket.install(in: context)) != nil else {
+            closeNow()
+            return nil
+        }
+        state = .webSocket(socket)
+        timersChanged()
+        return socket
+    }
+
+    /// Passes bytes to the parser of HTTP/1.1, or to the decoder of a WebSocket.
     func parse(_ bytes: ByteBuffer) { context?.fireChannelRead(wrapInboundOut(bytes)) }
 
     /// Records how much memory the connection holds now.
@@ -298,6 +312,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             if now < next { next = min(next, connection.checkTimers(now: now)) }
         case .http1(let handler):
             next = handler.closeAt
+        case .webSocket(let socket):
+            next = socket.closeAt
         }
         guard now < next else { return closeNow() }
         if case .closed = state { return }
@@ -308,6 +324,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         switch state {
         case .http2(let connection): connection.beginShutdown()
         case .http1(let handler): handler.beginShutdown()
+        case .webSocket(let socket): socket.beginShutdown()
         case .securing, .detecting: closeNow()
         case .closed: break
         }

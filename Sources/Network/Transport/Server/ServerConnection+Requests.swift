@@ -4,7 +4,7 @@ import NIOCore
 // Decodes requests and passes them to the dispatcher.
 extension ServerConnection {
     /// A request with a shorter timeout fails at once, because the deadline wheel's ticks are too coarse for it.
-    private static let timeoutMin = TimeAmount.microseconds(10)
+    static let timeoutMin = TimeAmount.microseconds(10)
 
     // MARK: Headers
 
@@ -27,10 +27,7 @@ extension ServerConnection {
             call.deadline = now + timeout
         }
         guard call.request.hasMethodPath else { return refuseUnknown(call) }
-        loop.counters.started[call.method.index] += 1
-        call.isStarted = true
-        let isUnary = call.method.kind == .unary
-        loop.counters.note(call.request.clientVersion, unary: isUnary ? 1 : 0, streams: isUnary ? 0 : 1)
+        loop.noteStart(of: call)
         if let timeout = call.request.timeout, timeout < Self.timeoutMin {
             return call.fail(RPCStatus(.deadlineExceeded, "context deadline exceeded"))
         }
@@ -71,7 +68,7 @@ extension ServerConnection {
     }
 
     private func startPlain(_ call: RPCCall) {
-        guard responder != nil, !call.request.hasMethodPath else {
+        guard let responder, !call.request.hasMethodPath else {
             let type = String(decoding: call.request.contentType, as: UTF8.self)
             return refuse(
                 call, http: "415", RPCStatus(.invalidArgument, "invalid gRPC request content-type \"\(type)\""))
@@ -79,6 +76,7 @@ extension ServerConnection {
         call.isPlainHTTP = true
         call.method = RPCMethod(index: -1, kind: .unary)
         loop.counters.httpRequests += 1
+        call.respondIfStreamed(with: responder, info: info)
     }
 
     // MARK: Messages
@@ -86,6 +84,7 @@ extension ServerConnection {
     /// Handles bytes of the request of a live call.
     func accept(_ bytes: UnsafeRawBufferPointer, _ call: RPCCall) {
         if call.isPlainHTTP {
+            if let input = call.input { return call.pass(bytes, to: input) }
             guard call.inbound.count + bytes.count <= limits.httpBodyBytesMax else {
                 return call.answer(.whole(HTTPResponse(status: 413, text: "request body too large\n")))
             }
@@ -107,6 +106,7 @@ extension ServerConnection {
         call.remoteClosed = true
         guard !call.isFinished else { return }
         if call.isPlainHTTP {
+            if let input = call.input { return input.end() }
             if let responder { call.respond(with: responder, info: info) }
         } else if call.method.kind.takesOneMessage {
             deliverOnly(call)

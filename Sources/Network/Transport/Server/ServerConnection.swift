@@ -283,6 +283,7 @@ final class ServerConnection: HTTP2Session {
         if let headersSince {
             let limit = headersSince + limits.headersTimeout
             guard now < limit else {
+                noteRejection("slow_headers")
                 terminate(code: .enhanceYourCalm, debug: "slow_headers")
                 flush()
                 transport.closeAfterFlush()
@@ -293,6 +294,7 @@ final class ServerConnection: HTTP2Session {
         if let stalledSince {
             let limit = stalledSince + limits.writeStallTimeout
             guard now < limit else {
+                noteRejection("the client does not read its answers")
                 transport.closeNow()
                 return .distantFuture
             }
@@ -436,20 +438,7 @@ final class ServerConnection: HTTP2Session {
         call.streamClosed()
         if call.keptBytes != 0 { call.keptBytes = 0 }
         loop.counters.streamsClosed += 1
-        if call.isStarted {
-            loop.counters.handled[call.method.index * RPCCode.allCases.count + call.status.code.rawValue] += 1
-            if call.method.kind == .unary { loop.dispatcher.unaryEnded(call.method, after: now - call.startedAt) }
-            if now - call.startedAt > loop.configuration.slowCallTime, call.method.kind == .unary {
-                loop.configuration.onSlowCall?(
-                    SlowCall(
-                        methodIndex: call.method.index, client: info.remoteAddress, duration: now - call.startedAt,
-                        code: call.status.code))
-            }
-            if loop.configuration.measuresHandling {
-                let duration = NIODeadline.now() - call.startedAt
-                loop.counters.noteHandling(call.method.index, nanoseconds: duration.nanoseconds)
-            }
-        }
+        if call.isStarted { loop.noteEnd(of: call, from: info, now: now) }
         if call.unreturnedWindowBytes > 0, let session {
             nghttp2_session_consume_connection(session, call.unreturnedWindowBytes)
         }
@@ -480,6 +469,7 @@ final class ServerConnection: HTTP2Session {
     override func receiveFinished() { spillBorrowed() }
     override func resetReceived(streamID: Int32) { countReset(of: call(streamID)) }
     override func invalidFrameReceived() { countViolation() }
+    override func libraryGaveUp(reason: String) { noteRejection("HTTP/2: " + reason) }
 
     override func controlFrameReceived(isSettings: Bool) {
         if isSettings { isEstablished = true }

@@ -64,6 +64,30 @@ final class ServerLoop {
         counters.connectionsClosed += 1
     }
 
+    /// Counts the start of a client's call.
+    @inline(__always)
+    func noteStart(of call: RPCCall) {
+        counters.started[call.method.index] += 1
+        call.isStarted = true
+        let isUnary = call.method.kind == .unary
+        counters.note(call.request.clientVersion, unary: isUnary ? 1 : 0, streams: isUnary ? 0 : 1)
+    }
+
+    /// Counts the end of a call whose start was counted, and reports a slow one.
+    @inline(__always)
+    func noteEnd(of call: RPCCall, from client: ConnectionInfo?, now: NIODeadline) {
+        let (index, duration) = (call.method.index, now - call.startedAt)
+        counters.handled[index * RPCCode.allCases.count + call.status.code.rawValue] += 1
+        if configuration.measuresHandling {
+            counters.noteHandling(index, nanoseconds: (NIODeadline.now() - call.startedAt).nanoseconds)
+        }
+        guard call.method.kind == .unary else { return }
+        dispatcher.unaryEnded(call, after: duration)
+        guard duration > configuration.slowCallTime else { return }
+        configuration.onSlowCall?(
+            SlowCall(methodIndex: index, client: client?.remoteAddress, duration: duration, code: call.status.code))
+    }
+
     /// Flushes `connection` once, after the current work of the loop, so that many replies are written together.
     func flushSoon(_ connection: ServerConnection) {
         unflushed.append(connection)

@@ -10,8 +10,9 @@ package enum TaskThreads {
     private static let threads = NIOThreadPool(numberOfThreads: 4)
 
     /// Runs all tasks of the process on these threads. Call this before the first task starts, and use `Task.pause` in
-    /// place of `Task.sleep`.
+    /// place of `Task.sleep`. Also bounds the threads that SwiftNIO shares.
     package static func start() {
+        EventLoops.boundSingletons()
         threads.start()
         martlet_take_over_tasks { task in
             let task = UInt(bitPattern: task)

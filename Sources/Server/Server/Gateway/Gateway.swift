@@ -1,46 +1,85 @@
+import Diagnosis
 import NIOCore
 import Primitives
 import Transport
 import Wire
 
 /// The JSON gateway: the API's methods as HTTP requests. It calls the services that gRPC calls, with the client's token
-/// and never with its certificate. Source: docs/etcd-behaviour.md. Owner: the event loop.
+/// and never with its certificate. Source: docs/gateway.md. Owner: the event loop.
 struct Gateway {
     let dispatcher: any RPCDispatcher
 
-    /// Returns the path with the prefix `/v3/`, which replaces the older `/v3beta/`. Nil if it has neither prefix.
-    static func path(_ path: String) -> String? {
+    /// The name of the cookie, and of the subprotocol, in which a web page passes its token to a WebSocket.
+    static let tokenCookie = "token"
+    private static let tokenSubprotocol = "Bearer"
+
+    /// Returns the path without escapes, and with the prefix `/v3/`, which replaces the older `/v3beta/`. Nil if it has
+    /// neither prefix.
+    static func path(_ sent: String) -> String? {
+        let path = KeyText.decode(sent).map { String(decoding: $0.array, as: UTF8.self) } ?? sent
         for prefix in ["/v3/", "/v3beta/"] where path.hasPrefix(prefix) { return "/v3/" + path.dropFirst(prefix.count) }
         return nil
+    }
+
+    /// Redirects a method's path that has empty segments or dots, as from an endpoint that ends with a slash. Such a
+    /// path is not served, because a proxy in front may have judged it as another one.
+    static func redirect(_ request: HTTPRequest) -> HTTPResponse? {
+        var segments: [Substring] = []
+        for segment in request.path.split(separator: "/") where segment != "." {
+            if segment == ".." { _ = segments.popLast() } else { segments.append(segment) }
+        }
+        let clean = "/" + segments.joined(separator: "/")
+        guard clean != request.path, path(clean).flatMap(Wire.RPCMethod.init(gatewayPath:)) != nil,
+            !request.path.hasSuffix("/")
+        else { return nil }
+        return HTTPResponse(status: 307, headers: [("location", clean)])
+    }
+
+    /// True for the paths of the methods that take several messages.
+    static func takesStream(_ path: String) -> Bool {
+        Wire.RPCMethod(gatewayPath: path)?.description.streaming == .bidirectional
     }
 
     func respond(to request: HTTPRequest, at path: String, _ reply: HTTPReply) {
         guard let method = Wire.RPCMethod(gatewayPath: path), let types = method.messageTypes,
             let called = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) })
         else { return reply.send(GatewayError.response(RPCStatus(.notFound, "Not Found"))) }
-        guard request.method == "POST" else {
+        let isWebSocket = request.asksForWebSocket
+        guard request.method == "POST" || isWebSocket else {
             return reply.send(GatewayError.response(RPCStatus(.unimplemented, "Method Not Allowed")))
         }
         let answer = GatewayAnswer(reply, type: types.response, isStream: called.kind != .unary)
         let call = LocalCall(
             called, to: dispatcher, eventLoop: reply.eventLoop, metadata: Self.metadata(request), connection: nil
         ) { answer.advance() }
-        call.origin = request.connection
-        var messages = JSONRequestReader([UInt8](request.body.readableBytesView), type: types.request)
-        answer.begin(call) { () throws(RPCStatus) -> Bytes? in
-            do throws(JSONError) { return try messages.next() } catch {
-                throw RPCStatus(.invalidArgument, "malformed JSON: \(error)")
-            }
+        do throws(RPCStatus) {
+            try call.serve(reply, from: request.connection, timeout: request.header("grpc-timeout"))
+        } catch { return reply.send(GatewayError.response(error)) }
+        func begin() {
+            let input = reply.input ?? HTTPInput(whole: request.body)
+            answer.begin(call, GatewayRequests(input, type: types.request, endsAtJunk: !isWebSocket))
         }
+        guard isWebSocket else { return begin() }
+        let hasToken = Self.subprotocols(request).first == Self.tokenSubprotocol
+        reply.openWebSocket(subprotocol: hasToken ? Self.tokenSubprotocol : nil, then: begin)
     }
 
     /// Returns the HTTP headers that are passed to the service as gRPC metadata.
     private static func metadata(_ request: HTTPRequest) -> [(name: String, value: String)] {
         let prefix = "grpc-metadata-"
-        return request.headers.compactMap { field in
+        var metadata: [(name: String, value: String)] = request.headers.compactMap { field in
             if field.name == "authorization" { return field }
             return field.name.hasPrefix(prefix) ? (String(field.name.dropFirst(prefix.count)), field.value) : nil
         }
+        guard request.asksForWebSocket else { return metadata }
+        let words = subprotocols(request)
+        let offered = words.count == 2 && words[0] == tokenSubprotocol ? words[1] : nil
+        if let token = offered ?? request.cookie(tokenCookie) { metadata.append(("authorization", token)) }
+        return metadata
+    }
+
+    private static func subprotocols(_ request: HTTPRequest) -> [String] {
+        (request.header("sec-websocket-protocol") ?? "").split { $0 == "," || $0 == " " }.map(String.init)
     }
 }
 
@@ -71,6 +110,7 @@ enum GatewayError {
                     json.field("grpc_code", status.code.rawValue)
                     json.field("http_code", status.code.httpStatus)
                     json.field("message", status.message)
+                    json.field("http_status", status.code.httpStatusText)
                     json.field("code", status.code.rawValue)
                 })
         }
@@ -94,6 +134,22 @@ extension RPCCode {
         case .unimplemented: 501
         case .unavailable: 503
         case .deadlineExceeded: 504
+        }
+    }
+
+    fileprivate var httpStatusText: String {
+        switch httpStatus {
+        case 400: "Bad Request"
+        case 401: "Unauthorized"
+        case 403: "Forbidden"
+        case 404: "Not Found"
+        case 409: "Conflict"
+        case 429: "Too Many Requests"
+        case 499: "Client Closed Request"
+        case 501: "Not Implemented"
+        case 503: "Service Unavailable"
+        case 504: "Gateway Timeout"
+        default: "Internal Server Error"
         }
     }
 }

@@ -1,5 +1,6 @@
 import NIOCore
 import Primitives
+import StateMachine
 import Transport
 import Wire
 
@@ -15,6 +16,9 @@ final class GatewayAnswer: HTTPAnswerProducer {
     private let type: APISchema.MessageType
     private let isStream: Bool
     private var call: LocalCall?
+    private var requests: GatewayRequests?
+    /// True if the call has begun. It begins with the first message, or with the end of the request.
+    private var hasBegun = false
     /// The writer of the current message.
     private var writer: JSONMessageWriter?
     /// JSON that has not been handed to the reply.
@@ -27,11 +31,30 @@ final class GatewayAnswer: HTTPAnswerProducer {
         self.isStream = isStream
     }
 
-    func begin(_ call: LocalCall, _ nextRequest: @escaping () throws(RPCStatus) -> Bytes?) {
-        self.call = call
+    func begin(_ call: LocalCall, _ requests: GatewayRequests) {
+        (self.call, self.requests) = (call, requests)
+        requests.input.onArrival = { [weak self] in self?.readRequests() }
         reply.follow(with: self)
+        readRequests()
+    }
+
+    private func readRequests() {
         // The client may have disconnected already.
-        if self.call != nil { call.begin(nextRequest) }
+        guard let call, let requests else { return }
+        guard !requests.input.hasOverflowed else {
+            call.cancel()
+            return end(RPCStatus(.resourceExhausted, "request body too large"))
+        }
+        guard !hasBegun else { return call.deliver() }
+        var first: Bytes?
+        do throws(RPCStatus) { first = try requests.next() } catch { return end(error) }
+        guard first != nil || !requests.isOpen else { return }
+        hasBegun = true
+        call.begin { [unowned call] () throws(RPCStatus) -> Bytes? in
+            if let message = first.take() { return message }
+            defer { call.isRequestOpen = requests.isOpen }
+            return try requests.next()
+        }
     }
 
     /// Writes the available parts of the answer until the client's connection is full.
@@ -73,6 +96,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
 
     private func end(_ status: RPCStatus) {
         call = nil
+        requests.take()?.input.onArrival = nil
         if !hasStarted, !status.isOK {
             // A stream that fails before its first message gets an HTTP error status and one error line.
             var response = GatewayError.response(status)
@@ -97,5 +121,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
         end(RPCStatus(.cancelled, "context canceled"))
     }
 
-    func shuttingDown() { call?.shutDown() }
+    func shuttingDown() {
+        if hasBegun { call?.shutDown() } else if call != nil { end(RPCStatus(.stopped)) }
+    }
 }

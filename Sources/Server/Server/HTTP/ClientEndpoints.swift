@@ -17,9 +17,14 @@ final class ClientEndpoints: HTTPResponder {
     func respond(to request: HTTPRequest, reply: HTTPReply) {
         guard access.admits(request, reply) else { return }
         // OPTIONS gets the same answer on every path, so it bypasses the gateway.
-        if let gateway, request.method != "OPTIONS", let path = Gateway.path(request.path) {
-            return gateway.respond(to: request, at: path, reply)
+        if let gateway, request.method != "OPTIONS" {
+            if let redirect = Gateway.redirect(request) { return reply.send(redirect) }
+            if let path = Gateway.path(request.path) { return gateway.respond(to: request, at: path, reply) }
         }
         endpoints.respond(to: request, reply: reply)
+    }
+
+    func readsAsItArrives(_ request: HTTPRequest) -> Bool {
+        gateway != nil && Gateway.path(request.path).map(Gateway.takesStream) == true
     }
 }

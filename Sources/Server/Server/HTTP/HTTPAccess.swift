@@ -18,12 +18,8 @@ struct HTTPAccess {
             reply.send(HTTPResponse(status: 421, text: text))
             return false
         }
-        // A browser presents the console's client certificate even when another site makes the request.
-        if request.connection.peerIdentity != nil, let origin = request.header("origin"), request.isCrossOrigin,
-            !origins.contains(origin)
-        {
-            let text = "a web site may use a client certificate only if --cors names its origin\n"
-            reply.send(HTTPResponse(status: 403, text: text))
+        if let text = refusal(ofOtherSite: request) {
+            reply.send(HTTPResponse(status: 403, text: text + " only if --cors names its origin\n"))
             return false
         }
         let origin = Self.isListed("*", in: origins) ? "*" : request.header("origin") ?? ""
@@ -34,6 +30,19 @@ struct HTTPAccess {
             (name: "access-control-allow-origin", value: origin),
         ]
         return true
+    }
+
+    /// The beginning of the reason why a page of another site may not make this request; nil if it may.
+    private func refusal(ofOtherSite request: HTTPRequest) -> String? {
+        guard let origin = request.header("origin"), request.isCrossOrigin, !origins.contains(origin) else {
+            return nil
+        }
+        // A browser presents client certificates and cookies even when another site makes the request.
+        if request.connection.peerIdentity != nil { return "a web site may use a client certificate" }
+        guard request.asksForWebSocket else { return nil }
+        if request.cookie(Gateway.tokenCookie) != nil { return "a web site may use the token of a cookie" }
+        // Browsers apply no CORS to WebSockets.
+        return Self.isListed(origin, in: origins) ? nil : "a web site may open a WebSocket"
     }
 
     private static func isListed(_ name: String, in list: Set<String>) -> Bool {

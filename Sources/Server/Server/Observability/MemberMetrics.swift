@@ -52,6 +52,7 @@ struct MemberMetrics: MetricsSection {
         page.counter("etcd_server_health_success", "Successful health checks.", metrics.healthSuccess.current)
         page.counter("etcd_server_health_failures", "Failed health checks.", metrics.healthFailures.current)
         page.histogram("etcd_disk_wal_fsync_duration_seconds", "Latencies of syncs of the log.", metrics.walFsync)
+        page.histogram("etcd_disk_wal_write_duration_seconds", "Latencies of writes to the log.", metrics.walWrite)
         page.gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", metrics.walWriteBytes.current)
         page.histogram(
             "etcd_disk_backend_commit_duration_seconds", "Latencies of commits of the store.", metrics.backendCommit)

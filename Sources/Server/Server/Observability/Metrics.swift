@@ -34,6 +34,12 @@ package final class Histogram: Sendable {
         sumNanoseconds.add(Int(truncatingIfNeeded: nanoseconds))
     }
 
+    /// Adds the observations of a histogram with the same bounds.
+    func add(_ other: Histogram) {
+        for (count, more) in zip(counts, other.counts) { count.add(more.current) }
+        sumNanoseconds.add(other.sumNanoseconds.current)
+    }
+
     var bucketCounts: [Int] { counts.map(\.current) }
 
     /// Appends the lines of this histogram to `text`. `labels` has no braces and may be empty.

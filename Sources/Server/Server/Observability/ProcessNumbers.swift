@@ -52,14 +52,18 @@ struct ProcessNumbers: MetricsSection {
         return 0
     }
 
-    /// The contents of a small file; empty when it cannot be read.
+    /// The contents of a file; empty when it cannot be read.
     static func text(of path: String) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return "" }
         defer { close(descriptor) }
-        var bytes = [UInt8](repeating: 0, count: 16 << 10)
-        let count = read(descriptor, &bytes, bytes.count)
-        return count > 0 ? String(decoding: bytes[..<count], as: UTF8.self) : ""
+        // The files of /proc have no size, and one read may return only a part.
+        var (text, part) = ([UInt8](), [UInt8](repeating: 0, count: 16 << 10))
+        while true {
+            let count = read(descriptor, &part, part.count)
+            if count == 0 { return String(decoding: text, as: UTF8.self) }
+            if count > 0 { text += part[..<count] } else if errno != EINTR { return "" }
+        }
     }
 
     func add(to page: inout MetricsPage) {

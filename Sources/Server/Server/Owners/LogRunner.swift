@@ -23,6 +23,8 @@ final class LogRunner {
     private(set) var actions = LogActions()
     /// The number of written bytes that were already added to the metrics.
     private var countedBytes: UInt64 = 0
+    /// The time at which the running `write` began.
+    private var writeStart: UInt64 = 0
 
     init(
         writer: LogWriter, inboxes: Inboxes, disks: DiskStatus, metrics: ServerMetrics, logger: Logger,
@@ -35,6 +37,7 @@ final class LogRunner {
         self.logger = logger
         self.failStop = failStop
         turn = LogTurn(writer: writer)
+        writer.onWritten = { [weak self] in self?.noteWrite() }
     }
 
     /// Makes the calling thread the owner.
@@ -45,9 +48,9 @@ final class LogRunner {
 
     /// Writes and syncs the replica's batches.
     func write(_ items: [LogItem]) {
-        let start = clock.now()
+        writeStart = clock.now()
         useDisk { () throws(WALError) in try turn.write(items, into: &actions) }
-        if actions.didSync { noteSync(nanoseconds: clock.now() - start) }
+        if actions.didSync { noteSync(nanoseconds: clock.now() - writeStart) }
         publish()
     }
 
@@ -71,6 +74,10 @@ final class LogRunner {
         }
         do throws(WALError) { try call() } catch { failStop("\(error)") }
         if !turn.isBehind { disks.logBusySince.store(0, ordering: .relaxed) }
+    }
+
+    private func noteWrite() {
+        if writer.bytesWritten > countedBytes { metrics.walWrite.observe(nanoseconds: clock.now() - writeStart) }
     }
 
     private func noteSync(nanoseconds: UInt64) {

@@ -28,6 +28,7 @@ package final class LoopDispatcher: RPCDispatcher {
     private let raft: RaftStatus
     private let applied: AppliedStatus
     private let activity: LoopActivity?
+    private let lines = WaitingLines()
 
     /// - Parameter leaderBound: tracks the streams that require a leader.
     init(
@@ -63,13 +64,16 @@ package final class LoopDispatcher: RPCDispatcher {
         }
     }
 
-    package func unaryEnded(_ method: Transport.RPCMethod, after duration: TimeAmount) {
-        switch Wire.RPCMethod(rawValue: method.index) {
+    package func unaryEnded(_ call: RPCCall, after duration: TimeAmount) {
+        guard let method = Wire.RPCMethod(rawValue: call.method.index) else { return }
+        switch method {
         case .range: activity?.noteCall(isWrite: false, nanoseconds: duration.nanoseconds)
         case .put, .deleteRange, .txn: activity?.noteCall(isWrite: true, nanoseconds: duration.nanoseconds)
         default: break
         }
     }
+
+    private func contest(of call: RPCCall) -> Contest { Contest(lines: lines, user: authorization.principal(of: call)) }
 
     private func serveIfAdmitted(_ call: RPCCall, _ method: Wire.RPCMethod, _ message: UnsafeRawBufferPointer) {
         do throws(RequestError) { try authorization.admit(call, to: method, message) } catch {
@@ -112,9 +116,9 @@ package final class LoopDispatcher: RPCDispatcher {
         case .authEnable, .authDisable, .authUserDelete, .authUserGrantRole, .authUserRevokeRole, .authRoleAdd,
             .authRoleDelete, .authRoleGrantPermission, .authRoleRevokePermission:
             services.auth.change(call, method, message)
-        case .lock: LockService(dispatcher: self).lock(call, message)
+        case .lock: LockService(dispatcher: self).lock(call, message, in: contest(of: call))
         case .unlock: LockService(dispatcher: self).unlock(call, message)
-        case .electionCampaign: ElectionService(dispatcher: self).campaign(call, message)
+        case .electionCampaign: ElectionService(dispatcher: self).campaign(call, message, in: contest(of: call))
         case .electionProclaim: ElectionService(dispatcher: self).proclaim(call, message)
         case .electionLeader: ElectionService(dispatcher: self).leader(call, message)
         case .electionResign: ElectionService(dispatcher: self).resign(call, message)
@@ -157,7 +161,8 @@ package final class LoopDispatcher: RPCDispatcher {
         case .rangeStream: return services.kv.rangeStream(call)
         case .watch: return services.watch.open(call)
         case .leaseKeepAlive: return services.lease.keepAlive(call)
-        case .electionObserve: return ElectionService(dispatcher: self).observe(call)
+        case .electionObserve:
+            return ElectionService(dispatcher: self).observe(call, as: authorization.principal(of: call))
         case .healthWatch: return services.health.watch(call)
         case .snapshot: return services.snapshot.open(call)
         default:

@@ -73,6 +73,8 @@ struct StoreDirectory {
             options.isSyncOff = configuration.unsafeNoFsync
             options.defersPageCheck = !checksAllPages
             options.addsCatalog = true
+            // Each event loop keeps two readers. The default is left for the other threads and for snapshots.
+            options.readersMax += UInt32(2 * EventLoops.count)
             let backend = try LMDBBackend.open(path: directory.layout.store, options: options)
             try fileSystem.syncDirectory(store)
             let image = try backend.makeReader()

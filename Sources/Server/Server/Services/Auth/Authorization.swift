@@ -8,6 +8,14 @@ import Transport
 import TransportSecurity
 import Wire
 
+/// The user of a call that the server makes by itself (`LocalCall.principal`).
+enum Principal {
+    /// A user who was identified earlier, and whose token may have expired since. Its current permissions apply.
+    case user(Bytes)
+    /// The server, which may do everything.
+    case server
+}
+
 /// Identifies the users of one event loop's calls, and checks their permissions.
 ///
 /// Without authentication a call costs one check of `isEnabled`. Writes are checked when they are applied
@@ -49,8 +57,18 @@ final class Authorization {
     func caller(of call: RPCCall) throws(RequestError) -> Caller {
         guard isEnabled else { return .anonymous }
         if let token = Self.token(of: call) { return try caller(withToken: token) }
+        if let principal = call.principal as? Principal {
+            guard case .user(let name) = principal else { return .cluster }
+            return permissions.caller(named: name)
+        }
         // The gateway's own certificate must not count as its client's. Source: etcd.
         return call.metadata("grpcgateway-accept") == nil ? caller(certifiedBy: call.connection) : .anonymous
+    }
+
+    /// The user of a call that may last longer than its token; nil if the call has no user.
+    func principal(of call: RPCCall) -> Principal? {
+        guard let caller = try? caller(of: call), caller != .anonymous else { return nil }
+        return .user(caller.name)
     }
 
     /// The user of a request to the console. Called while authentication is enabled.

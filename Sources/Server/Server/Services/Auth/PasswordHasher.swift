@@ -27,7 +27,9 @@ struct PasswordHasher: Sendable {
         }
         var setting = hash.array.map { CChar(truncatingIfNeeded: $0) } + [0]
         setting[2] = CChar(truncatingIfNeeded: UInt8(ascii: "b"))
-        guard let result = Self.hash(password, setting), result.count == hash.count else { return false }
+        // etcd 3.5 takes passwords of any length, and the system's library refuses very long ones.
+        let counted = Bytes(Array(password.array.prefix(passwordBytesMax)))
+        guard let result = Self.hash(counted, setting), result.count == hash.count else { return false }
         // The comparison takes constant time, so that timing reveals nothing about the hash.
         return zip(result.array, hash.array).dropFirst(3).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0
     }

@@ -1,4 +1,3 @@
-import NIOCore
 import Primitives
 import Transport
 import Wire
@@ -6,7 +5,7 @@ import Wire
 /// A client's key in the queue for a lock or an election. All keys of a queue share a prefix. The oldest key holds the
 /// lock or leads, and the others wait.
 ///
-/// Each key watches only the key before it. Source: etcd's client/v3/concurrency. Owner: the event loop.
+/// The wait may outlast the client's token. Source: etcd's client/v3/concurrency. Owner: the event loop.
 final class Contender {
     /// The result of `enter`.
     struct Entry {
@@ -15,30 +14,28 @@ final class Contender {
         let existingValue: Bytes?
     }
 
-    /// The IDs of the two watches.
-    private static let olderWatch: Int64 = 1
-    private static let ownWatch: Int64 = 2
-
     let key: Bytes
     let lease: Int64
     private(set) var createRevision: Int64 = 0
     private let prefix: KeyPrefix
     private let client: ServiceClient
+    private let contest: Contest
     /// The error to report if the key is deleted before it becomes the oldest.
     private let lost: RPCStatus
     private var isNew = false
     private var isWithdrawn = false
     /// The revision at which `enter` created or found the key.
     private var entryRevision: Int64 = 0
-    private var watch: LocalCall?
+    private var line: WaitingLine?
     private var action: ((Result<ResponseHeader?, RPCStatus>) -> Void)?
 
-    init(name: Bytes, lease: Int64, lost: RPCStatus, client: ServiceClient) {
+    init(name: Bytes, lease: Int64, lost: RPCStatus, client: ServiceClient, contest: Contest) {
         prefix = KeyPrefix(name)
         key = Bytes(prefix.start.array + Array(String(lease, radix: 16).utf8))
         self.lease = lease
         self.lost = lost
         self.client = client
+        self.contest = contest
     }
 
     /// Joins the end of the queue by creating the key, unless the key exists.
@@ -71,11 +68,11 @@ final class Contender {
 
     /// Waits until no older key is left.
     ///
-    /// - Parameter action: gets the header of a read at which the key was the oldest; nil if the key was the oldest
+    /// - Parameter action: gets the header of a read at which the key was the oldest; nil if the key was alone
     ///   on entry. Not called after `withdraw`.
     func waitUntilFirst(then action: @escaping (Result<ResponseHeader?, RPCStatus>) -> Void) {
         self.action = action
-        findOlder(atEntry: true)
+        countKeys()
     }
 
     /// Leaves the queue. The key is deleted if this contender has created it.
@@ -83,18 +80,18 @@ final class Contender {
         guard !isWithdrawn else { return }
         isWithdrawn = true
         action = nil
-        stopWatching()
+        line.take()?.leave(place, as: self)
         removeKey()
     }
 
     private func removeKey() {
         guard isNew else { return }
         isNew = false
-        client.change(key, createdAt: createRevision, to: nil, lease: 0) { _ in }
+        // A key that stayed would block all others, so it goes even if its user has lost the permission meanwhile.
+        client.acting(as: .server).change(key, createdAt: createRevision, to: nil, lease: 0) { _ in }
     }
 
     private func finish(_ result: Result<ResponseHeader?, RPCStatus>) {
-        stopWatching()
         let last = action
         action = nil
         last?(result)
@@ -102,39 +99,46 @@ final class Contender {
 
     // MARK: Waiting
 
-    /// Looks for the key before this one. A local read suffices, because this member has all older keys.
+    private var place: WaitingLine.Place { WaitingLine.Place(key: key, revision: createRevision) }
+
+    /// Looks whether the key is alone. The read also proves that the user may see the other keys.
     ///
     /// - Parameter atEntry: reads at `entryRevision`, the only revision at which this key is known to exist.
-    private func findOlder(atEntry: Bool = false) {
+    private func countKeys(atEntry: Bool = true) {
         prefix.withBytes { start, end in
             let request = RangeRequestView(
-                key: start, rangeEnd: end, limit: 1, revision: atEntry ? entryRevision : 0, sortOrder: 2, sortTarget: 2,
-                serializable: true, keysOnly: true, maxCreateRevision: createRevision - 1)
-            client.unary(.range, request) { [self] result in
+                key: start, rangeEnd: end, revision: atEntry ? entryRevision : 0, serializable: true, countOnly: true)
+            client.acting(as: contest.user).unary(.range, request) { [self] result in
                 guard action != nil else { return }
                 switch result {
                 // The revision may have been compacted.
-                case .failure where atEntry: findOlder()
+                case .failure where atEntry: countKeys(atEntry: false)
                 case .failure(let status): finish(.failure(status))
-                case .success(let response): response.withUnsafeBytes { wait(forOlderIn: $0, atEntry: atEntry) }
+                case .success(let response):
+                    let count = response.withUnsafeBytes { (try? RangeResponseView(decoding: $0))?.count }
+                    if atEntry, count == 1 { finish(.success(nil)) } else { waitInLine() }
                 }
             }
         }
     }
 
-    private func wait(forOlderIn response: UnsafeRawBufferPointer, atEntry: Bool) {
-        guard let range = try? RangeResponseView(decoding: response) else { invariantFailed("a malformed own answer") }
-        guard let older = range.keyValues.first else {
-            // Any later revision may have deleted this key together with the older ones.
-            return atEntry ? finish(.success(nil)) : confirm()
+    private func waitInLine() {
+        let line = contest.lines.line(for: prefix, client: client)
+        self.line = line
+        line.wait(at: place, as: self) { [self] outcome in
+            self.line = nil
+            switch outcome {
+            case .first: confirm()
+            case .lost: finish(.failure(lost))
+            case .failed(let status): finish(.failure(status))
+            }
         }
-        watch(older.key, from: (atEntry ? entryRevision : range.header.revision) + 1)
     }
 
     /// Asks the cluster whether the key still exists. A key that was deleted and created again has lost its place.
     private func confirm() {
         key.withUnsafeBytes { key in
-            client.unary(.range, RangeRequestView(key: key, keysOnly: true)) { [self] result in
+            client.acting(as: contest.user).unary(.range, RangeRequestView(key: key, keysOnly: true)) { [self] result in
                 finish(
                     result.flatMap { response in
                         response.withUnsafeBytes { bytes in
@@ -147,46 +151,13 @@ final class Contender {
             }
         }
     }
+}
 
-    /// Watches the preceding key and this contender's own key for deletion.
-    private func watch(_ older: UnsafeRawBufferPointer, from revision: Int64) {
-        let requests = key.withUnsafeBytes { own in
-            [(older, Self.olderWatch), (own, Self.ownWatch)].map { key, id in
-                var request = WatchCreateRequestView()
-                request.key = key
-                request.startRevision = revision
-                request.filtersPuts = true
-                request.watchID = id
-                return WatchRequestView.create(request).encoded()
-            }
-        }
-        watch = client.open(.watch, requests) { [self] in readWatch() }
-    }
-
-    private func stopWatching() {
-        watch?.cancel()
-        watch = nil
-    }
-
-    private func readWatch() {
-        while let part = watch?.next() {
-            switch part {
-            case .end(let status): return finish(.failure(RPCStatus(.unknown, status.message)))
-            case .message(let bytes, _):
-                let (isDeleted, isOwn, isCanceled) = bytes.withUnsafeReadableBytes { bytes in
-                    let response = try? WatchResponseView(decoding: bytes)
-                    return (
-                        response?.events.isEmpty == false, response?.watchID == Self.ownWatch,
-                        response?.canceled == true
-                    )
-                }
-                if isDeleted, isOwn { return finish(.failure(lost)) }
-                guard isDeleted || isCanceled else { continue }
-                stopWatching()
-                return findOlder()
-            }
-        }
-    }
+/// What a call needs that waits for a lock or an election.
+struct Contest {
+    let lines: WaitingLines
+    /// The call's user, as it was identified when the call began; nil without one.
+    let user: Principal?
 }
 
 /// The keys of one lock or election: all that begin with its name and a slash.

@@ -11,12 +11,13 @@ struct ElectionService {
 
     let dispatcher: any RPCDispatcher
 
-    func campaign(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
+    func campaign(_ call: RPCCall, _ message: UnsafeRawBufferPointer, in contest: Contest) {
         guard let request = try? CampaignRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
         // A candidate whose lease ends while it waits gets an error. etcd would report it as the leader.
-        let contest = ContestCall(
-            call, name: request.name, value: request.value, lost: Self.notLeader, dispatcher: dispatcher)
-        contest.begin(lease: request.lease) { contender, entry, _ in
+        let attempt = ContestCall(
+            call, name: request.name, value: request.value, lost: Self.notLeader, contest: contest,
+            dispatcher: dispatcher)
+        attempt.begin(lease: request.lease) { contender, entry, _ in
             let leader = LeaderKey(
                 name: request.name, key: contender.key, revision: contender.createRevision, lease: contender.lease)
             return CampaignResponse(header: entry, leader: leader).encoded()
@@ -60,8 +61,8 @@ struct ElectionService {
         }
     }
 
-    func observe(_ call: RPCCall) -> any RPCStreamHandler {
-        ObserveCall(call, client: ServiceClient(for: call, dispatcher: dispatcher))
+    func observe(_ call: RPCCall, as user: Principal?) -> any RPCStreamHandler {
+        ObserveCall(call, client: ServiceClient(for: call, dispatcher: dispatcher), user: user)
     }
 }
 

@@ -9,10 +9,11 @@ struct LockService {
 
     let dispatcher: any RPCDispatcher
 
-    func lock(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
+    func lock(_ call: RPCCall, _ message: UnsafeRawBufferPointer, in contest: Contest) {
         guard let request = try? LockRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
-        let contest = ContestCall(call, name: request.name, value: Bytes(), lost: Self.expired, dispatcher: dispatcher)
-        contest.begin(lease: request.lease) { contender, entry, confirmation in
+        let attempt = ContestCall(
+            call, name: request.name, value: Bytes(), lost: Self.expired, contest: contest, dispatcher: dispatcher)
+        attempt.begin(lease: request.lease) { contender, entry, confirmation in
             LockResponse(header: confirmation ?? entry, key: contender.key).encoded()
         }
     }
@@ -46,16 +47,18 @@ final class ContestCall: RPCStreamHandler {
     private let name: Bytes
     private let value: Bytes
     private let lost: RPCStatus
+    private let contest: Contest
     private var contender: Contender?
 
     /// - Parameters:
     ///   - value: the value of the client's key.
     ///   - lost: the error to report if the key is deleted before it becomes the oldest.
-    init(_ call: RPCCall, name: Bytes, value: Bytes, lost: RPCStatus, dispatcher: any RPCDispatcher) {
+    init(_ call: RPCCall, name: Bytes, value: Bytes, lost: RPCStatus, contest: Contest, dispatcher: any RPCDispatcher) {
         self.call = call
         self.name = name
         self.value = value
         self.lost = lost
+        self.contest = contest
         client = ServiceClient(for: call, dispatcher: dispatcher)
     }
 
@@ -63,7 +66,7 @@ final class ContestCall: RPCStreamHandler {
         call.watchEnd(with: self)
         client.lease(lease) { [self] result in
             guard let lease = succeed(result) else { return }
-            let contender = Contender(name: name, lease: lease, lost: lost, client: client)
+            let contender = Contender(name: name, lease: lease, lost: lost, client: client, contest: contest)
             self.contender = contender
             contender.enter(value: value) { [self] result in
                 guard let entry = succeed(result) else { return }

@@ -10,14 +10,17 @@ import Wire
 /// the deletion, so even a short-lived leader is reported. Owner: the event loop.
 final class ObserveCall: RPCStreamHandler {
     private let call: RPCCall
-    private let client: ServiceClient
+    private var client: ServiceClient
+    /// Replaces the token after the first read, because the stream may last longer.
+    private var user: Principal?
     private var prefix: KeyPrefix?
     private var watch: LocalCall?
     /// The leader's key; nil while the stream waits for the first candidate.
     private var leader: Bytes?
 
-    init(_ call: RPCCall, client: ServiceClient) {
+    init(_ call: RPCCall, client: ServiceClient, user: Principal?) {
         self.call = call
+        self.user = user
         self.client = client
     }
 
@@ -35,6 +38,7 @@ final class ObserveCall: RPCStreamHandler {
             guard call.isLive else { return }
             switch result {
             case .success(let leader):
+                client = client.acting(as: user.take())
                 if let response = leader.response { call.send(response.array) }
                 watch(leader.key, from: (revision > 0 ? revision : leader.revision) + 1)
             // The history of the election has been compacted.

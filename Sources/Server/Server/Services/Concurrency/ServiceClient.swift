@@ -11,13 +11,24 @@ final class ServiceClient {
     private let eventLoop: any EventLoop
     private let metadata: [(name: String, value: String)]
     private let connection: ConnectionInfo?
+    private let principal: Principal?
 
     init(for call: RPCCall, dispatcher: any RPCDispatcher) {
         self.dispatcher = dispatcher
         eventLoop = call.eventLoop
         connection = call.connection
         metadata = ["token", "authorization"].compactMap { name in call.metadata(named: name).map { (name, $0) } }
+        principal = nil
     }
+
+    private init(_ other: ServiceClient, as principal: Principal) {
+        (dispatcher, eventLoop, connection) = (other.dispatcher, other.eventLoop, other.connection)
+        metadata = []
+        self.principal = principal
+    }
+
+    /// A client that calls as `principal`, without a token; this client for nil.
+    func acting(as principal: Principal?) -> ServiceClient { principal.map { ServiceClient(self, as: $0) } ?? self }
 
     /// Makes a unary call.
     ///
@@ -41,6 +52,7 @@ final class ServiceClient {
         let call = LocalCall(
             method, to: dispatcher, eventLoop: eventLoop, metadata: metadata, connection: connection,
             answerReady: answerReady)
+        call.principal = principal
         var rest = messages.makeIterator()
         call.begin { () throws(RPCStatus) -> Bytes? in rest.next() }
         return call

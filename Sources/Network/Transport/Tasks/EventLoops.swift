@@ -1,0 +1,18 @@
+import NIOCore
+
+/// The number of event loops, which must not grow with the largest machines.
+package enum EventLoops {
+    /// Each loop takes three file descriptors of `DescriptorLimit.reserve`, two readers of the store, and one of the 255
+    /// numbers that a request's ID has room for. Sixteen loops bring more work than a member's other threads can do.
+    package static let countMax = 16
+
+    /// One loop for each processor, up to `countMax`.
+    package static var count: Int { min(max(1, System.coreCount), countMax) }
+
+    /// Gives SwiftNIO's shared loops and threads the same bound. Called once, before they are used.
+    static func boundSingletons() {
+        guard System.coreCount > countMax else { return }
+        NIOSingletons.groupLoopCountSuggestion = countMax
+        NIOSingletons.blockingPoolThreadCountSuggestion = countMax
+    }
+}

@@ -1,0 +1,40 @@
+import Foundation
+import Primitives
+import TestSupport
+import Testing
+
+@testable import Console
+@testable import Server
+
+/// Tests limits that show only with many processors, long passwords or many users.
+@Suite struct LargeMachineTests {
+    @Test("a file of the kernel is read to its end")
+    func longFile() throws {
+        let folder = try TemporaryFolder("proc")
+        defer { folder.remove() }
+        let text = String(repeating: "cpu0 1 2 3 4 5 6 7\n", count: 5000) + "btime 1700000000\n"
+        try Data(text.utf8).write(to: URL(filePath: folder.path("stat")))
+        #expect(ProcessNumbers.text(of: folder.path("stat")) == text)
+    }
+
+    @Test("only the first 72 bytes of a password count", arguments: [72, 73, 511, 512, 600, 100_000])
+    func longPassword(_ count: Int) throws {
+        let password = (0..<count).map { UInt8(1 + $0 % 250) }
+        let hash = try #require(PasswordHasher(cost: 4).hash(Bytes(Array(password.prefix(72)))))
+        #expect(PasswordHasher.matches(Bytes(password), hash))
+        #expect(PasswordHasher.matches(Bytes(password + [0]), hash))
+        #expect(!PasswordHasher.matches(Bytes(Array(password.prefix(71))), hash))
+    }
+
+    @Test("users who scan in the console take no place from an administrator")
+    func consoleSlots() {
+        func viewer(_ name: String) -> Viewer {
+            Viewer(name: name, isAdministrator: name == "root", keys: .failure(.denied))
+        }
+        var slots = KeyRequestSlots()
+        func admitted(_ name: String) -> Int { (0..<10).count { _ in slots.take(for: viewer(name)) } }
+        #expect(["a", "b", "c", "d", "e", "root"].map(admitted) == [4, 4, 4, 4, 0, 4])
+        for name in ["a", "root"] { slots.giveBack(for: viewer(name)) }
+        #expect(["b", "e", "a", "root"].map(admitted) == [0, 1, 0, 1])
+    }
+}
