@@ -89,6 +89,32 @@ extension ServerTests {
             #expect(try gap(["ETCD_LISTEN_PEER_URLS": "http://localhost:2"]) == nil)
         }
 
+        @Test("neither a dry run nor a start converts a member whose certificate lacks its stored peer URL")
+        func conversion() async throws {
+            let (client, peer) = (try FreePorts.next(), try FreePorts.next())
+            let own = "https://localhost:\(peer)"
+            let flags = [
+                "--name=a", "--data-dir=\(folder.path("data"))", "--listen-peer-urls=https://127.0.0.1:\(peer)",
+                "--initial-cluster=a=\(own),b=https://127.0.0.1:\(try FreePorts.next())",
+                "--initial-advertise-peer-urls=\(own)", "--listen-client-urls=http://127.0.0.1:\(client)",
+                "--advertise-client-urls=http://127.0.0.1:\(client)", "--peer-trusted-ca-file=\(pki)/ca.crt",
+                "--peer-cert-file=\(pki)/peer.crt", "--peer-key-file=\(pki)/peer.key",
+            ]
+            let etcd = try TestServer(
+                .etcd, folder: TemporaryFolder("etcd"), clientPort: client, peerPort: peer, arguments: flags)
+            try etcd.launch()
+            try await etcd.waitForLog("is starting a new election")
+            await etcd.discard()
+            let martlet = try Binaries.martlet()
+            for more in [["--dry-run"], []] {
+                let result = try await Shell.run([martlet] + flags + more)
+                #expect(result.exitStatus == 1 && result.errors.contains("not for localhost"), "\(result.errors)")
+            }
+            _ = try await Shell.run([Self.root + "/scripts/certificates", pki, "localhost"])
+            let result = try await Shell.run([martlet, "--dry-run"] + flags)
+            #expect(result.output.hasPrefix("A start would convert"), "\(result.errors)")
+        }
+
         @Test("a member's certificates are tried against its stored peer URL")
         func ownCertificates() async throws {
             let other = try await Certificates()

@@ -53,6 +53,7 @@ enum EtcdTakeover {
             disk:    \(bytes / 1_000_000) MB of records to copy, \
             \(try SystemFileSystem().freeBytes(configuration.layout.snap) / 1_000_000) MB free
             """
+        for fault in try OwnCertificates.check(configuration, source) { text += "\nwarning: " + fault }
         if source.hasV2Keys { text += "\nwarning: " + v2Note }
         if store.members.members.count > 1 { text += "\nwarning: " + clusterNote }
         return text
@@ -63,6 +64,7 @@ enum EtcdTakeover {
         let clock = SystemClock()
         let start = clock.now()
         guard let opened = try open(configuration) else { return false }
+        for fault in try OwnCertificates.check(configuration, opened.source) { logger.warning("\(fault)") }
         let (copyStart, sizeBytes) = (clock.now(), opened.source.store.sizeBytes)
         func report(copiedBytes: Int) {
             var metadata: Logger.Metadata = ["copied-bytes": "\(copiedBytes)", "db-size-bytes": "\(sizeBytes)"]

@@ -1,6 +1,9 @@
+import EtcdFormats
 import Logging
 import MemberCore
 import Peers
+import Primitives
+import StateMachine
 import Transport
 import TransportSecurity
 
@@ -8,7 +11,12 @@ import TransportSecurity
 /// would have no quorum.
 enum OwnCertificates {
     /// Returns warnings. Throws `StartError` if the other members would refuse this one.
-    ///
+    static func check(_ configuration: ServerConfiguration, _ source: EtcdDirectory) throws -> [String] {
+        let members = source.store.members.members
+        let own = members.first { $0.id == source.identity.memberID }
+        return try check(configuration, peerURLs: own?.peerURLs ?? [], memberCount: members.count)
+    }
+
     /// - Parameter peerURLs: the member's URLs in the stored cluster, by which the others dial it.
     static func check(_ configuration: ServerConfiguration, peerURLs: [String], memberCount: Int) throws -> [String] {
         // No member verifies a self-made certificate, and loading the settings would write one.
