@@ -129,7 +129,7 @@ let package = Package(
         executable("martlet-simulate", ["Simulator", "IOInterfaces", "Primitives", arguments]),
 
         // The shell: sockets, threads, configuration.
-        library("YAML", ["CLibYAML"], in: "Sources/System"),
+        library("YAML", ["CLibYAML", "Primitives"], in: "Sources/System"),
         library(
             "TransportSecurity", ["Primitives", "COpenSSL", "CPlatform", nio, posix, concurrencyHelpers],
             in: "Sources/Network"),

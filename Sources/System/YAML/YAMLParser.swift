@@ -1,4 +1,5 @@
 import CLibYAML
+import Primitives
 
 /// Builds nodes from libyaml's events. libyaml's own documents cannot tell `!!str 5` from `5`, and allow cycles.
 final class YAMLParser {
@@ -132,30 +133,13 @@ final class YAMLParser {
             return .plain(text)
         case ("binary", _):
             let digits = text.utf8.filter { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
-            guard let bytes = decodeBase64(digits) else {
+            guard let bytes = Base64.standard.decode(digits) else {
                 throw .init(position: position, message: "the value of !!binary is not Base64")
             }
             return .string(String(decoding: bytes, as: UTF8.self))
         default:
             return .string(text)
         }
-    }
-
-    private static func decodeBase64(_ text: [UInt8]) -> [UInt8]? {
-        let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-        guard text.count % 4 == 0 else { return nil }
-        var digits = text
-        for _ in 0..<2 where digits.last == UInt8(ascii: "=") { digits.removeLast() }
-        var bytes: [UInt8] = []
-        var (group, bits) = (0, 0)
-        for digit in digits {
-            guard let value = alphabet.firstIndex(of: digit) else { return nil }
-            (group, bits) = (group << 6 | value, bits + 6)
-            guard bits >= 8 else { continue }
-            bits -= 8
-            bytes.append(UInt8(truncatingIfNeeded: group >> bits))
-        }
-        return bytes
     }
 
     /// The place of libyaml's error. For a character that YAML forbids, libyaml has only an offset.
