@@ -35,7 +35,7 @@ extension ClusterTests {
                 let status = try await last.client.status()
                 #expect(status.errors == ["etcdserver: no leader"] && status.leader == 0 && !status.isLearner)
                 #expect(status.raftIndex >= status.raftAppliedIndex && status.raftAppliedIndex > 0)
-                // These calls fail at once. Calls that already wait get other errors.
+                // These calls fail within an election timeout. Calls that already wait get other errors.
                 #expect(await channel.range("k", requiringLeader: true) == .failure(Self.noLeader))
                 #expect(await channel.watch(requiringLeader: true).end == Self.noLeader)
                 #expect(try await last.localValue("k") == "v")
@@ -72,6 +72,28 @@ extension ClusterTests {
                     seen = max(seen, response.events.map(\.kv.modRevision).max() ?? 0)
                 }
                 #expect(seen == revision)
+                await channel.close()
+            }
+        }
+
+        @Test("calls that require a leader wait for the election after kill -9 of the leader")
+        func heldDuringAnElection() async throws {
+            try await withCluster(3, TestCluster.rareElections) { cluster in
+                let (leader, followers) = try await cluster.roles()
+                try await cluster.waitUntilEqual()
+                let channel = try await RawChannel(followers[0])
+                // The election cannot end while the third member is suspended.
+                followers[1].server.signal(SIGSTOP)
+                await leader.server.killHard()
+                try await eventually("the member knows of no leader") { (await followers[0].status())?.leader == 0 }
+                let watch = channel.watch(requiringLeader: true)
+                async let range = channel.range("k", requiringLeader: true)
+                // Calls of one connection arrive in order, so the member has the watch after this answer.
+                _ = try await channel.range("k", requiringLeader: false).get()
+                followers[1].server.signal(SIGCONT)
+                let first = try #require(try await watch.next())
+                #expect(try Etcdserverpb_WatchResponse(serializedBytes: first).created)
+                _ = try await range.get()
                 await channel.close()
             }
         }

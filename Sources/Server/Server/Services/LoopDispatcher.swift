@@ -54,6 +54,10 @@ package final class LoopDispatcher: RPCDispatcher {
         let refusal = condition.refusal(
             of: method, isSerializable: { (try? RangeRequestView(decoding: message))?.serializable == true },
             requiresLeader: { call.requiresLeader })
+        if refusal == .noLeader {
+            let copy = Bytes(copying: message)
+            return leaderBound.hold(call) { [self] in copy.withUnsafeBytes { unary(call, message: $0) } }
+        }
         if let refusal { return call.fail(RPCStatus(refusal)) }
         guard authorization.isEnabled else { return serve(call, method, message) }
         guard authorization.mustWait(call) else { return serveIfAdmitted(call, method, message) }
@@ -132,8 +136,13 @@ package final class LoopDispatcher: RPCDispatcher {
         let method = Wire.RPCMethod(rawValue: call.method.index)
         let requiresLeader = call.requiresLeader
         if let refusal = condition.refusal(ofStream: method, requiresLeader: requiresLeader) {
-            call.fail(RPCStatus(refusal))
-            return nil
+            guard refusal == .noLeader else {
+                call.fail(RPCStatus(refusal))
+                return nil
+            }
+            let stream = DeferredStream(call) { [self] in callStarted(call) }
+            leaderBound.hold(call) { stream.begin() }
+            return call.isLive ? stream : nil
         }
         if requiresLeader { leaderBound.add(call) }
         guard authorization.isEnabled else { return open(call, method) }

@@ -84,7 +84,7 @@ final class ClientLoop {
             pinned: pinned, work: work, ticker: ticker, activity: activity)
         watches = try Self.makeWatches(inbox, work, ticker, configuration, stateMachine, status, failStop, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
-        leaderBound = LeaderBoundStreams(raft: raft, inboxes: inboxes, electionNanoseconds: electionNanoseconds)
+        leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
         sweeps = SweepWaiters(store: store, inboxes: inboxes)
         let membership = MembershipChanges(
             requests: requests, settings: MembershipChanges.Settings(configuration), stateMachine: stateMachine,
@@ -161,7 +161,10 @@ final class ClientLoop {
         let content = inbox.take()
         ticker.noteWork()
         requests.receive(content)
-        if content.hasMemberNews { leaderWaiters.release() }
+        if content.hasMemberNews {
+            leaderWaiters.release()
+            leaderBound.release()
+        }
         if content.sweptRevision > 0 { sweeps.release(through: content.sweptRevision) }
         for job in content.jobs { job() }
         if content.revision > 0 { watches.receive(revision: content.revision) }

@@ -2,16 +2,18 @@ import Primitives
 import StateMachine
 import Transport
 
-/// Holds a stream's messages until this member has applied the entry that created the stream's token. Owner:
-/// the event loop.
+/// Holds a stream's messages until this member has a leader, or has applied the entry that created the stream's token.
+/// Owner: the event loop.
 final class DeferredStream: RPCStreamHandler {
-    /// A client that sends more messages during the wait is refused. The wait usually takes milliseconds.
-    private static let messagesMax = 16
+    /// A client that sends more during the wait is refused. A new stream of keep-alives has a message for each lease.
+    private static let bytesMax = 4 << 20
+    private static let messageOverheadBytes = 64
 
     private let call: RPCCall
     private let open: () -> (any RPCStreamHandler)?
     private var handler: (any RPCStreamHandler)?
     private var messages: [Bytes] = []
+    private var bytes = 0
     private var isHalfClosed = false
 
     /// - Parameter open: starts the stream's handler, or refuses the call and returns nil.
@@ -30,7 +32,8 @@ final class DeferredStream: RPCStreamHandler {
 
     func received(message: UnsafeRawBufferPointer) {
         if let handler { return handler.received(message: message) }
-        guard messages.count < Self.messagesMax else { return call.fail(RPCStatus(.tooManyRequests)) }
+        guard bytes < Self.bytesMax else { return call.fail(RPCStatus(.tooManyRequests)) }
+        bytes += message.count + Self.messageOverheadBytes
         messages.append(Bytes(copying: message))
     }
 

@@ -1,40 +1,72 @@
 import IOInterfaces
+import NIOCore
 import StateMachine
 import Synchronization
 import Transport
 
-/// Streams of clients that ask for an error when the leader is lost. Source: docs/etcd-behaviour.md, section 1.
+/// Calls of clients that ask for an error when the leader is lost. Source: docs/etcd-behaviour.md, section 1.
+///
+/// A follower of etcd believes in a dead leader for an election timeout, so its clients hardly ever see the election.
+/// This member learns of the death at once, and holds new calls for that long instead.
 ///
 /// Owner: the event loop.
 final class LeaderBoundStreams {
+    private struct Held {
+        let call: RPCCall
+        let timer: Scheduled<Void>
+        let resume: () -> Void
+    }
+
     private let raft: RaftStatus
-    private let inboxes: Inboxes
     private let clock = SystemClock()
-    /// The time without a leader after which the streams end.
-    private let patienceNanoseconds: UInt64
+    private let electionNanoseconds: UInt64
     private var calls: [RPCCall] = []
+    /// The calls that wait for the end of an election, in the order of their arrival.
+    private var held: [Held] = []
 
-    init(raft: RaftStatus, inboxes: Inboxes, electionNanoseconds: UInt64) {
+    init(raft: RaftStatus, electionNanoseconds: UInt64) {
         self.raft = raft
-        self.inboxes = inboxes
-        patienceNanoseconds = 3 * electionNanoseconds
+        self.electionNanoseconds = electionNanoseconds
     }
 
-    func add(_ call: RPCCall) {
-        calls.append(call)
-        // Wakes the replica, which may be about to pause the timers that detect a lost leader.
-        if inboxes.leaderBoundStreams.add(1, ordering: .relaxed).oldValue == 0 { inboxes.replica.wake() }
+    // MARK: New calls
+
+    /// Holds a call that has found no leader, and runs `resume` when there is one. Fails the call when the leader has
+    /// been lost for an election timeout.
+    func hold(_ call: RPCCall, then resume: @escaping () -> Void) {
+        // The time is 0 if a leader has come since the caller looked. `release` then follows.
+        let (since, now) = (raft.leaderlessSince.load(ordering: .relaxed), clock.now())
+        let end = (since == 0 ? now : since) + electionNanoseconds
+        guard now < end else { return call.fail(RPCStatus(.noLeader)) }
+        let timer = call.eventLoop.scheduleTask(in: .nanoseconds(Int64(end - now))) {
+            if call.isLive { call.fail(RPCStatus(.noLeader)) }
+        }
+        held.append(Held(call: call, timer: timer, resume: resume))
     }
 
-    var needsTicks: Bool { !calls.isEmpty && raft.leaderlessSince.load(ordering: .relaxed) != 0 }
+    /// Resumes the held calls if a leader is known. Called when the leader changes.
+    func release() {
+        guard !held.isEmpty, raft.leader.load(ordering: .relaxed) != 0 else { return }
+        let released = held
+        held = []
+        for waiter in released {
+            waiter.timer.cancel()
+            if waiter.call.isLive { waiter.resume() }
+        }
+    }
+
+    // MARK: Open streams
+
+    func add(_ call: RPCCall) { calls.append(call) }
+
+    var needsTicks: Bool { !held.isEmpty || !calls.isEmpty && raft.leaderlessSince.load(ordering: .relaxed) != 0 }
 
     /// Ends the streams when there has been no leader for three election timeouts. Called several times a second.
     func tick() {
-        let count = calls.count
-        defer { inboxes.leaderBoundStreams.subtract(count - calls.count, ordering: .relaxed) }
+        held.removeAll { !$0.call.isLive }
         calls.removeAll { !$0.isLive }
         let since = raft.leaderlessSince.load(ordering: .relaxed)
-        guard !calls.isEmpty, since != 0, clock.now() > since + patienceNanoseconds else { return }
+        guard !calls.isEmpty, since != 0, clock.now() > since + 3 * electionNanoseconds else { return }
         let ended = calls
         calls = []
         for call in ended { call.fail(RPCStatus(.noLeader)) }
