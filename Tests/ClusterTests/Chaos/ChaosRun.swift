@@ -54,7 +54,7 @@ struct ChaosRun {
         }
         // Gets the final revision with a read. A write would add a revision that the watchers never see, because they
         // do not watch this key.
-        let last = try await surely { try await client.get("after the storm").header.revision }
+        let last = try await client.get("after the storm").header.revision
         await client.close()
         clients.goal.withLockedValue { $0 = last }
         try await eventually("the watchers see everything") {

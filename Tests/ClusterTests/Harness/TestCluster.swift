@@ -238,7 +238,7 @@ func withCluster<T: Sendable>(
     let cluster = try await TestCluster.started(
         size, extra, peerScheme: peerScheme, hasLinks: hasLinks, hasDisks: hasDisks, hasSlowDisks: hasSlowDisks)
     do {
-        let result = try await body(cluster)
+        let result = try await TestCluster.current.withValue(cluster) { try await body(cluster) }
         await cluster.discard()
         return result
     } catch {

@@ -16,11 +16,13 @@ extension ClusterTests {
                     (revision, attempts) = try await counted {
                         try await member.client.put("k\(number)", "v\(number)")
                     }
-                    #expect(revision == before + 1 || attempts > 1 && revision > before)
+                    #expect((1...attempts).contains(Int(revision - before)))
                     for other in cluster.members {
                         let found = try await other.client.get("k\(number)")
                         #expect(found.kvs.first?.value == Data("v\(number)".utf8), "\(other.name) after \(member.name)")
-                        #expect(found.header.revision == revision || attempts > 1)
+                        // An attempt that an election interrupted may be committed late.
+                        #expect((1...attempts).contains(Int(found.header.revision - before)))
+                        #expect(found.header.revision >= revision)
                     }
                 }
                 let lists = try await cluster.members.asyncMap { try await $0.client.memberList().members }

@@ -40,7 +40,7 @@ extension ClusterTests {
                 #expect(lived < .seconds(60), "a lease of 4 seconds lived for \(lived)")
                 #expect(deletions.count == 1)
                 let (marker, attempts) = try await counted { try await client.put("marker", "1") }
-                #expect(marker == deletions[0] + 1 || attempts > 1, "something else was written when the lease expired")
+                #expect((1...attempts).contains(Int(marker - deletions[0])), "something else was written at the expiry")
                 try await eventually("no lease is left") { try await client.leaseLeases().leases.isEmpty }
                 watch.cancel()
                 await client.close()

@@ -80,7 +80,7 @@ extension ClusterTests {
                 try await away.server.waitUntilServing()
                 #expect(away.server.logText.contains("applying snapshot"), "the log was not cut")
                 let (next, attempts) = try await counted { try await away.client.put("from it", "1") }
-                #expect(next == first + 1 || attempts > 1)
+                #expect((1...attempts).contains(Int(next - first)))
                 #expect(try await away.client.list("big/", countOnly: true).count == 16)
                 try await cluster.waitUntilEqual()
                 // The leader now knows the member's position, so it sends further entries from its log.
