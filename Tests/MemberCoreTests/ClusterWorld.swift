@@ -28,8 +28,6 @@ final class ClusterWorld {
         var incoming: MemoryBackend?
         var driver: MemberDriver?
         var installs = 0
-        /// False to imitate an older Martlet version, which has no nonce.
-        var hasNonce = true
         var applied: [MemberDriver.AppliedEntry] = []
         var readable: [UInt64] = []
         var refused: [UInt64] = []
@@ -68,15 +66,11 @@ final class ClusterWorld {
     /// True if members may have different states.
     private var isDivided = false
     private var nextID: UInt64 = 0
-    private var driverOptions = MemberDriver.Options()
     private let configure: (inout MemberOptions) -> Void
 
     /// Creates a new cluster of the members 1 to `count`, and opens them.
-    init(
-        seed: UInt64, count: Int, quiesces: Bool = false, configure: @escaping (inout MemberOptions) -> Void = { _ in }
-    ) throws {
+    init(seed: UInt64, count: Int, configure: @escaping (inout MemberOptions) -> Void = { _ in }) throws {
         random = PRNG(seed: seed)
-        if quiesces { (driverOptions.rests, driverOptions.quiescenceTicks) = (true, 5) }
         self.configure = configure
         let members = (1...count).map { Self.member(UInt64($0)) }
         for member in members { try add(member.id, .new(clusterID: Self.clusterID, members: members)) }
@@ -123,10 +117,10 @@ final class ClusterWorld {
         try node.fileSystem.createDirectory("data")
         node.incoming = nil
         node.options.replica.firstContext = random.next() >> 1
-        node.options.replica.nonce = node.hasNonce ? random.next() | 1 : 0
+        node.options.replica.nonce = random.next() | 1
         let core = try MemberParts.open(
             node.options, fileSystem: node.fileSystem, backend: node.backend, random: &random)
-        let driver = MemberDriver(core: core, now: now, begins: true, options: driverOptions)
+        let driver = MemberDriver(core: core, now: now, begins: true)
         try driver.take(.replica, itemsMax: 0)
         node.driver = driver
     }

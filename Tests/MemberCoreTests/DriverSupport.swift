@@ -7,10 +7,9 @@ import StateMachine
 
 /// Methods for tests that run all turns of a member until no work is left.
 extension MemberDriver {
-    convenience init(core: MemberParts, now: UInt64, begins: Bool = false, options: Options = Options()) {
+    convenience init(core: MemberParts, now: UInt64, begins: Bool = false) {
         // The member's internal request IDs start high, so that they cannot collide with the tests' IDs.
-        self.init(
-            core: core, now: now, firstInternalID: 1 << 62, options: options, random: PRNG(seed: 1), begins: begins)
+        self.init(core: core, now: now, firstInternalID: 1 << 62, random: PRNG(seed: 1), begins: begins)
     }
 
     func campaign() throws(MemberStop) {

@@ -82,26 +82,4 @@ import Testing
         try world.settle()
         #expect(node.store?.appliedIndex == leader.store?.appliedIndex)
     }
-
-    @Test("Members of an earlier version, which have no nonces, take part", arguments: 1...3 as ClosedRange<UInt64>)
-    func earlierVersion(newest: UInt64) throws {
-        let world = try ClusterWorld(seed: newest, count: 3)
-        // Upgrades the members to the newer version one at a time.
-        for node in world.nodes {
-            node.hasNonce = node.id.rawValue <= newest
-            try world.restart(node)
-        }
-        for round in 0..<6 {
-            let leader = try world.elect()
-            for node in world.nodes { world.put(node) }
-            try world.settle()
-            if round % 2 == 0 {
-                try world.restart(leader)
-            } else {
-                leader.driver?.deliver(.transferLeadership(to: world.nodes[round % 3].id))
-                try world.tick(3)
-            }
-        }
-        try world.settle()
-    }
 }

@@ -1,6 +1,8 @@
 import MemberCore
 import Primitives
+import RaftCore
 import Simulator
+import StateMachine
 import Testing
 
 /// Tests the replica owner's decisions, in a cluster without threads.
@@ -28,6 +30,35 @@ import Testing
         leader.driver?.deliver(.disconnected(id))
         leader.driver?.isStopping = true
         try world.wait(ticksMax: 5, "another member leads") { world.leader.map { $0 !== leader } ?? false }
+    }
+
+    /// Release 0.2.0 offers a pause with its last index in a heartbeat, and pauses if all answers have that index.
+    @Test("An idle member declines an older leader's offer to pause, and offers none")
+    func neverPauses() throws {
+        let world = try ClusterWorld(seed: 1, count: 3)
+        let leader = try world.elect()
+        try world.settle()
+        let last = try #require(leader.core?.replica.lastIndex)
+        var sent: [Message] = []
+        world.tamper = { message, _ in
+            sent.append(message)
+            if message.type == .heartbeat { message.index = last }
+        }
+        try world.tick(200)
+        #expect(sent.count { $0.type == .heartbeat && $0.index == .zero } == 400)
+        #expect(sent.count { $0.type == .heartbeatResponse && $0.index == .zero && !$0.reject } == 400)
+    }
+
+    /// The learner may apply and serve an entry before its leader does.
+    @Test("The only voter needs a read index while it has a learner")
+    func readsBesideALearner() throws {
+        let world = try ClusterWorld(seed: 1, count: 1)
+        let leader = try world.elect()
+        #expect(leader.driver?.raft.servesReadsLocally == true)
+        _ = world.change(leader, .add(ClusterWorld.member(2, isLearner: true), learnersMax: 0))
+        try world.settle()
+        #expect(leader.core?.replica.isSoleVoterLeader == true)
+        #expect(leader.driver?.raft.servesReadsLocally == false)
     }
 
     @Test("Elections without a result do not restart the time without a leader", arguments: 0..<5 as Range<UInt64>)

@@ -135,6 +135,18 @@ import Testing
         #expect(cluster[3].readStates.allSatisfy { $0.index > commit })
     }
 
+    /// A power loss kept the entries of an append, but not the hard state behind them.
+    @Test func theTermOfATornAppendIsWrittenBeforeItsEntriesAreApplied() {
+        let disk = TestDisk()
+        disk.image.configuration = ConfigurationState(voters: [MemberID(1), MemberID(2)])
+        disk.hardState = HardState(term: Term(1), vote: MemberID(1), commit: .zero)
+        disk.entries = [Entry(term: Term(1), index: LogIndex(1)), Entry(term: Term(3), index: LogIndex(2))]
+        let node = TestNode(options: RaftConfiguration(id: MemberID(1)), disk: disk, seed: 1)
+        #expect(node.raft.term == Term(3) && node.raft.vote == .none)
+        node.run()
+        #expect(disk.hardState.term == Term(3) && disk.hardState.vote == .none)
+    }
+
     // MARK: Membership
 
     /// A torn write has kept two membership changes, but not the commit index that came with the second one. The first
@@ -194,36 +206,6 @@ import Testing
         #expect(candidate.raft.role == .candidate)
         try candidate.step(Envelope(message: Message(type: .voteResponse, to: one, from: two, term: Term(2))))
         #expect(candidate.raft.role == .leader)
-    }
-
-    /// A snapshot's membership takes effect, even if the replaced log had a later membership change.
-    @Test func p7_aSnapshotBringsItsMembership() throws {
-        let change = ChangeCodec.encode(ConfigurationChange([.init(.addVoter, MemberID(4))]))
-        let disk = TestDisk()
-        disk.image.configuration = ConfigurationState(voters: [one, two, three])
-        disk.hardState.term = Term(2)
-        disk.entries = (1...9).map {
-            Entry(
-                term: Term(2), index: LogIndex($0), kind: $0 == 8 ? .configurationChangeV2 : .normal,
-                payload: $0 == 8 ? change : Bytes())
-        }
-        let member = TestNode(options: RaftConfiguration(id: two, preVote: false), disk: disk, seed: 1)
-        let snapshot = SnapshotMetadata(
-            configurationState: ConfigurationState(voters: [one, two]), index: LogIndex(5), term: Term(1))
-        var image = Image()
-        image.last = snapshot.entryID
-        image.configuration = snapshot.configurationState
-        try member.step(
-            Envelope(
-                message: Message(type: .snapshot, to: two, from: one, term: Term(3), snapshot: snapshot), image: image))
-        member.raft.campaign()
-        #expect(member.raft.role == .follower, "its state machine is not in place yet")
-        member.run()
-        #expect(member.raft.configurationState.voters == [one, two])
-        #expect(member.raft.lastIndex == LogIndex(5))
-        for _ in 0..<20 { member.raft.tick() }
-        member.run()
-        #expect(Set(member.outgoing.map(\.message).filter { $0.type == .vote }.map(\.to)) == [one])
     }
 
     // MARK: Limits

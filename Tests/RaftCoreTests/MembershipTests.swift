@@ -40,12 +40,6 @@ import Testing
         #expect(throws: ProposalError.configurationChangePending) {
             try cluster[1].raft.proposeConfigurationChange(change, kind: .configurationChangeV2, payload: payload)
         }
-        let forwarded = Message(
-            type: .propose, to: one, from: two,
-            entries: [Entry(term: .zero, index: .zero, kind: .configurationChangeV2, payload: payload)])
-        #expect(throws: RaftError.proposalDropped(.configurationChangePending)) {
-            try cluster[1].step(Envelope(message: forwarded))
-        }
         cluster.heal()
         cluster.tick([1], times: 3)
         try cluster.change(1, [.init(.removeMember, four)])
@@ -178,17 +172,16 @@ import Testing
         #expect(throws: ProposalError.configurationChangeInvalid(.notJoint)) { try cluster.change(1, []) }
     }
 
-    @Test func invalidChangeInTheLogHasNoEffectAnywhere() throws {
+    @Test func invalidChangeInTheLogHasNoEffectAnywhere() {
         let cluster = TestCluster(voters: 3)
-        cluster.elect(1)
-        // Followers do not check a change, and in this test the leader does not either.
+        // Followers do not check a change, and this one is in the log before its member leads.
         let payload = ChangeCodec.encode(
             ConfigurationChange([one, two, three].map { .init(.removeMember, $0) }, transition: .jointExplicit))
-        _ = try cluster[2].step(
-            Envelope(message: Message(type: .heartbeat, to: two, from: one, term: Term(1))))
-        let entry = Entry(term: .zero, index: .zero, kind: .configurationChangeV2, payload: payload)
-        try cluster[1].step(Envelope(message: Message(type: .propose, to: one, from: two, entries: [entry])))
-        cluster.settle()
+        cluster[1].disk.entries = [
+            Entry(term: Term(1), index: LogIndex(1), kind: .configurationChangeV2, payload: payload)
+        ]
+        cluster[1].restart(keepAll: true, seed: 1)
+        cluster.elect(1)
         #expect(cluster.nodes.allSatisfy { $0.raft.configurationState.voters == [one, two, three] })
         #expect(cluster.nodes.allSatisfy { $0.raft.applied == LogIndex(2) })
     }

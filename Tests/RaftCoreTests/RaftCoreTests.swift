@@ -35,7 +35,7 @@ import Testing
         let first = raft.ready()
         #expect(first.readStates.isEmpty)
         #expect(first.committed.isEmpty)
-        #expect(try raft.propose(["a", "b"]) == .appended(first: LogIndex(2), term: Term(1)))
+        #expect(try raft.propose(["a", "b"]) == EntryID(term: Term(1), index: LogIndex(2)))
         let second = raft.ready()
         #expect(second.appends.map(\.index) == [LogIndex(2), LogIndex(3)])
         raft.appendDurable(through: first.number)

@@ -111,7 +111,7 @@ import Testing
                 index: LogIndex(8), entries: [entry]),
             .malformed(.append))
         refuses(
-            Message(type: .propose, to: MemberID(2), from: MemberID(1), entries: [entry]), .proposalDropped(.noLeader))
+            Message(type: .propose, to: MemberID(2), from: MemberID(1), entries: [entry]), .malformed(.propose))
         #expect(node.raft.lastIndex == LogIndex(3))
     }
 

@@ -197,13 +197,11 @@ import Testing
         try cluster[1].raft.propose(["x"])
     }
 
-    @Test func followerForwardsProposals() throws {
+    @Test func followerRefusesProposals() {
         let cluster = TestCluster(voters: 3)
         #expect(throws: ProposalError.noLeader) { try cluster[2].raft.propose(["x"]) }
         cluster.elect(1)
-        #expect(try cluster[2].raft.propose(["x"]) == .forwarded(to: MemberID(1)))
-        cluster.settle()
-        #expect(cluster[3].image.payloads == ["x"])
+        #expect(throws: ProposalError.notLeader) { try cluster[2].raft.propose(["x"]) }
     }
 
     @Test func unreachableFollowerIsProbed() throws {

@@ -198,12 +198,7 @@ struct Script {
         return true
     }
 
-    private static func describe(_ outcome: ProposalOutcome) -> String {
-        switch outcome {
-        case .appended(let first, let term): "appended \(Describe.entry(EntryID(term: term, index: first)))"
-        case .forwarded(let leader): "forwarded to \(leader.rawValue)"
-        }
-    }
+    private static func describe(_ first: EntryID) -> String { "appended \(Describe.entry(first))" }
 
     private static func makeChange(_ arguments: ArraySlice<(name: String, value: String)>) throws -> ConfigurationChange
     {

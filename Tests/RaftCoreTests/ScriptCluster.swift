@@ -110,13 +110,10 @@ final class ScriptCluster {
 
     /// Reports the oldest `count` writes as durable, all at once.
     func finishWrites(_ node: TestNode, _ count: Int) {
-        let images = node.writing.prefix(count).compactMap(\.snapshot)
-        let before = node.raft.durableIndex
         node.finishWrites(count)
-        if slowDisks.contains(node.id.rawValue), node.raft.durableIndex != before || images.isEmpty {
+        if slowDisks.contains(node.id.rawValue) {
             tell(node, "durable through \(node.raft.durableIndex.rawValue)")
         }
-        for image in images { tell(node, "installs the snapshot \(Describe.entry(image.entryID))") }
         check(node)
     }
 
@@ -267,10 +264,15 @@ final class ScriptCluster {
         guard let receiver, !cuts.contains(where: { $0(message) }) else { return lose(envelope) }
         if showsMessages { trace += Describe.message(message) + "\n" }
         reportSnapshot(envelope, succeeded: true)
+        let installs = receiver.disk.installs
         do throws(RaftError) {
             try receiver.step(envelope)
         } catch {
             tell(receiver, "drops it: \(Describe.error(error))")
+        }
+        note(receiver)
+        if receiver.disk.installs > installs {
+            tell(receiver, "installs the snapshot \(Describe.entry(receiver.image.last))")
         }
         work(receiver)
     }

@@ -58,7 +58,6 @@ enum Describe {
             let vote = state.vote == .none ? "" : " vote \(state.vote.rawValue)"
             parts.append("term \(state.term.rawValue)\(vote) commit \(state.commit.rawValue)")
         }
-        if let snapshot = ready.snapshot { parts.append("snapshot \(entry(snapshot.entryID))") }
         parts += ready.appends.map { entry($0) }
         return parts.joined(separator: ", ")
     }
@@ -66,7 +65,6 @@ enum Describe {
     static func error(_ error: RaftError) -> String {
         switch error {
         case .unknownSender(let member): "\(member.rawValue) is no member"
-        case .proposalDropped(let why): "\(refusal(why))"
         default: "\(error)"
         }
     }

@@ -312,7 +312,7 @@ final class Simulation {
             try node.step(envelope)
         } catch {
             switch error {
-            case .proposalDropped, .unknownSender: break
+            case .unknownSender: break
             case .misaddressed, .malformed, .contradictsCommitted, .lostDurableEntries, .otherFounding, .implausible:
                 invariantFailed("\(error) from \(envelope.message): \(label)")
             }

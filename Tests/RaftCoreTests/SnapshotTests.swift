@@ -72,76 +72,17 @@ import Testing
         #expect(cluster[1].raft.progress[2].progress.match == LogIndex(7))
     }
 
-    @Test func nothingIsAppliedWhileASnapshotIsInstalled() throws {
-        let cluster = lagging(5)
-        compact(cluster[1], LogIndex(6))
-        let node = cluster[3]
-        let metadata = try cluster[1].disk.snapshot()
-        let message = Message(
-            type: .snapshot, to: MemberID(3), from: MemberID(1), term: Term(1), snapshot: metadata)
-        try node.step(Envelope(message: message, image: cluster[1].disk.image))
-        let entry = Entry(term: Term(1), index: LogIndex(7), payload: "x")
-        try node.step(
-            Envelope(
-                message: Message(
-                    type: .append, to: MemberID(3), from: MemberID(1), term: Term(1), logTerm: Term(1),
-                    index: LogIndex(6), commit: LogIndex(7), entries: [entry])))
-        node.takeReady()
-        #expect(node.writing[0].snapshot == metadata)
-        #expect(node.writing[0].appends == [entry])
-        #expect(node.applying.isEmpty)
-        #expect(node.outgoing.isEmpty)
-        #expect(node.raft.applied == .zero)
-        // The member cannot campaign during this time.
-        node.raft.campaign()
-        #expect(node.raft.role == .follower)
-        node.finishWrites(1)
-        #expect(node.raft.applied == LogIndex(6))
-        #expect(node.outgoing.map(\.message.index.rawValue) == [6, 7])
+    /// The image is installed by a restart, also if the log has its last entry.
+    @Test(arguments: [2, 9] as [UInt64]) func theOfferOfASnapshotOnlyShowsTheLeader(_ index: UInt64) throws {
+        let node = TestCluster(voters: 3, logs: [[], [1, 1, 1]])[2]
+        let state = ConfigurationState(voters: [MemberID(1), MemberID(2)])
+        let metadata = SnapshotMetadata(configurationState: state, index: LogIndex(index), term: Term(1))
+        try node.raft.step(
+            Message(type: .snapshot, to: MemberID(2), from: MemberID(1), term: Term(2), snapshot: metadata))
         node.run()
-        #expect(node.image.payloads.last == "x")
-    }
-
-    @Test func snapshotOfWhatTheLogHoldsOnlyMovesCommit() throws {
-        let cluster = TestCluster(voters: 3, logs: [[], [1, 1, 1]])
-        let state = ConfigurationState(voters: (1...3).map { MemberID($0) })
-        let metadata = SnapshotMetadata(configurationState: state, index: LogIndex(2), term: Term(1))
-        try cluster[2].step(
-            Envelope(
-                message: Message(
-                    type: .snapshot, to: MemberID(2), from: MemberID(1), term: Term(2), snapshot: metadata)))
-        #expect(cluster[2].raft.commit == LogIndex(2))
-        #expect(cluster[2].raft.lastIndex == LogIndex(3))
-        #expect(cluster[2].raft.ready().snapshot == nil)
-    }
-
-    /// The snapshot ends after or before the entries that are being appended. These entries are no longer part of the
-    /// log.
-    @Test(arguments: [3, 20] as [UInt64]) func snapshotUnderAppendsInFlight(_ count: UInt64) throws {
-        let node = TestCluster(voters: 3)[2]
-        let entries = (1...count).map { Entry(term: Term(1), index: LogIndex($0)) }
-        try node.step(
-            Envelope(
-                message: Message(
-                    type: .append, to: MemberID(2), from: MemberID(1), term: Term(1), entries: entries)))
-        node.takeReady()
-        let state = ConfigurationState(voters: (1...3).map { MemberID($0) })
-        let metadata = SnapshotMetadata(configurationState: state, index: LogIndex(9), term: Term(2))
-        var image = Image()
-        image.last = metadata.entryID
-        image.configuration = state
-        try node.step(
-            Envelope(
-                message: Message(
-                    type: .snapshot, to: MemberID(2), from: MemberID(3), term: Term(2), snapshot: metadata),
-                image: image))
-        node.finishWrites(1)
-        #expect(node.raft.applied == .zero)
-        node.takeReady()
-        node.finishWrites(1)
-        #expect(node.raft.applied == LogIndex(9))
-        #expect(node.raft.lastIndex == LogIndex(9))
-        #expect(node.raft.durableIndex == LogIndex(9))
+        #expect(node.raft.leader == MemberID(1) && node.outgoing.map(\.message.type) == [.heartbeatResponse])
+        #expect(node.raft.commit == .zero && node.raft.lastIndex == LogIndex(3))
+        #expect(node.raft.configurationState.voters.count == 3)
     }
 
     @Test func evictedEntriesAreReadFromStorage() {

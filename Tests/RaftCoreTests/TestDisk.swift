@@ -31,14 +31,18 @@ final class TestDisk: LogStorage {
         return entries[Int(index.rawValue - compacted.index.rawValue) - 1]
     }
 
+    /// Replaces the state by an image. The log stays if it has the image's last entry.
+    func install(_ image: Image) {
+        self.image = image
+        installs += 1
+        if entry(at: image.last.index)?.term == image.last.term { return }
+        compacted = image.last
+        entries = []
+        hardState.commit = image.last.index
+    }
+
     /// Writes one `Ready` to the disk.
-    func write(_ ready: Ready, image: Image?) {
-        if let snapshot = ready.snapshot, let image {
-            self.image = image
-            compacted = snapshot.entryID
-            entries = []
-            installs += 1
-        }
+    func write(_ ready: Ready) {
         if let first = ready.appends.first {
             if first.index <= lastIndex { truncations += 1 }
             entries.removeLast(Int(lastIndex.rawValue + 1 - first.index.rawValue))

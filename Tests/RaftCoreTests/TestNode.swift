@@ -21,8 +21,6 @@ final class TestNode {
     var writing: [Ready] = []
     /// Committed entries that are not applied yet.
     var applying: [Entry] = []
-    /// The received images, by their last entry.
-    var received: [EntryID: Image] = [:]
     var outgoing: [Envelope] = []
     var readStates: [ReadState] = []
     var abortedReads: [UInt64] = []
@@ -42,12 +40,11 @@ final class TestNode {
 
     /// Stops the member. The first `survivors` of its unfinished writes reach the disk without being acknowledged.
     func crash(survivors: Int) {
-        for ready in writing.prefix(survivors) { write(ready) }
+        for ready in writing.prefix(survivors) { disk.write(ready) }
         isUp = false
         writing = []
         applying = []
         outgoing = []
-        received = [:]
         readStates = []
         abortedReads = []
         applied = []
@@ -90,22 +87,12 @@ final class TestNode {
         }
     }
 
-    private func write(_ ready: Ready) {
-        disk.write(ready, image: ready.snapshot.flatMap { received[$0.entryID] })
-    }
-
     /// Finishes the oldest `count` writes and reports them together.
     func finishWrites(_ count: Int) {
         let done = writing.prefix(count)
         guard let last = done.last else { return }
         writing.removeFirst(done.count)
-        for ready in done {
-            write(ready)
-            if ready.snapshot != nil {
-                image = disk.image
-                applying.removeAll { $0.index <= image.last.index }
-            }
-        }
+        for ready in done { disk.write(ready) }
         raft.appendDurable(through: last.number)
         check()
         emit(done.flatMap(\.messagesAfterAppend))
@@ -144,9 +131,17 @@ final class TestNode {
         }
     }
 
+    /// Like a real member, installs an image that it needs by a restart. It then answers the offer.
     func step(_ envelope: Envelope) throws(RaftError) {
-        if let snapshot = envelope.message.snapshot { received[snapshot.entryID] = envelope.image }
         defer { check() }
+        try raft.step(envelope.message)
+        guard let image = envelope.image, image.last.index > raft.commit, raft.term == envelope.message.term else {
+            return
+        }
+        takeReady()
+        crash(survivors: writing.count)
+        disk.install(image)
+        restart(keepAll: true, seed: id.rawValue + image.last.index.rawValue)
         try raft.step(envelope.message)
     }
 

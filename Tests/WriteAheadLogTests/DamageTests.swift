@@ -239,6 +239,29 @@ import WriteAheadLog
         #expect(again.tornBytes == 0)
     }
 
+    /// A write that fails stores a random part of its bytes, for example the first ones of the torn record's header.
+    @Test("A write that fails while a torn tail is zeroed does not block the next start")
+    func failedZeroing() throws {
+        var failures = 0
+        for seed in 0..<200 as Range<UInt64> {
+            let fileSystem = MemoryFileSystem(seed: seed)
+            let log = try makeLog(fileSystem, WALOptions(segmentBytes: 4096))
+            try log.append([testEntry(1)])
+            try log.sync()
+            try log.append([testEntry(2, payload: Bytes([UInt8](repeating: 9, count: 16)))])
+            let path = try #require(segmentPaths(fileSystem).last)
+            var bytes = try #require(fileSystem.contents(of: path))
+            let end = try #require(bytes.lastIndex { $0 != 0 }) + 1
+            for i in end - 8..<end { bytes[i] = 0 }
+            fileSystem.replaceContents(of: path, with: bytes)
+            fileSystem.inject(MemoryFault(.write, after: 1 + Int(seed % 4)))
+            if (try? openLog(fileSystem)) == nil { failures += 1 }
+            fileSystem.clearFaults()
+            #expect(try openLog(fileSystem).recovered.entries == [testEntry(1)], "seed \(seed)")
+        }
+        #expect(failures >= 100)
+    }
+
     @Test("A record that cannot be read again is an error")
     func damageUnderTheOpenLog() throws {
         let fileSystem = MemoryFileSystem(seed: 1)

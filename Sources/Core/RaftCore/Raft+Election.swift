@@ -10,10 +10,10 @@ extension Raft {
         case transfer
     }
 
-    /// True if this member may become leader: it is a voter and has no pending snapshot.
+    /// True if this member may become leader: it is a voter.
     var isPromotable: Bool {
         guard let own = tracker.progress[id] else { return false }
-        return !own.isLearner && log.pendingSnapshot == nil
+        return !own.isLearner
     }
 
     /// Campaigns now, as if the election timeout had passed. Does nothing on a leader, on a member that is no voter,
@@ -42,6 +42,25 @@ extension Raft {
     mutating func resetElectionTimer() {
         electionElapsedTicks = 0
         randomizedElectionTicks = configuration.electionTicks + random.next(in: 0..<configuration.electionTicks)
+    }
+
+    private var isVoteUnwritten: Bool {
+        vote != .none && (durableHardState.term != term || durableHardState.vote != vote)
+    }
+
+    /// True while the election in which this member votes may only be waiting for disks. The member then neither begins
+    /// nor supports another campaign, which would make all those syncs worthless.
+    var awaitsVotes: Bool { leader == .none && (isVoteUnwritten || votePatienceTicks > 0) }
+
+    /// Spends a tick on the open election, and returns false if there is none to wait for. The other disks get twice
+    /// the time that this one needed, because a vote may have to wait for a sync that has already begun.
+    mutating func waitForVotes() -> Bool {
+        guard awaitsVotes else {
+            votePatienceTicks = 0
+            return false
+        }
+        votePatienceTicks = min(votePatienceTicks + (isVoteUnwritten ? 2 : -1), 10 * configuration.electionTicks)
+        return true
     }
 
     /// The term of the next campaign, for which a pre-vote asks as well.
@@ -79,11 +98,20 @@ extension Raft {
     /// Counts this candidate's vote for itself once it is durable.
     mutating func countOwnVote() {
         guard role == .candidate, durableHardState.term == term, durableHardState.vote == id else { return }
+        if !electors.contains(id) { electors.append(id) }
         tracker.recordVote(id, granted: true)
         concludeCampaign()
     }
 
     mutating func handleVoteResponse(_ message: Message) {
+        if message.type == .voteResponse, !message.reject, !lacksCommitted(message), electors.contains(id) {
+            if !electors.contains(message.from) { electors.append(message.from) }
+            // A candidate that has timed out and asks for pre-votes still has its term, so a slow disk's vote counts.
+            if role == .preCandidate, tracker.configuration.voters.result({ electors.contains($0) }) == .won {
+                role = .candidate
+                return becomeLeader()
+            }
+        }
         let expected: MessageType? =
             switch role {
             case .preCandidate: .preVoteResponse
@@ -180,6 +208,8 @@ extension Raft {
         leader = .none
         heartbeatElapsedTicks = 0
         resetElectionTimer()
+        votePatienceTicks = 0
+        electors = []
         transferTarget = .none
         transferElapsedTicks = 0
         isAbdicating = false

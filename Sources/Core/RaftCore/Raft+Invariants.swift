@@ -7,15 +7,12 @@ extension Raft {
     /// Checks the invariants that must hold between any two calls. O(members + log terms + entries that are not
     /// applied).
     package func checkInvariants() {
-        let settled = log.pendingSnapshot == nil
         invariant(log.terms.isConsistent, "term runs are inconsistent")
         invariant(log.terms.first <= log.memory.first, "entries in memory whose terms are unknown")
         invariant(log.terms.end == log.memory.end, "terms and entries end apart")
         invariant(log.memory.first > log.compacted.index, "compacted entries in memory")
-        if settled {
-            invariant(log.compacted.index <= log.applied, "compacted beyond applied")
-            invariant(log.memory.first <= log.applied.advanced(by: 1), "unapplied entries are not in memory")
-        }
+        invariant(log.compacted.index <= log.applied, "compacted beyond applied")
+        invariant(log.memory.first <= log.applied.advanced(by: 1), "unapplied entries are not in memory")
         invariant(log.applied <= log.applying, "applied beyond applying")
         invariant(log.applying <= log.commit, "applying beyond commit")
         invariant(log.applying <= log.durable, "entries applied that are not durable")
@@ -25,6 +22,7 @@ extension Raft {
         invariant(log.flights.last <= log.appended, "more in flight than was appended")
         invariant(log.last.term <= term, "log beyond the term")
         invariant(configurationState.isConsistent, "membership is inconsistent")
+        invariant(electors.isEmpty || vote == id && leader == .none, "votes are counted outside an election")
         switch role {
         case .leader: checkLeaderInvariants()
         case .candidate: invariant(vote == id && leader == .none, "a candidate follows somebody")
@@ -36,7 +34,6 @@ extension Raft {
     private func checkLeaderInvariants() {
         invariant(leader == id, "a leader follows somebody")
         invariant(log.last.term == term, "a leader's log does not end in its term")
-        invariant(log.pendingSnapshot == nil, "a leader installs a snapshot")
         let tail = log.payloadBytes(after: log.commit, through: log.lastIndex)
         invariant(tail == uncommittedBytes, "uncommitted bytes are miscounted")
         for (member, progress) in tracker.listing {
@@ -44,7 +41,6 @@ extension Raft {
             invariant(progress.sentCommit < progress.next, "progress of \(member): commit sent beyond entries")
             invariant(progress.next <= log.lastIndex.advanced(by: 1), "progress of \(member): next beyond the log")
         }
-        if !configuration.stepDownOnRemoval { return }
         invariant(isVoter, "a member that is no voter leads")
     }
 }

@@ -17,10 +17,7 @@ extension Raft {
     }
 
     private mutating func adaptLeader() {
-        if !isVoter {
-            if configuration.stepDownOnRemoval { stepDownRemoved() }
-            return
-        }
+        guard isVoter else { return stepDownRemoved() }
         // A smaller quorum may have acknowledged more. New members get their first message at once.
         advanceCommit()
         owesAppends = true

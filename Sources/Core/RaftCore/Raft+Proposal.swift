@@ -1,19 +1,12 @@
 package import Primitives
 
-/// The outcome of a proposal.
-package enum ProposalOutcome: Sendable, Hashable {
-    /// This member leads: the payloads are entries `first`, `first + 1`, ... of `term`. They commit, or are superseded
-    /// by entries of a later term.
-    case appended(first: LogIndex, term: Term)
-    /// Sent to the leader; whether it arrives is not known. Recognise the entries by their content.
-    case forwarded(to: MemberID)
-}
-
 /// Proposals of new entries. Source: the paper, section 5.3.
 extension Raft {
-    /// Proposes one entry per payload, all or none. On a leader they enter the log at once; a follower forwards them.
+    /// Proposes one entry per payload, all or none. Only a leader takes proposals.
+    ///
+    /// - Returns: the first of the new entries. They commit, or are superseded by entries of a later term.
     @discardableResult
-    package mutating func propose(_ payloads: [Bytes]) throws(ProposalError) -> ProposalOutcome {
+    package mutating func propose(_ payloads: [Bytes]) throws(ProposalError) -> EntryID {
         invariant(!payloads.isEmpty, "nothing is proposed")
         return try propose(payloads.map { Entry(term: .zero, index: .zero, payload: $0) })
     }
@@ -21,13 +14,13 @@ extension Raft {
     /// Proposes a membership change. Only one may be in the log and unapplied.
     ///
     /// - Parameters:
-    ///   - change: checked against the present membership on a leader; a follower leaves that to the leader.
+    ///   - change: checked against the present membership.
     ///   - kind: the encoding of `payload`.
     ///   - payload: `change` encoded, with further data for the state machine.
     @discardableResult
     package mutating func proposeConfigurationChange(
         _ change: ConfigurationChange, kind: EntryKind, payload: Bytes
-    ) throws(ProposalError) -> ProposalOutcome {
+    ) throws(ProposalError) -> EntryID {
         invariant(kind.changesConfiguration, "a membership change is proposed as a normal entry")
         if role == .leader {
             if pendingChangeIndex > log.applied { throw .configurationChangePending }
@@ -40,12 +33,8 @@ extension Raft {
         return try propose([Entry(term: .zero, index: .zero, kind: kind, payload: payload)])
     }
 
-    private mutating func propose(_ entries: [Entry]) throws(ProposalError) -> ProposalOutcome {
-        guard role == .leader else {
-            if leader == .none { throw .noLeader }
-            send(Message(type: .propose, to: leader, entries: entries))
-            return .forwarded(to: leader)
-        }
+    private mutating func propose(_ entries: [Entry]) throws(ProposalError) -> EntryID {
+        guard role == .leader else { throw leader == .none ? .noLeader : .notLeader }
         if tracker.progress.position(of: id) == nil { throw .notMember }
         if transferTarget != .none { throw .leadershipTransferring(to: transferTarget) }
         let bytes = entries.reduce(0) { $0 + $1.payload.count }
@@ -60,23 +49,6 @@ extension Raft {
             if entries[position].kind.changesConfiguration { pendingChangeIndex = entries[position].index }
         }
         appendOwn(entries)
-        return .appended(first: first, term: term)
-    }
-
-    /// Handles a forwarded proposal. Drops the whole message if it has a membership change that is not allowed now.
-    mutating func handleForwardedProposal(_ message: Message) throws(RaftError) {
-        if message.entries.isEmpty { throw .malformed(.propose) }
-        let changes = message.entries.count { $0.kind.changesConfiguration }
-        do throws(ProposalError) {
-            // Never forward back to the sender: two members that each think the other leads would loop for ever.
-            if role != .leader, leader == message.from { throw .noLeader }
-            if role == .leader, changes > 0, pendingChangeIndex > log.applied || changes > 1 {
-                throw .configurationChangePending
-            }
-            _ = try propose(
-                message.entries.map { Entry(term: .zero, index: .zero, kind: $0.kind, payload: $0.payload) })
-        } catch {
-            throw .proposalDropped(error)
-        }
+        return EntryID(term: term, index: first)
     }
 }

@@ -25,9 +25,8 @@ extension Raft {
             emittedSoftState = softState
             ready.softState = softState
         }
-        ready.snapshot = log.takeSnapshot()
         ready.appends = log.takeAppends()
-        ready.mustSync = owesTermOrVote || ready.snapshot != nil || !ready.appends.isEmpty
+        ready.mustSync = owesTermOrVote || !ready.appends.isEmpty
         let hardState = HardState(term: term, vote: vote, commit: log.commit)
         if ready.mustSync, hardState != emittedHardState {
             emittedHardState = hardState
@@ -36,8 +35,7 @@ extension Raft {
         if ready.needsAppend {
             log.flights.add(
                 AppendFlights.Flight(
-                    number: ready.number, last: ready.appends.last?.index ?? .zero, hardState: ready.hardState,
-                    snapshot: ready.snapshot?.entryID))
+                    number: ready.number, last: ready.appends.last?.index ?? .zero, hardState: ready.hardState))
         }
         ready.messages = take(&outbox)
         let promises = take(&outboxAfterAppend)
@@ -55,12 +53,12 @@ extension Raft {
     }
 
     /// Notes that everything of the Ready with this number, and of all before it, is durable: hard state and entries
-    /// are synced, a snapshot is installed. Numbers may be skipped and repeated.
+    /// are synced. Numbers may be skipped and repeated.
     package mutating func appendDurable(through number: UInt64) {
         invariant(number <= lastReadyNumber, "a Ready that was never handed out is reported durable")
         while let flight = log.flights.landFirst(through: number) {
             if let hardState = flight.hardState { durableHardState = hardState }
-            log.land(flight)
+            log.durable = max(log.durable, flight.last)
         }
         switch role {
         case .leader: acknowledgeOwnLog()
@@ -103,7 +101,7 @@ extension Raft {
         message.founding = founding
         invariant(message.to != id && message.to != .none, "message to nobody or to itself")
         switch message.type {
-        case .propose, .readIndex: break
+        case .readIndex: break
         case .preVote, .preVoteResponse: invariant(message.term != .zero, "vote messages name their term")
         default: message.term = term
         }

@@ -220,19 +220,13 @@ extension Raft {
         send(Message(type: .heartbeatResponse, to: message.from, context: message.context))
     }
 
-    /// Installs a snapshot whose image has been received in full. An image from before this member was added does not
-    /// know the member; the entries after it do. Source: the paper, section 7.
+    /// Answers the offer of a snapshot. An image is installed by a restart, so the offer of one that this member needs
+    /// only shows that its sender leads. Otherwise the answer tells the leader how much this member has. Source: the
+    /// paper, section 7.
     mutating func handleSnapshot(_ message: Message) throws(RaftError) {
         guard let snapshot = message.snapshot else { throw .malformed(.snapshot) }
-        let isNews = snapshot.index > log.commit
-        if !isNews, log.contradicts(snapshot.entryID) { throw .contradictsCommitted(snapshot.index) }
-        if isNews, log.matches(snapshot.entryID) {
-            // The log already contains the snapshot's last entry, so nothing is replaced.
-            log.commit(through: snapshot.index)
-        } else if isNews {
-            log.restore(snapshot)
-            tracker.restore(snapshot.configurationState, lastIndex: log.lastIndex)
-        }
+        if snapshot.index > log.commit { return send(Message(type: .heartbeatResponse, to: message.from)) }
+        if log.contradicts(snapshot.entryID) { throw .contradictsCommitted(snapshot.index) }
         send(Message(type: .appendResponse, to: message.from, index: log.commit))
     }
 }

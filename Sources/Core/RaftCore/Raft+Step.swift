@@ -3,6 +3,7 @@ import Primitives
 extension Raft {
     /// Advances the election and heartbeat timers by one tick.
     package mutating func tick() {
+        if waitForVotes() { return }
         electionElapsedTicks += 1
         guard role == .leader else {
             if isPromotable, electionElapsedTicks >= randomizedElectionTicks {
@@ -52,7 +53,7 @@ extension Raft {
         guard settleTerm(message) else { return }
         switch message.type {
         case .vote, .preVote: handleVoteRequest(message)
-        case .propose: try handleForwardedProposal(message)
+        case .propose: throw .malformed(.propose)
         case .readIndex: handleForwardedRead(message)
         case .readIndexResponse: try handleReadIndexResponse(message)
         case .transferLeader:
@@ -73,7 +74,7 @@ extension Raft {
         }
         try checkPlausible(message, isConfirmed: isConfirmed)
         switch message.type {
-        case .propose, .readIndex:
+        case .readIndex:
             if message.term != .zero { throw .malformed(message.type) }
         case .append:
             if message.term == .zero || message.logTerm > message.term { throw .malformed(message.type) }
@@ -122,6 +123,7 @@ extension Raft {
             let isInLease =
                 configuration.checkQuorum && leader != .none && electionElapsedTicks < configuration.electionTicks
             if isInLease, !isForced { return false }
+            if message.type == .preVote, awaitsVotes { return false }
             // A pre-vote only asks; it changes no term.
             if message.type == .vote { becomeFollower(term: message.term, leader: .none) }
         case .preVoteResponse where !message.reject:

@@ -54,6 +54,10 @@ package struct Raft: ~Copyable {
     var heartbeatElapsedTicks = 0
     /// In `electionTicks ..< 2 * electionTicks`; drawn again at each change of role or term.
     var randomizedElectionTicks = 0
+    /// The ticks that the other members' disks still get for their votes. See `waitForVotes()`.
+    var votePatienceTicks = 0
+    /// The members whose votes for this one are durable in `term`, while the election is open.
+    var electors: [MemberID] = []
 
     // Volatile on leaders.
     /// The member to which leadership is being transferred, or `.none`.

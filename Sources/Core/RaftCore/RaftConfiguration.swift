@@ -28,8 +28,6 @@ package struct RaftConfiguration: Sendable {
     package var applyOutstandingBytesMax: Int
     /// The limit of reads waiting for their index; more are refused.
     package var pendingReadsMax: Int
-    /// A leader that leaves the voters steps down when that change is applied. Source: thesis, section 4.2.2.
-    package var stepDownOnRemoval: Bool
     /// The step by which the first campaign raises the term; every later one raises it by 1. The step is random on a
     /// member that starts on an existing log. Disks that were restored from old copies may have forgotten terms that
     /// others remember. A leader that used such a term again would write other entries at the same index and term,
@@ -43,8 +41,7 @@ package struct RaftConfiguration: Sendable {
         id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1, preVote: Bool = true,
         checkQuorum: Bool = true, messageBytesMax: Int = 1 << 20, inflightMessagesMax: Int = 256,
         inflightBytesMax: Int = 32 << 20, uncommittedBytesMax: Int = 64 << 20, applyBatchBytesMax: Int = 4 << 20,
-        applyOutstandingBytesMax: Int = 64 << 20, pendingReadsMax: Int = 1 << 16, stepDownOnRemoval: Bool = true,
-        firstTermStep: UInt64 = 1
+        applyOutstandingBytesMax: Int = 64 << 20, pendingReadsMax: Int = 1 << 16, firstTermStep: UInt64 = 1
     ) {
         self.id = id
         self.electionTicks = electionTicks
@@ -58,7 +55,6 @@ package struct RaftConfiguration: Sendable {
         self.applyBatchBytesMax = applyBatchBytesMax
         self.applyOutstandingBytesMax = applyOutstandingBytesMax
         self.pendingReadsMax = pendingReadsMax
-        self.stepDownOnRemoval = stepDownOnRemoval
         self.firstTermStep = firstTermStep
     }
 

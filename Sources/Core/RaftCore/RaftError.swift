@@ -41,8 +41,6 @@ package enum RaftError: Error, Sendable, Hashable {
     case otherFounding(MemberID, isLeader: Bool)
     /// The message's term or an index in it is beyond what a cluster can reach: the sender is broken or hostile.
     case implausible(MemberID, term: Term, index: LogIndex)
-    /// A forwarded proposal was dropped.
-    case proposalDropped(ProposalError)
 }
 
 extension RaftError {
@@ -68,7 +66,6 @@ extension RaftError: CustomStringConvertible {
             "member \(member) is of a cluster that was founded anew with the same members"
         case .implausible(let member, let term, let index):
             "member \(member) speaks of term \(term) and entry \(index), which no cluster reaches"
-        case .proposalDropped(let error): "a forwarded proposal was dropped: \(error)"
         }
     }
 }

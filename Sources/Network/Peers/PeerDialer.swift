@@ -14,8 +14,6 @@ final class PeerDialer: Sendable {
 
     let security: PeerSecurity
     let limits: PeerLimits
-    /// The time between two checks of a connection while the cluster is quiescent; nil at other times.
-    let quiescentInterval = NIOLockedValueBox<TimeAmount?>(nil)
     /// The IP address to connect from; nil for the system's choice.
     private let localAddress: String?
     private let state = NIOLockedValueBox(State())
@@ -88,7 +86,6 @@ final class PeerDialer: Sendable {
         configuration.pingsWithoutCalls = true
         configuration.keepalive.interval = .seconds(2)
         configuration.keepalive.timeout = limits.probeTimeout
-        configuration.keepalive.postponement = { [quiescentInterval] in quiescentInterval.withLockedValue { $0 } }
         configuration.limits.receivedMessageBytesMax = max(limits.callBytesMax, PeerProtocol.probeBytesMax) + 1024
         return configuration
     }

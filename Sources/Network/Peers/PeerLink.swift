@@ -127,9 +127,6 @@ final class PeerLink: @unchecked Sendable {
     /// Connects at once instead of waiting for the next attempt, because the member has just been heard from.
     func connectNow() { eventLoop.execute { if case .waiting = self.phase { self.connect() } } }
 
-    /// Sends the next probe at once, unless one is on its way.
-    func probeNow() { eventLoop.execute { if self.probeTimer != nil { self.probe() } } }
-
     func change(urls: [ServerURL]) {
         eventLoop.execute { self.take(urls: urls) }
     }
@@ -390,8 +387,7 @@ final class PeerLink: @unchecked Sendable {
         if open.connection.url == nil { loans.redial(for: self) { self.replaceBorrowed(by: $0) } }
         loans.lend(for: self, reachedAt: open.connection.url)
         core.delegate?.probed(by: member, bytes: Bytes(copying: result.message))
-        let interval = core.dialer.quiescentInterval.withLockedValue { $0 } ?? core.limits.probeInterval
-        probeTimer = eventLoop.scheduleTask(in: interval) { self.probe() }
+        probeTimer = eventLoop.scheduleTask(in: core.limits.probeInterval) { self.probe() }
     }
 
     // MARK: Lent connections

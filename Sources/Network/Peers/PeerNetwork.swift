@@ -110,7 +110,6 @@ package final class PeerNetwork: Sendable {
         server.keepalive.minimumPingInterval = .milliseconds(500)
         server.keepalive.interval = .seconds(5)
         server.keepalive.timeout = .seconds(5)
-        server.keepalive.postponement = core.dialer.configuration.keepalive.postponement
         return server
     }
 
@@ -153,12 +152,6 @@ package final class PeerNetwork: Sendable {
     /// Returns the status of each other member, ordered by ID. May be called on any thread.
     package func statuses() -> [PeerStatus] {
         core.links.values.map(\.status).sorted { $0.member < $1.member }
-    }
-
-    /// Makes probes rare while the cluster pauses its heartbeats. May be called on any thread.
-    package func setQuiescent(_ isQuiescent: Bool) {
-        core.dialer.quiescentInterval.withLockedValue { $0 = isQuiescent ? core.limits.quiescentProbeInterval : nil }
-        if !isQuiescent { for link in core.links.values { link.probeNow() } }
     }
 
     // MARK: Sending

@@ -25,7 +25,7 @@ package struct PeerStatus: Sendable {
     /// When the member's last probe arrived.
     var probedAt = NIODeadline.distantPast
     /// A member with an open stream counts as active for this long after its last probe. The stream alone proves
-    /// little, because in a quiescent cluster pings detect a dead stream much later.
+    /// little, because a member of 0.2.0 may send no pings on it.
     private static let silenceMax = TimeAmount.seconds(10)
 
     /// Since when the member has been connected in at least one direction; nil when it is not. Same as etcd's

@@ -63,8 +63,6 @@ package struct PeerLimits: Sendable {
     /// The time between two probes, and the time after which an unanswered probe ends the connection.
     package var probeInterval = TimeAmount.seconds(1)
     package var probeTimeout = TimeAmount.seconds(3)
-    /// The time between two probes while the cluster is quiescent. No pings are sent then.
-    package var quiescentProbeInterval = TimeAmount.seconds(30)
     /// The time for which a reachable member may fail to dial this one before connections are lent to it.
     package var lendDelay = TimeAmount.milliseconds(800)
     /// The limit of snapshot bytes that are sent and not yet acknowledged. The sender keeps them for resending. A

@@ -17,7 +17,6 @@ struct MartletSimulate: ParsableCommand {
     @Option(help: "Run the seeds A..B, or with A.. all seeds from A on.") var seeds: String?
     @Option(help: "Events of the safety phase.") var steps = 12_000
     @Option(help: "Members at the start, 1 to 5. By default the seed decides.") var members: Int?
-    @Option(help: "Leave out the faults of later generations.") var generation = SimulationOptions.newestGeneration
     @Flag(help: "Print every event.") var trace = false
     @Option(help: "Plant this bug, which a checker must find.") var bug: String?
     @Flag(help: "List the bugs that can be planted.") var listBugs = false
@@ -29,9 +28,6 @@ struct MartletSimulate: ParsableCommand {
         if let members, !(1...5).contains(members) { throw ValidationError("--members takes 1 to 5") }
         if let bug, PlantedBug(rawValue: bug) == nil {
             throw ValidationError("no planted bug is called \(bug); see --list-bugs")
-        }
-        if !(1...SimulationOptions.newestGeneration).contains(generation) {
-            throw ValidationError("--generation takes 1 to \(SimulationOptions.newestGeneration)")
         }
         if seed != nil, seeds != nil { throw ValidationError("--seed or --seeds, not both") }
         if let seeds, Self.range(seeds) == nil { throw ValidationError("--seeds takes A..B or A..") }
@@ -47,8 +43,7 @@ struct MartletSimulate: ParsableCommand {
 
     private func options(_ seed: UInt64) -> SimulationOptions {
         SimulationOptions(
-            seed: seed, members: members, steps: steps, bug: bug.flatMap(PlantedBug.init(rawValue:)),
-            generation: generation)
+            seed: seed, members: members, steps: steps, bug: bug.flatMap(PlantedBug.init(rawValue:)))
     }
 
     func run() throws {

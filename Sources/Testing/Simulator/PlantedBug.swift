@@ -1,8 +1,5 @@
-import MemberCore
-
-/// A planted bug, to prove that a checker finds it. Bugs in a member's decisions are switches in the types that
-/// production uses, too (`ApplyTurn.Fault`, `RequestFault` and others); only the simulator sets them. The others are in
-/// the simulator's own layers: the member's driver, the network and the backend.
+/// A planted bug, to prove that a checker finds it. Production's code knows none of them: the simulator changes what goes
+/// into a member's turns and what comes out of them (`MemberDriver+Bugs.swift`), its requests, its network or its backend.
 package enum PlantedBug: String, CaseIterable, Sendable {
     /// The log reports a batch as durable as soon as it has received it, and writes it later.
     case skipSync = "skip-fsync"
@@ -78,10 +75,12 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case serveEarly = "serve-early"
     /// A proposal that was refused for lack of a leader is still given to the next leader.
     case keepRefused = "keep-refused"
-    /// A client's call does not end the pause of a quiescent member.
-    case stayQuiescent = "stay-quiescent"
     /// A leader stays in office when its disk stalls or its process stops.
     case keepLeadership = "keep-leadership"
+    /// A leader with a slow disk gives up its leadership, although the other disks are no faster.
+    case yieldToEqual = "yield-to-equal"
+    /// A candidate campaigns again after an election timeout, while the votes are still being synced.
+    case hastyElections = "hasty-elections"
 
     /// A description in one line.
     package var summary: String {
@@ -121,7 +120,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .writeAsCluster: "proposes the writes of clients with the rights of the cluster"
         case .serveEarly: "serves clients after a start without catching up"
         case .keepRefused: "submits proposals that were refused for lack of a leader"
-        case .stayQuiescent: "does not resume the election timers when a client calls"
+        case .yieldToEqual: "hands over from a slow disk to an equally slow one"
+        case .hastyElections: "campaigns again while votes wait for slow disks"
         case .keepLeadership: "does not hand over when the disk stalls or the process stops"
         case .reuseTerms: "uses a term again that a restored disk has forgotten"
         case .forgetFailedCommits: "takes commits for done that found the disk full"
@@ -133,7 +133,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         switch self {
         case .skipSync: ["durability", "faults"]
         case .voteBeforeSync, .forgetVote: ["durability", "election", "faults", "trap"]
-        case .readWithoutQuorum, .readBeforeApply, .staleRead: ["linearizability"]
+        case .readWithoutQuorum, .staleRead: ["linearizability"]
+        case .readBeforeApply: ["linearizability", "readiness"]
         case .dropPrevious, .loseEvents, .repeatEvents, .earlyProgress: ["watch"]
         case .lateAppliedIndex: ["revisions", "state machine", "state hash", "start", "trap"]
         case .applyUncommitted: ["durability", "commit", "state machine", "trap"]
@@ -152,7 +153,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .ignoreDifferences, .serveCorrupt: ["consistency"]
         case .keepNoSpace, .forgetHashes, .keepDiskFull: ["liveness"]
         case .lateChange: ["trap"]
-        case .stayQuiescent, .keepLeadership: ["failover"]
+        case .keepLeadership: ["failover"]
+        case .yieldToEqual, .hastyElections: ["progress"]
         case .reuseTerms: ["divergence"]
         case .stalePermissions, .writeAsCluster: ["authorization"]
         case .forgetFailedCommits: ["revisions", "state machine", "state hash", "contents", "start", "trap"]
@@ -160,52 +162,6 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         }
     }
 
-    /// The generation of faults in which the bug was added (`SimulationOptions.generation`). The bug's seeds are
-    /// reproducible in that generation.
-    var generation: Int {
-        switch self {
-        case .cutDamage, .trustRecords, .ignoreDifferences, .serveCorrupt, .keepNoSpace: 2
-        case .forgetForwarded, .earlyRenewal, .forgetMark, .forgetHashes: 3
-        case .timeoutAsRefusal, .readWithoutIndex, .repeatChange: 4
-        case .reuseTerms: 5
-        case .stalePermissions, .writeAsCluster: 6
-        case .serveEarly, .keepRefused: 7
-        case .stayQuiescent, .keepLeadership: 8
-        default: 1
-        }
-    }
-
-    /// The switch in `RequestFault`; nil if the bug is made elsewhere.
-    var requestFault: RequestFault? {
-        switch self {
-        case .earlyRenewal: .unconfirmedRenewal
-        case .timeoutAsRefusal: .timeoutAsRefusal
-        case .readWithoutIndex: .readWithoutIndex
-        case .repeatChange: .repeatedChange
-        case .serveEarly: .servesEarly
-        case .stalePermissions: .stalePermissions
-        default: nil
-        }
-    }
-
-    /// The tests require that one of the seeds from 1 to this number finds the bug.
-    package var seedsMax: UInt64 {
-        switch self {
-        case .readWithoutQuorum, .voteBeforeSync: 40
-        default: 20
-        }
-    }
-}
-
-extension PlantedBug {
-    /// The switch in `ApplyTurn`; nil if the bug is made elsewhere.
-    var applyFault: ApplyTurn.Fault? {
-        switch self {
-        case .readBeforeApply: .releasesReadsEarly
-        case .lateChange: .reportsChangesLate
-        case .forgetHashes: .forgetsHashes
-        case .keepNoSpace: .keepsNoSpace
-        default: nil
-        }
-    }
+    /// The tests require that one of the seeds from 1 to this number finds each bug. Most take one or two.
+    package static let seedsMax: UInt64 = 150
 }

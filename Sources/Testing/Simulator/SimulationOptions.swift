@@ -13,16 +13,6 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     package var stepsMax: Int
     /// The planted bug; nil for none.
     package var bug: PlantedBug?
-    /// The generation of faults. New faults belong to a new generation with random draws of its own, so that a seed
-    /// remains the same run in its own generation. Generation 1: all faults that are not named here. 2: damaged disks,
-    /// states that differ, quotas. 3: connections that take time to open, renewals of revoked leases, logs that lose
-    /// their end. 4: membership changes that any member receives. 5: disks that are restored from old copies.
-    /// 6: users and roles that change. 7: large stores and damaged catalogs; members publish themselves before they
-    /// serve, and compare compactions; idle owners rest. 8: quiescence and failover; auto-compaction; clients ask for
-    /// the remaining time of leases. 9: lists of leases, updates of members, strict membership checks, the
-    /// comparison at a start, declined snapshots, full inboxes, events that wake nobody, commit notices.
-    package let generation: Int
-    package static let newestGeneration = 9
 
     var network = NetworkOptions()
     var preVote = true
@@ -35,6 +25,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var commitDelayNanosecondsMax: UInt64 = 300_000_000
     var failsOperations = false
     var fillsDisks = false
+    /// All disks are slow for a while.
+    var slowsDisks = false
     var segmentBytes = 8192
     var retainedBytes = 0
     var recyclesSegments = false
@@ -58,31 +50,40 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var cutsSnapshots = false
     var flipsSnapshotBits = false
 
-    // Generation 2: damage that requires the replacement of the member.
+    // Damage that requires the replacement of the member.
     /// Bits flip in the log, while the process is down.
     var flipsLogBits = false
     /// Bits flip in stored records.
     var flipsRecordBits = false
     /// A member applies something other than the log's entry.
     var alters = false
-    /// Generation 3: the newest records of the log vanish while the process is down, although they were synced.
+    /// The newest records of the log vanish while the process is down, although they were synced.
     var cutsLogs = false
     /// Entries between two hashes that members compare.
     var hashStride: UInt64 = 256
     /// The quota, bytes; negative for none.
     var quotaBytes: Int64 = -1
 
-    // Generation 3.
-    /// The longest time until a connection between two members is open; 0 for no delay.
-    var linkNanosecondsMax: UInt64 = 0
+    // Members.
+    /// The longest time until a connection between two members is open.
+    var linkNanosecondsMax: UInt64 = 10_000
+    /// True if stores behave like large ones: a start verifies no record, a sweep takes many commits, and a
+    /// deletion of two keys is a large one.
+    var actsLarge = false
+    var damagesCatalogs = false
+    var autoCompaction: AutoCompactor.Policy?
+    /// `--strict-reconfig-check`. It is off in most runs, because more can go wrong without it.
+    var checksChangesStrictly = false
+    var hasSmallInbox = false
+    var comparesAtStart = false
 
-    // Generation 5.
+    // The phases after the first convergence.
+    /// The failure in the phase `failover`; nil without that phase.
+    var leaderFailure: Simulation.LeaderFailure?
+    /// The time of a sync in the phase `slow disks`; nil without that phase.
+    var slowSyncNanoseconds: UInt64?
     /// After everything else, a majority of the disks is replaced by old copies.
     var restoresDisks = false
-
-    // Generation 6.
-    /// Requests have users, and the clients change users and roles.
-    var changesUsers = false
 
     // Workload.
     var clientCount = 4
@@ -94,13 +95,13 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var checkpointSeconds: UInt64 = 0
     var compacts = false
     var valueBytesMax = 60
+    /// Requests have users, and the clients change users and roles.
+    var changesUsers = false
+    /// All clients pause in every other period of two seconds, so that faults meet an idle cluster.
+    var hasLulls = false
 
-    package init(
-        seed: UInt64, members: Int? = nil, steps: Int = 12_000, bug: PlantedBug? = nil,
-        generation: Int = SimulationOptions.newestGeneration
-    ) {
+    package init(seed: UInt64, members: Int? = nil, steps: Int = 12_000, bug: PlantedBug? = nil) {
         self.seed = seed
-        self.generation = bug?.generation ?? generation
         self.bug = bug
         stepsMax = steps
         var random = PRNG(seed: seed &* 0x9e37_79b9 &+ 1)
@@ -110,85 +111,57 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         drawDisk(&random)
         drawFaults(&random)
         drawWorkload(&random)
-        if bug != nil { adaptToBug() }
-        if self.generation >= 2 { drawDamage() }
-        if bug == .forgetHashes { compacts = true }
-        if self.generation >= 3 {
-            drawLinks()
-            drawLoss()
-        }
-        if self.generation >= 5 { drawRestoration() }
-        if self.generation >= 6 { drawUsers() }
-        if bug == .stayQuiescent || bug == .keepLeadership {
-            (flipsLogBits, flipsRecordBits, alters, cutsLogs, changesMembers) = (false, false, false, false, false)
-        }
-    }
-
-    private mutating func drawUsers() {
-        var random = PRNG(seed: seed &* 0xe703_7ed1 &+ 17)
-        // An altered entry must change the state, which a denied write does not.
-        changesUsers = !alters && (random.chance(oneIn: 2) || bug != nil)
-    }
-
-    private mutating func drawRestoration() {
-        var random = PRNG(seed: seed &* 0xa076_1d65 &+ 13)
-        if bug == .reuseTerms {
-            (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false)
-            (changesMembers, spareCount, quotaBytes) = (false, 0, -1)
-        }
-        // Writes must not be refused for lack of space, and a member must be able to read its disk.
-        let isSuited = memberCount >= 3 && quotaBytes < 0 && !flipsRecordBits
-        restoresDisks = isSuited && (random.chance(oneIn: 2) || bug == .reuseTerms)
-    }
-
-    private mutating func drawLinks() {
-        var random = PRNG(seed: seed &* 0xb504_f333 &+ 11)
-        linkNanosecondsMax = [10_000, 20_000_000, 200_000_000, 1_000_000_000][random.next(in: 0..<4)]
-        if bug == .forgetForwarded { linkNanosecondsMax = 1_000_000_000 }
+        drawMembers(&random)
+        drawDamage(&random)
+        drawPhases(&random)
+        if let bug { adapt(to: bug) }
+        resolveConflicts()
     }
 
     /// True if members may have to be replaced.
     var hasDamage: Bool { flipsLogBits || flipsRecordBits || alters || cutsLogs }
 
-    private mutating func drawDamage() {
-        var random = PRNG(seed: seed &* 0xd1b5_4a33 &+ 7)
-        hashStride = [16, 64, 256][random.next(in: 0..<3)]
-        if random.chance(oneIn: 3) || bug == .keepNoSpace {
-            quotaBytes = [4000, 12_000, 40_000][random.next(in: 0..<3)]
-            compacts = true
-        }
-        flipsLogBits = random.chance(oneIn: 3) || bug == .cutDamage
-        flipsRecordBits = random.chance(oneIn: 3) || bug == .trustRecords
-        alters = random.chance(oneIn: 3) || bug == .ignoreDifferences || bug == .serveCorrupt
-        switch bug {
-        case .cutDamage, .keepNoSpace: (flipsRecordBits, alters) = (false, false)
-        case .trustRecords: (flipsLogBits, alters) = (false, false)
-        case .ignoreDifferences, .serveCorrupt:
-            (flipsRecordBits, flipsLogBits) = (false, false)
-            hashStride = 16
-        default: break
-        }
-        if bug == .keepNoSpace { flipsLogBits = false }
-        if bug == .repeatChange { (flipsLogBits, flipsRecordBits, alters) = (false, false, false) }
-        guard memberCount >= 3 else {
-            (flipsLogBits, flipsRecordBits, alters) = (false, false, false)
-            return
-        }
-        guard hasDamage else { return }
-        // The difference must be noticed while clients still write.
-        if alters { hashStride = min(hashStride, 64) }
+    /// Leaves out the faults that a cluster of this kind cannot survive, or that the checkers cannot follow together.
+    private mutating func resolveConflicts() {
+        if memberCount < 3 { (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false) }
         // Only the operator changes the members.
-        changesMembers = false
-        spareCount = 2
+        if hasDamage { (changesMembers, spareCount) = (false, 2) }
+        // An altered entry must change the state, which a denied write does not. The difference must be noticed while
+        // clients still write.
+        if alters { (changesUsers, hashStride) = (false, min(hashStride, 64)) }
+        if quotaBytes >= 0 { compacts = true }
+        // Writes must not be refused for lack of space, and a member must be able to read its disk.
+        if memberCount < 3 || quotaBytes >= 0 || flipsRecordBits { restoresDisks = false }
+        // These phases need a cluster that survives the loss of its leader.
+        if memberCount < 3 || changesMembers || hasDamage { (leaderFailure, slowSyncNanoseconds) = (nil, nil) }
+        // Without pre-votes, all members with slow disks become candidates, and only luck ends the split vote.
+        if !preVote { slowSyncNanoseconds = nil }
     }
 
-    private mutating func drawLoss() {
-        var random = PRNG(seed: seed &* 0x94d0_49bb &+ 11)
-        cutsLogs = memberCount >= 3 && bug != .repeatChange && (random.chance(oneIn: 3) || bug == .forgetMark)
-        guard cutsLogs else { return }
-        if bug == .forgetMark { (flipsLogBits, flipsRecordBits, alters) = (false, false, false) }
-        changesMembers = false
-        spareCount = 2
+    private mutating func drawMembers(_ random: inout PRNG) {
+        linkNanosecondsMax = [10_000, 20_000_000, 200_000_000, 1_000_000_000][random.next(in: 0..<4)]
+        actsLarge = random.chance(oneIn: 2)
+        if random.chance(oneIn: 4) { autoCompaction = random.chance(oneIn: 2) ? .periodic(seconds: 2) : .revisions(20) }
+        checksChangesStrictly = random.chance(oneIn: 3)
+        hasSmallInbox = random.chance(oneIn: 6)
+        comparesAtStart = random.chance(oneIn: 2)
+        hashStride = [16, 64, 256][random.next(in: 0..<3)]
+        if random.chance(oneIn: 3) { quotaBytes = [4000, 12_000, 40_000][random.next(in: 0..<3)] }
+    }
+
+    private mutating func drawDamage(_ random: inout PRNG) {
+        damagesCatalogs = random.chance(oneIn: 3)
+        guard random.chance(oneIn: 2) else { return }
+        flipsLogBits = random.chance(oneIn: 2)
+        flipsRecordBits = random.chance(oneIn: 2)
+        alters = random.chance(oneIn: 2)
+        cutsLogs = random.chance(oneIn: 2)
+    }
+
+    private mutating func drawPhases(_ random: inout PRNG) {
+        leaderFailure = Simulation.LeaderFailure.allCases[random.next(in: 0..<3)]
+        if random.chance(oneIn: 2) { slowSyncNanoseconds = [1200, 2500, 4000][random.next(in: 0..<3)] * 1_000_000 }
+        restoresDisks = random.chance(oneIn: 2)
     }
 
     private mutating func drawNetwork(_ random: inout PRNG) {
@@ -208,6 +181,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         commitDelayNanosecondsMax = [5_000_000, 300_000_000, 2_000_000_000][random.next(in: 0..<3)]
         failsOperations = random.chance(oneIn: 3)
         fillsDisks = random.chance(oneIn: 5)
+        slowsDisks = random.chance(oneIn: 6)
         segmentBytes = [4096, 8192, 65_536][random.next(in: 0..<3)]
         retainedBytes = [0, 0, 8192, 1 << 20][random.next(in: 0..<4)]
         recyclesSegments = random.chance(oneIn: 2)
@@ -242,37 +216,46 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         compacts = !random.chance(oneIn: 3)
         valueBytesMax = [8, 60, 2000][random.next(in: 0..<3)]
         checkpointSeconds = [0, 1, 2][random.next(in: 0..<3)]
+        changesUsers = random.chance(oneIn: 2)
+        hasLulls = random.chance(oneIn: 5)
     }
 
-    /// Adds the conditions under which the planted bug does harm.
-    private mutating func adaptToBug() {
-        preVote = true
+    /// Adds the faults under which the planted bug does harm, and leaves out those that would hide it.
+    private mutating func adapt(to bug: PlantedBug) {
+        (preVote, crashes, slowsDisks, hasLulls) = (true, true, false, false)
+        (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false)
+        (quotaBytes, slowSyncNanoseconds, restoresDisks) = (-1, nil, false)
+        changesUsers = bug == .stalePermissions || bug == .writeAsCluster
         memberCount = max(memberCount, 3)
-        crashes = true
         nemesisNanoseconds = min(nemesisNanoseconds, 500_000_000)
         switch bug {
-        case .skipSync, .voteBeforeSync, .forgetVote: losesPower = true
+        case .skipSync, .forgetVote: losesPower = true
+        // The power must fail during the sync of a vote.
+        case .voteBeforeSync: (losesPower, syncNanosecondsMin, syncNanosecondsMax) = (true, 100_000_000, 300_000_000)
         case .readWithoutQuorum, .ignorePreVote, .staleRead, .commitByCount, .keepRefused: cutsNetwork = true
-        case .shortLease:
-            usesLeases = true
-            transfers = true
-            jumps = false
+        case .shortLease: (usesLeases, transfers, jumps) = (true, true, false)
         case .doubleProposal: network.duplicateOneIn = 5
-        case .earlyRenewal: usesLeases = true
-        case .timeoutAsRefusal:
-            // Clocks that jump end requests that are still under way.
-            jumps = true
-        case .repeatChange:
-            changesMembers = true
-            cutsNetwork = true
-            spareCount = max(spareCount, 3)
-        case .lateChange:
-            changesMembers = true
-            spareCount = max(spareCount, 2)
+        case .forgetForwarded: linkNanosecondsMax = 1_000_000_000
+        // The followers must apply a revocation before the leader's disk has it.
+        case .earlyRenewal:
+            (usesLeases, syncNanosecondsMax, thinkNanosecondsMax) = (true, 30_000_000, 2_000_000)
+            (network, nemesisNanoseconds) = (NetworkOptions(), 4_000_000_000)
+        // Clocks that jump end requests that are still under way.
+        case .timeoutAsRefusal: jumps = true
+        case .repeatChange: (changesMembers, cutsNetwork, spareCount) = (true, true, 3)
+        case .lateChange: (changesMembers, spareCount) = (true, 2)
         case .keepDiskFull, .forgetFailedCommits: fillsDisks = true
-        case .tornSnapshot:
-            cutsSnapshots = true
-            retainedBytes = 0
+        case .tornSnapshot: (cutsSnapshots, retainedBytes) = (true, 0)
+        case .cutDamage: flipsLogBits = true
+        case .forgetMark: cutsLogs = true
+        case .trustRecords: flipsRecordBits = true
+        case .ignoreDifferences, .serveCorrupt: (alters, hashStride, comparesAtStart) = (true, 16, false)
+        case .keepNoSpace: quotaBytes = 4000
+        case .forgetHashes: compacts = true
+        case .reuseTerms: (restoresDisks, changesMembers, spareCount) = (true, false, 0)
+        case .keepLeadership: (changesMembers, spareCount) = (false, 0)
+        case .yieldToEqual, .hastyElections:
+            (slowSyncNanoseconds, changesMembers, spareCount) = (2_500_000_000, false, 0)
         default: break
         }
     }
@@ -280,13 +263,10 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     /// The options of a member's process.
     var driver: MemberDriver.Options {
         var driver = MemberDriver.Options()
-        if generation >= 2 { driver.quota = SpaceQuota(bytes: quotaBytes) }
-        driver.rests = generation >= 7
-        if generation >= 8 { driver.quiescenceTicks = 3 }
-        if generation >= 9 { driver.storePollMillisecondsMax = 100 }
-        driver.honoursWakeUps = generation >= 9
+        driver.quota = SpaceQuota(bytes: quotaBytes)
+        driver.rests = true
         if hasSmallInbox { driver.replicaEventsMax = 1 }
-        if compactsItself { driver.autoCompaction = seed % 8 == 1 ? .periodic(seconds: 2) : .revisions(20) }
+        driver.autoCompaction = autoCompaction ?? .off
         // The members have little data, so they reserve little room.
         driver.room.commitBytes = 64 << 10
         driver.room.fullCommitBytes = 300
@@ -297,23 +277,6 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         driver.commitNanosecondsMax = 50_000_000
         if flipsRecordBits { driver.scrubPeriod = Duration.second }
         return driver
-    }
-
-    /// True if stores behave like large ones: a start verifies no record, a sweep takes many commits, and a
-    /// deletion of two keys is a large one.
-    var actsLarge: Bool { generation >= 7 && seed % 2 == 0 }
-    var damagesCatalogs: Bool { generation >= 7 && seed % 3 == 0 }
-    var compactsItself: Bool { generation >= 8 && seed % 4 == 1 }
-    /// `--strict-reconfig-check`. It is off in most runs, because more can go wrong without it.
-    var checksChangesStrictly: Bool { generation >= 9 && seed % 7 < 2 }
-    var hasSmallInbox: Bool { generation >= 9 && seed % 13 < 2 }
-    var comparesAtStart: Bool { generation >= 9 && seed % 11 < 5 }
-    /// True if all clients pause in every other period of two seconds, so that faults meet a quiescent cluster.
-    var hasLulls: Bool { generation >= 8 && seed % 5 == 0 }
-    /// The failure in the phase `failover`; nil without that phase. Removed members would keep the others awake.
-    var leaderFailure: Simulation.LeaderFailure? {
-        guard generation >= 8, memberCount >= 3, !changesMembers, !hasDamage else { return nil }
-        return Simulation.LeaderFailure.allCases[Int(seed % 3)]
     }
 
     package var machineCount: Int { memberCount + spareCount }
@@ -340,13 +303,15 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (compacts, "compaction"), (flipsLogBits, "flipped log"), (flipsRecordBits, "flipped records"),
             (alters, "other states"), (restoresDisks, "restored disks"), (changesUsers, "users"),
             (actsLarge, "large stores"), (damagesCatalogs, "damaged catalogs"), (hasLulls, "lulls"),
-            (compactsItself, "auto-compaction"), (checksChangesStrictly, "strict changes"),
-            (comparesAtStart, "initial check"), (hasSmallInbox, "small inbox"),
+            (autoCompaction != nil, "auto-compaction"), (checksChangesStrictly, "strict changes"),
+            (comparesAtStart, "initial check"), (hasSmallInbox, "small inbox"), (slowsDisks, "slow disks"),
+            (cutsLogs, "cut logs"),
         ]
         words += switches.filter(\.0).map(\.1)
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }
-        if generation > 1 { words.append("hashes every \(hashStride)") }
-        if linkNanosecondsMax > 0 { words.append("connections within \(linkNanosecondsMax / 1_000_000) ms") }
+        words.append("hashes every \(hashStride)")
+        if let slowSyncNanoseconds { words.append("later syncs of \(slowSyncNanoseconds / 1_000_000) ms") }
+        words.append("connections within \(linkNanosecondsMax / 1_000_000) ms")
         if driftPermille > 0 { words.append("drift \(driftPermille)/1000") }
         if usesLeases, checkpointSeconds > 0 { words.append("lease checkpoints every \(checkpointSeconds) s") }
         words.append("clients \(clientCount) watchers \(watcherCount) keys \(keyCount) values \(valueBytesMax)")

@@ -5,11 +5,12 @@
 //
 // How it works: time is a number, and all events are in one queue. A `MemberDriver` runs the turns of one member. A
 // turn that has work enters the queue with a latency, a message with a delay, and a client with a pause. All choices
-// are drawn from the seed, so a seed is always the same run, on every machine (`Trace.hash`).
+// are drawn from the seed, so a seed and a commit are always the same run (`Trace.hash`).
 //
 // Phases: safety (there may be any fault), majority (the faults end, but a minority stays away: a write must succeed
 // within a time limit), convergence (all members are back and must become equal within a time limit), and in some runs
-// restoration (a majority of the disks is replaced by old copies: no two members may serve different data).
+// failover (a failed leader is given up in time), slow disks (elections and writes succeed although every sync takes
+// seconds) and restoration (a majority of the disks is replaced by old copies: no two members may serve different data).
 //
 // Invariants: this code reads no clock and no random generator without a seed. It never iterates over a dictionary or a
 // set if the order could affect an event.
@@ -52,6 +53,8 @@ package struct SimulationCounters: Sendable, Equatable {
     package var diskStops = 0
     package var fullDisks = 0
     package var stalls = 0
+    package var slowDisks = 0
+    package var slowElections = 0
     package var tornTails = 0
     package var partitions = 0
     package var pauses = 0
@@ -113,6 +116,8 @@ package struct SimulationCounters: Sendable, Equatable {
         a.diskStops += b.diskStops
         a.fullDisks += b.fullDisks
         a.stalls += b.stalls
+        a.slowDisks += b.slowDisks
+        a.slowElections += b.slowElections
         a.tornTails += b.tornTails
         a.partitions += b.partitions
         a.pauses += b.pauses

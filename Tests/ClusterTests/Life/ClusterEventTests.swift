@@ -43,16 +43,10 @@ extension ClusterTests {
             }
         }
 
-        @Test("an idle cluster becomes quiescent, and still replaces a leader that hangs")
-        func quiescence() async throws {
-            try await withCluster(3, ["--heartbeat-interval=20", "--election-timeout=1000"]) { cluster in
+        @Test("a cluster replaces a leader that hangs")
+        func hangingLeader() async throws {
+            try await withCluster(3) { cluster in
                 let (leader, followers) = try await cluster.roles()
-                for member in cluster.members {
-                    try await eventually("\(member.name) is quiescent") {
-                        let page = try await HTTPProbe.get(port: member.server.clientPort, "/metrics").body
-                        return page.contains("\nmartlet_raft_quiescent 1\n")
-                    }
-                }
                 leader.server.signal(SIGSTOP)
                 try await surely { try await followers[0].client.put("a", "1") }
                 leader.server.signal(SIGCONT)

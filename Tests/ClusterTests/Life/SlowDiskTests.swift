@@ -76,6 +76,18 @@ extension ClusterTests {
             }
         }
 
+        @Test("when every sync takes three election timeouts, the cluster writes, and replaces a killed leader")
+        func allSlow() async throws {
+            try await withCluster(3, hasSlowDisks: true) { cluster in
+                for member in cluster.members { try member.slowDisk?.set(sync: TestCluster.electionTimeout * 3) }
+                for member in cluster.members { try await surely { try await member.client.put("slow", "1") } }
+                let (leader, followers) = try await cluster.roles()
+                await leader.server.killHard()
+                let successor = try await cluster.leader(among: followers)
+                try await surely { try await successor.client.put("slow", "2") }
+            }
+        }
+
         @Test("with slow disks, members that are killed during a sync keep all acknowledged writes")
         func killedInASync() async throws {
             try await withCluster(3, hasSlowDisks: true) { cluster in

@@ -1,3 +1,4 @@
+import Leasing
 import MVCC
 import MemberCore
 import Primitives
@@ -22,6 +23,32 @@ import Testing
 
     private mutating func step(_ items: ApplyItem...) throws {
         try turn.step(items, now: 0, view: view, into: &actions)
+    }
+
+    @Test("A damaged record in the middle of a transaction is an error with its reason, and no trap")
+    mutating func damageInATransaction() throws {
+        try step(.entries([fixture.put("a")]))
+        try fixture.persistAll()
+        #expect(fixture.backend.corrupt(Revision(main: 2), byte: 3))
+        // A new store has the record only in the backend.
+        let store = try Store.open(backend: fixture.backend, options: Self.unverified)
+        let machine = try StateMachine(store: store, lessor: Lessor(), identity: fixture.stateMachine.identity)
+        turn = ApplyTurn(stateMachine: machine, quota: SpaceQuota(bytes: -1))
+        let writes: [BranchOperation] = [
+            .put(PutOperation(key: "b")), .put(PutOperation(key: "a", wantsPrevious: true)),
+        ]
+        do {
+            try step(.entries([fixture.entry(.txn(TxnOperation(success: writes)))]))
+            Issue.record("the damaged record was not read")
+        } catch StoreError.corrupted(let revision, _, _, _) {
+            #expect(revision == Revision(main: 2))
+        }
+    }
+
+    private static var unverified: StoreOptions {
+        var options = StoreOptions()
+        options.verifiedAtOpeningBytesMax = 0
+        return options
     }
 
     /// One word for each event that the replica gets.

@@ -44,7 +44,7 @@ import Wire
     private let lessor = Lessor()
     private let header = ResponseHeader(clusterID: 1, memberID: 2, revision: 3, raftTerm: 4)
 
-    private func begin(_ answers: LeaseAnswers, _ ids: [Int64], isCorrupt: Bool = false) throws(RequestError) -> Bool {
+    private func begin(_ answers: LeaseAnswers, _ ids: [Int64], isCorrupt: Bool = false) throws(RequestError) {
         try answers.begin(
             .leaseRenew, LeaderRequest.pack(ids), isCorrupt: isCorrupt, isAlone: false, now: 2_000_000_000)
     }
@@ -53,7 +53,7 @@ import Wire
         _ = try lessor.grant(id: LeaseID(5), ttlSeconds: 10, now: 0)
         lessor.promote(now: 0, extend: 0)
         let answers = LeaseAnswers(lessor: lessor)
-        #expect(try begin(answers, [5, 6]))
+        try begin(answers, [5, 6])
         let bytes = try answers.finish(.leaseRenew, LeaderRequest.pack([5, 6]), header: header, now: 3_000_000_000)
         #expect(LeaderRequest.unpack(bytes) == [10, 0])
     }
@@ -63,7 +63,7 @@ import Wire
         _ = try lessor.grant(id: LeaseID(5), ttlSeconds: 10, now: 0)
         lessor.promote(now: 0, extend: 0)
         let answers = LeaseAnswers(lessor: lessor)
-        #expect(try begin(answers, [5]))
+        try begin(answers, [5])
         lessor.demote()
         #expect(throws: RequestError.notLeader) {
             try answers.finish(.leaseRenew, LeaderRequest.pack([5]), header: header, now: 0)

@@ -15,18 +15,6 @@ import Synchronization
 
 /// See the head of this file. Owner: the apply thread.
 package struct ApplyTurn {
-    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
-    package enum Fault: Sendable {
-        /// Linearizable reads do not wait for their index.
-        case releasesReadsEarly
-        /// The replica hears that an entry is applied before it hears of the membership change in it.
-        case reportsChangesLate
-        /// Compactions are never hashed, so that nothing is removed for them.
-        case forgetsHashes
-        /// The alarm NOSPACE stays when there is room again.
-        case keepsNoSpace
-    }
-
     /// The replica is woken after this many applied bytes. Smaller progress waits for its next event or tick.
     private static let silentBytesMax = 1 << 20
     /// The backend thread is woken when this many bytes are unpersisted. It finds smaller amounts by polling.
@@ -34,7 +22,6 @@ package struct ApplyTurn {
     private let stateMachine: StateMachine
     private let sweepKeys: Int
     private let sweepPauseNanoseconds: UInt64
-    private let fault: Fault?
     private var waitingReads: [(context: UInt64, index: LogIndex)] = []
     private var spaceAlarms: SpaceAlarms
     private var published: AppliedView
@@ -52,16 +39,13 @@ package struct ApplyTurn {
     /// - Parameters:
     ///   - sweepKeys: the keys examined in one step of a sweep. 512 keys take a few tenths of a millisecond.
     ///   - sweepPauseNanoseconds: the time between two steps of a sweep.
-    ///   - fault: nil in production.
     package init(
-        stateMachine: StateMachine, quota: SpaceQuota, sweepKeys: Int = 512, sweepPauseNanoseconds: UInt64 = 0,
-        fault: Fault? = nil
+        stateMachine: StateMachine, quota: SpaceQuota, sweepKeys: Int = 512, sweepPauseNanoseconds: UInt64 = 0
     ) {
         self.stateMachine = stateMachine
         self.sweepKeys = sweepKeys
         self.sweepPauseNanoseconds = sweepPauseNanoseconds
-        self.fault = fault
-        spaceAlarms = SpaceAlarms(quota: quota, member: stateMachine.identity.memberID, fault: fault)
+        spaceAlarms = SpaceAlarms(quota: quota, member: stateMachine.identity.memberID)
         published = AppliedView(stateMachine)
         toldFounding = stateMachine.founding.load(ordering: .relaxed)
     }
@@ -119,8 +103,7 @@ package struct ApplyTurn {
             actions.replicaEvents.append(.founded(founding))
             actions.wakesReplica = true
         }
-        let place = fault == .reportsChangesLate ? 0 : actions.replicaEvents.count
-        actions.replicaEvents.insert(.applied(through: published.appliedIndex), at: place)
+        actions.replicaEvents.append(.applied(through: published.appliedIndex))
         if silentBytes >= Self.silentBytesMax || !view.servesReadsLocally || view.isRevokingLeases {
             actions.wakesReplica = true
         }
@@ -128,7 +111,7 @@ package struct ApplyTurn {
     }
 
     private mutating func releaseReads(into actions: inout ApplyActions) {
-        let applied = fault == .releasesReadsEarly ? LogIndex(.max) : store.appliedIndex
+        let applied = store.appliedIndex
         waitingReads.removeAll { read in
             guard read.index <= applied else { return false }
             actions.readable.append(read.context)
@@ -168,7 +151,7 @@ package struct ApplyTurn {
             upkeep.hasMore = true
         case .waiting:
             // A compaction's hash covers the history that the sweep removes.
-            guard !isHashing, store.hasUnhashedCompactions, fault != .forgetsHashes else { return }
+            guard !isHashing, store.hasUnhashedCompactions else { return }
             isHashing = true
             upkeep.mustHashCompactions = true
         case .idle: break

@@ -27,16 +27,14 @@ package struct AlarmProposal: Equatable, Sendable {
 struct SpaceAlarms {
     private let quota: SpaceQuota
     private let member: MemberID
-    private let fault: ApplyTurn.Fault?
     private var quotaWatch = AlarmWatch()
     private var diskWatch = AlarmWatch()
     /// The revision of the newest compaction for which an immediate commit was requested.
     private var compactRevision: Int64 = 0
 
-    init(quota: SpaceQuota, member: MemberID, fault: ApplyTurn.Fault?) {
+    init(quota: SpaceQuota, member: MemberID) {
         self.quota = quota
         self.member = member
-        self.fault = fault
     }
 
     /// True if no alarm was active or wanted at the last call of `watch`.
@@ -49,7 +47,7 @@ struct SpaceAlarms {
         let quotaAction = quotaWatch.next(
             isActive: applied.hasQuotaAlarm, isShort: quota.isExceeded(liveBytes: liveBytes, growth: 0),
             hasRoom: quota.hasRoom(liveBytes: liveBytes, refusedGrowth: view.refusedGrowth), now: now)
-        if let quotaAction, quotaAction == .raise || fault != .keepsNoSpace {
+        if let quotaAction {
             upkeep.alarms.append(AlarmProposal(quotaAction, Alarm(member: member, kind: .noSpace)))
         }
         let diskAction = diskWatch.next(

@@ -32,10 +32,8 @@ package struct StateComparison {
     private var handled: [MemberID: LogIndex] = [:]
     /// Suspects that this member has already written a log message about.
     private var logged: Set<MemberID> = []
-    private let ignoresDifferences: Bool
 
-    /// - Parameter ignoresDifferences: a deliberate mistake of the simulator.
-    package init(ignoresDifferences: Bool = false) { self.ignoresDifferences = ignoresDifferences }
+    package init() {}
 
     /// Compares with the marks of another member.
     ///
@@ -45,7 +43,7 @@ package struct StateComparison {
     package mutating func hear(
         _ bytes: Bytes, from member: MemberID, at own: StateMachine, isLeader: Bool, now: UInt64
     ) -> Findings {
-        guard let theirs = StateHashMark.decode(bytes), !ignoresDifferences else { return Findings() }
+        guard let theirs = StateHashMark.decode(bytes) else { return Findings() }
         let state = own.published.withLock { $0 }
         let id = own.identity.memberID
         marks[member] = theirs

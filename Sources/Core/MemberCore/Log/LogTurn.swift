@@ -39,34 +39,19 @@ package struct LogActions: Sendable {
 
 /// See the head of this file. Owner: the log's owner (`LogRunner`).
 package struct LogTurn {
-    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
-    package enum Fault: Sendable {
-        /// Batches are reported durable when they arrive, and written with a later turn.
-        case reportsUnwritten
-        /// Changes of term and vote are reported durable and never written.
-        case forgetsVotes
-    }
-
     /// The delay before a write is retried on a full disk.
     private static let fullPatienceNanoseconds: UInt64 = 200_000_000
     /// The longest time between two checks of the free disk space, which other programs can use up too.
     private static let lookNanoseconds: UInt64 = 10_000_000_000
 
     private let writer: LogWriter
-    private let fault: Fault?
     private var waiting: [AppendBatch] = []
-    /// Batches that are reported as durable but not written yet. Only `Fault.reportsUnwritten` makes them.
-    private var postponed: [AppendBatch] = []
     private var cut: LogIndex?
     private var read: LogRead?
     /// The disk has no room for a pending batch or for the next segment. Writes that grow the store must be refused.
     package private(set) var isDiskFull = false
 
-    /// - Parameter fault: nil in production.
-    package init(writer: LogWriter, fault: Fault? = nil) {
-        self.writer = writer
-        self.fault = fault
-    }
+    package init(writer: LogWriter) { self.writer = writer }
 
     /// True while some batches are not yet written and reported to the replica.
     package var isBehind: Bool { !waiting.isEmpty }
@@ -91,12 +76,7 @@ package struct LogTurn {
             case .read(let wanted): read = wanted
             }
         }
-        let unwritten = fault.map { takeUnwritten($0) } ?? []
         if isBehind { try writeWaiting(into: &actions) }
-        if let last = unwritten.last {
-            actions.events.append(.appendDurable(through: last.number))
-            actions.messages += unwritten.flatMap(\.messagesAfterAppend)
-        }
     }
 
     private mutating func writeWaiting(into actions: inout LogActions) throws(WALError) {
@@ -112,20 +92,6 @@ package struct LogTurn {
             waiting.removeFirst(written)
             isDiskFull = true
         }
-    }
-
-    /// The batches that a fault reports durable without writing them.
-    private mutating func takeUnwritten(_ fault: Fault) -> [AppendBatch] {
-        let batches = waiting
-        switch fault {
-        case .reportsUnwritten:
-            waiting = postponed
-            postponed = batches
-        case .forgetsVotes:
-            guard batches.allSatisfy({ $0.entries.isEmpty && $0.hardState != nil }) else { return [] }
-            waiting = []
-        }
-        return batches
     }
 
     // MARK: Segments

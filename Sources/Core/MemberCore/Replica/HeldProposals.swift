@@ -19,8 +19,6 @@ struct HeldProposals {
     private var bytes = 0
     /// Membership changes have their own queue, so that a waiting change does not delay ordinary proposals.
     private(set) var changes: [Change] = []
-    /// Enables the deliberate bug `ReplicaTurn.Fault.keepsRefused`.
-    var keepsRefused = false
 
     var isEmpty: Bool { proposals.isEmpty && changes.isEmpty }
     var hasProposals: Bool { !proposals.isEmpty }
@@ -56,13 +54,20 @@ struct HeldProposals {
     /// Removes the proposals and changes that came at `tick` or before.
     mutating func expire(through tick: UInt64) -> (proposals: [Proposal], changes: [Change]) {
         let old = proposals.filter { $0.tick <= tick }
-        if !old.isEmpty, !keepsRefused {
+        if !old.isEmpty {
             bytes -= old.reduce(0) { $0 + Self.size($1) }
             proposals.removeAll { $0.tick <= tick }
         }
         let oldChanges = changes.filter { $0.tick <= tick }
         changes.removeAll { $0.tick <= tick }
         return (old, oldChanges)
+    }
+
+    func checkInvariants(bytesMax: Int, beside submitted: SubmittedProposals) {
+        invariant(bytes == proposals.reduce(0) { $0 + Self.size($1) }, "held bytes are miscounted")
+        invariant(bytes <= bytesMax && changes.count <= Self.changesMax, "more is held than the limit allows")
+        invariant(!proposals.contains(where: \.isLeaderOnly), "a decision of one leader waits for the next")
+        invariant(!proposals.contains { submitted.contains($0.id) }, "a proposal that a leader has is held again")
     }
 
     private static func size(_ proposal: Proposal) -> Int { proposal.payload.count + Entry.overheadBytes }

@@ -4,10 +4,8 @@ import Wire
 
 /// Proposals that one member forwards to the leader, over a network that may lose them.
 ///
-/// A `.propose` message with entries carries the sender's proposals, the term that the receiver must lead (`logTerm`)
-/// and a number (`context`, see `ForwardIdentity`). The leader answers with a `.propose` message that has the same
-/// context and no entries. `reject` says that none of the proposals is in the log. The sender repeats messages without
-/// an answer: when the connection to the leader is new, when a later message was answered, and from time to time.
+/// The leader answers each message of proposals with a receipt (`PeerMessage.Content`). The sender repeats messages
+/// without one: when the connection to the leader is new, when a later message was answered, and from time to time.
 extension Replica {
     /// The limit of payload bytes in one forwarded message.
     private static let messageBytesMax = 1 << 20
@@ -50,11 +48,8 @@ extension Replica {
         for forward in forwards {
             let identity = ForwardIdentity(
                 life: options.firstContext, number: forward.number, lowestNumber: submitted.lowestNumber)
-            outbox.append(
-                Message(
-                    type: .propose, to: forward.leader, from: raft.id, logTerm: forward.term,
-                    entries: forward.proposals.map { Entry(term: .zero, index: .zero, payload: $0.payload) },
-                    context: identity.encoded))
+            let payloads = forward.proposals.map(\.payload)
+            outbox.append(.proposals(identity, term: forward.term, payloads: payloads, from: id, to: forward.leader))
         }
     }
 
@@ -72,10 +67,10 @@ extension Replica {
         reads.takeBackStale(leader: member, term: raft.term, askedThrough: tick)
     }
 
-    private func receiveAnswer(_ message: Message, _ identity: ForwardIdentity) {
+    func receive(receipt identity: ForwardIdentity, isTaken: Bool) {
         guard identity.life == options.firstContext else { return }
         guard let (answered, lost) = submitted.acknowledge(identity.number, tick: tick) else { return }
-        if message.reject {
+        if !isTaken {
             submitted.remove(answered.proposals)
             for proposal in answered.proposals { dropped.append((proposal.id, .uncommittedBytesExceeded)) }
         }
@@ -84,30 +79,26 @@ extension Replica {
 
     // MARK: Leader
 
-    /// Takes a message of forwarded proposals, or the answer to one.
-    func receiveForwarded(_ message: Message, _ identity: ForwardIdentity) {
-        if message.entries.isEmpty { return receiveAnswer(message, identity) }
+    /// Takes a message of forwarded proposals.
+    func receive(proposals payloads: [Bytes], _ identity: ForwardIdentity, term: Term, from member: MemberID) {
         // Proposals for another term are dropped: the first committed entry of a new leader tells the sender which
         // proposals were lost. A leader that transfers its leadership takes no new ones either; the sender repeats
         // them.
-        guard raft.role == .leader, raft.term == message.logTerm, message.from != raft.id else { return }
+        guard raft.role == .leader, raft.term == term, member != raft.id else { return }
         var isTaken = true
-        switch taken.judge(identity, from: message.from, term: raft.term) {
+        switch taken.judge(identity, from: member, term: raft.term) {
         case .ignored: return
         case .taken: break
         case .refused: isTaken = false
         case .new:
-            guard raft.transferTarget == .none, message.entries.allSatisfy({ $0.kind == .normal }) else { return }
+            guard raft.transferTarget == .none else { return }
             do throws(ProposalError) {
-                _ = try raft.propose(message.entries.map(\.payload))
+                _ = try raft.propose(payloads)
             } catch .uncommittedBytesExceeded {
                 isTaken = false
             } catch { return }
-            taken.note(identity, from: message.from, isTaken: isTaken)
+            taken.note(identity, from: member, isTaken: isTaken)
         }
-        outbox.append(
-            Message(
-                type: .propose, to: message.from, from: raft.id, logTerm: raft.term, reject: !isTaken,
-                context: message.context))
+        outbox.append(.receipt(identity, isTaken: isTaken, term: term, from: id, to: member))
     }
 }

@@ -13,7 +13,7 @@ extension Replica {
         submitProposals()
         switch event {
         case .tick: timePasses()
-        case .propose, .wake: break
+        case .propose: break
         case .proposeChange(let id, let change, let kind, let payload):
             propose(HeldProposals.Change(id: id, change: change, kind: kind, payload: payload, tick: tick))
         case .changeApplied(let index, let change): changeApplied(index, change)
@@ -21,6 +21,7 @@ extension Replica {
         case .founded(let founding): raft.founding = founding
         case .applied(let index):
             invariant(index >= applied, "the applied index went from \(applied) to \(index)")
+            invariant(index <= handedOut, "entry \(index) is applied, but only \(handedOut) was handed out")
             applied = index
         case .persisted(let index):
             // The backend may persist entries before the apply thread has reported them as applied.
@@ -34,7 +35,7 @@ extension Replica {
             if !reads.add(context: context, tick: tick, countMax: options.waitingReadsMax) {
                 refusedReads.append(context)
             }
-        case .message(let message): receive(message)
+        case .received(let message): receive(message)
         case .transferLeadership(let member): raft.transferLeadership(to: member)
         case .unreachable(let member): raft.reportUnreachable(member)
         case .disconnected(let member):
@@ -55,7 +56,6 @@ extension Replica {
         if raft.role == .leader { nonces.noteLeading(raft.id, tick: tick) }
         history.tick()
         repeatForwards()
-        suspicion.expire(tick: tick)
         guard tick > UInt64(options.heldTicksMax) else { return }
         let past = tick - UInt64(options.heldTicksMax)
         if !held.isEmpty {
@@ -80,58 +80,43 @@ extension Replica {
         offerSnapshot()
     }
 
-    private func receive(_ message: Message) {
+    private func receive(_ message: PeerMessage) {
         let verdict = nonces.judge(message, tick: tick)
-        if verdict == .refused {
-            if message.type.isFromLeader { askForEcho(message) }
-            return
+        switch (message.content, verdict) {
+        case (.raft(let content), .refused): if message.claim == .leader { askForEcho(content) }
+        case (_, .refused), (.malformed, _): break
+        case (.raft(let content), _): step(content, isConfirmed: verdict == .confirmed)
+        case (.proposals(let identity, let term, let payloads), _):
+            receive(proposals: payloads, identity, term: term, from: message.from)
+        case (.receipt(let identity, let isTaken), _): receive(receipt: identity, isTaken: isTaken)
         }
-        let isConfirmed = verdict == .confirmed
-        // Responses can only come from known members. A leader or a candidate may have been added by an entry that this
-        // member has not applied yet.
-        let mayBeUnknown = message.type.isFromLeader || message.type == .vote || message.type == .preVote
-        if !isConfirmed, !mayBeUnknown, !raft.isMember(message.from) { return }
-        if message.type == .propose {
-            // A proposal without an identity is forged and is dropped. Raft would forward it in this member's name.
-            if let identity = ForwardIdentity(message.context) { receiveForwarded(message, identity) }
-            return
-        }
-        var message = message
-        if message.type == .snapshot, let snapshot = message.snapshot, snapshot.index > raft.commit {
-            // A restart installs the image, so this message only shows that its sender leads. When the log has
-            // everything in the image, Raft gets the message itself, and its answer tells the leader how much this
-            // member has.
-            message = Message(
-                type: .heartbeat, to: message.to, from: message.from, term: message.term, founding: message.founding)
-        }
-        // Raft commits through the index in a refused vote, so an index that may be forged is removed.
-        if !isConfirmed, message.reject, message.type == .voteResponse || message.type == .preVoteResponse {
-            message.commit = .zero
-        }
+    }
+
+    private func step(_ message: Message, isConfirmed: Bool) {
+        // A candidate may have been added by an entry that this member has not applied yet. The next leader may not.
+        if message.type == .transferLeader, !raft.isMember(message.from) { return }
         do throws(RaftError) {
             try raft.step(message, isConfirmed: isConfirmed)
         } catch {
-            if !isConfirmed, message.type.isFromLeader { askForEcho(message) }
             // The sender caused this error, so it is not an invariant failure of this process.
             switch error {
             case .contradictsCommitted, .lostDurableEntries, .otherFounding, .implausible:
                 if faults.last != error, faults.count < 16 { faults.append(error) }
-                if error.isContradiction { suspicion.note(error, isConfirmed: isConfirmed, tick: tick) }
-            case .proposalDropped, .unknownSender, .misaddressed, .malformed: break
+            case .unknownSender, .misaddressed, .malformed: break
             }
+            guard error.isContradiction else { return }
+            invariant(isConfirmed, "a message that may be forged proves a contradiction")
+            contradiction = contradiction ?? error
         }
     }
 
     /// Replies to an unconfirmed message from a leader, so that a real leader learns this process's nonce and echoes
-    /// it. The reply carries no founding, and does not repeat the message's term, which may be forged.
-    ///
-    /// A leader of an earlier version never echoes. To avoid an endless exchange, a leader is asked once per tick.
+    /// it. The reply does not repeat the message's term, which may be forged. A leader is asked once per tick.
     private func askForEcho(_ message: Message) {
         guard message.from != raft.id, message.from != .none else { return }
         if let echoRequest, echoRequest.member == message.from, echoRequest.tick == tick { return }
         echoRequest = (message.from, tick)
-        let term = min(message.term, raft.term)
-        outbox.append(Message(type: .heartbeatResponse, to: message.from, from: raft.id, term: term))
+        outbox.append(.signOfLife(term: min(message.term, raft.term), from: raft.id, to: message.from))
     }
 
     // MARK: Actions
@@ -147,8 +132,8 @@ extension Replica {
             }
             if campaignsWhenSole { campaignIfSole() }
             if !held.isEmpty { handOver() }
-            // Reads wait while the leader is suspected of lacking committed entries: its read index would be too low.
-            if reads.hasWaiting || reads.isAsking, !suspicion.isRaised { askForReads() }
+            // A leader that lacks committed entries would give a read index that is too low.
+            if reads.hasWaiting || reads.isAsking, contradiction == nil { askForReads() }
         } while hasReady
         if !outbox.isEmpty {
             actions.messages.append(contentsOf: outbox)
@@ -200,8 +185,10 @@ extension Replica {
     }
 
     private func take(_ ready: Ready, into actions: inout ReplicaActions) {
-        invariant(ready.snapshot == nil, "Raft installs a snapshot that no message brought")
-        if !ready.committed.isEmpty {
+        if let first = ready.committed.first {
+            invariant(first.index == handedOut.advanced(by: 1), "entry \(first.index) is handed out after \(handedOut)")
+            handedOut = handedOut.advanced(by: ready.committed.count)
+            invariant(handedOut <= min(raft.commit, raft.durableIndex), "entry \(handedOut) is handed out too early")
             follow(committed: ready.committed)
             // Usually this round has no committed entries yet, and assigning the array avoids a copy.
             if actions.committed.isEmpty {

@@ -4,7 +4,7 @@ import RaftCore
 /// Proposals and reads on their way to the leader, which may be this member. `Replica+Forwarding` has the messages.
 extension Replica {
     /// True if this member knows another leader, or leads and is not transferring its leadership.
-    private var canPropose: Bool {
+    var canPropose: Bool {
         raft.role == .leader ? raft.transferTarget == .none : raft.leader != .none
     }
 
@@ -27,6 +27,7 @@ extension Replica {
     }
 
     private func submit(_ proposals: ArraySlice<Proposal>) {
+        invariant(canPropose, "proposals are submitted without a leader that takes them")
         if raft.role == .leader { submitOwn(proposals) } else { forward(proposals) }
     }
 
@@ -59,9 +60,8 @@ extension Replica {
     func propose(_ change: HeldProposals.Change) {
         do throws(ProposalError) {
             guard raft.role == .leader else { throw .notLeader }
-            let outcome = try raft.proposeConfigurationChange(
-                change.change, kind: change.kind, payload: change.payload)
-            if case .appended(let index, let term) = outcome { submittedChanges.append((change.id, index, term)) }
+            let entry = try raft.proposeConfigurationChange(change.change, kind: change.kind, payload: change.payload)
+            submittedChanges.append((change.id, entry.index, entry.term))
         } catch {
             var change = change
             change.reason = error

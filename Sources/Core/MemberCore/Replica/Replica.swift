@@ -36,13 +36,14 @@ package final class Replica {
     var refusedReads: [UInt64] = []
     /// Errors of received messages, to be logged. Only the first ones are kept.
     var faults: [RaftError] = []
-    var suspicion = Suspicion()
     var nonces: PeerNonces
     /// The last member that was asked for an echo, and when.
     var echoRequest: (member: MemberID, tick: UInt64)?
 
     /// A hard state with a new commit index only. It is written with the next append.
     var waitingHardState: HardState?
+    /// The last entry that was given to the state machine.
+    var handedOut: LogIndex
     /// The last entry that the state machine has reported applied.
     var applied: LogIndex
     var persisted: LogIndex
@@ -74,6 +75,7 @@ package final class Replica {
         nonces = PeerNonces(own: options.nonce, electionTicks: configuration.electionTicks)
         reads = WaitingReads(firstNumber: options.firstContext)
         applied = raft.applied
+        handedOut = applied
         persisted = applied
         cut = applied
         logStart = raft.firstIndex
@@ -111,13 +113,10 @@ package final class Replica {
 
     /// Set when the leader has proved that its log and this member's cannot both be right. This member must stop, and
     /// must not be started again with its data.
-    package var contradiction: RaftError? { suspicion.proven }
+    package internal(set) var contradiction: RaftError?
 
     /// A leader has echoed this process's nonce within the last election timeout.
     package var hasConfirmedLeader: Bool { nonces.hasLeader(tick: tick) }
-
-    /// Checks Raft's invariants; for tests and the simulator.
-    package func checkInvariants() { raft.checkInvariants() }
 
     /// Lets the simulator's checkers look at Raft itself: log, vote, progress.
     package func inspect<R, E: Error>(_ body: (borrowing Raft) throws(E) -> R) throws(E) -> R { try body(raft) }

@@ -13,15 +13,8 @@ package struct ReplicaView: Sendable {
     package var logBusySince: UInt64 = 0
     /// Bytes by which the last write that exceeded the quota would have grown the store.
     package var refusedGrowth = 0
-    /// A client has asked to be told when the leader is lost.
-    package var hasLeaderBoundStreams = false
 
     package init() {}
-
-    /// Returns whether the member must keep ticking. A log operation that began before `time` may have stalled.
-    func needsTicks(stalledBefore time: UInt64) -> Bool {
-        isStopping || isCorrupt || isDiskFull || hasLeaderBoundStreams || logBusySince != 0 && logBusySince < time
-    }
 }
 
 /// The state of Raft for all other threads, published after each turn.
@@ -43,8 +36,6 @@ package struct RaftView: Equatable, Sendable {
     /// True while leases are revoked in batches. The next batch follows when the last is applied, without waiting
     /// for a tick.
     package var isRevokingLeases = false
-    /// The heartbeats pause. A client's call must send `ReplicaEvent.wake`.
-    package var isQuiescent = false
     /// The member's data contradicts the leader's. Clients are refused as under an alarm CORRUPT.
     package var refusesClients = false
 
@@ -61,7 +52,7 @@ package enum ReplicaNote: Sendable {
     case handsOverToStop(to: MemberID)
     /// Leadership goes to another member because this member's state is wrong.
     case handsOverCorrupt(to: MemberID)
-    /// The leader gives up leadership because the log's disk has stalled for `nanoseconds`.
+    /// Leadership goes to a member with a faster disk, because the log's disk has stalled for `nanoseconds`.
     case abdicatesStalled(nanoseconds: UInt64)
     /// Another member sent an implausible or contradictory message.
     case refusedMessage(RaftError)

@@ -5,20 +5,31 @@ import Synchronization
 
 /// The reasons for which a leader gives up its leadership.
 extension ReplicaTurn {
-    func leaveLeadership(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
-        if fault == .keepsLeadership { return }
+    /// A successor must acknowledge entries this many times faster than the leader's disk answers. One operation of the
+    /// log can take several syncs, and an election costs two more.
+    private static let successorSpeedup: UInt64 = 4
+
+    mutating func leaveLeadership(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
+        guard replica.hasPeers else { return }
+        ackTimes.tick(replica, now: now)
         abdicateIfStalled(now: now, view, into: &actions)
         if view.isStopping { handOverToStop(into: &actions) }
         if view.isCorrupt { handOverCorrupt(into: &actions) }
     }
 
-    /// Gives leadership up when the log's disk has not answered for an election timeout. Without peers there is
-    /// no other member to lead.
+    /// Gives leadership up when the log's disk has not answered for an election timeout, and another member does better:
+    /// it has stored entries that this disk still owes, and much faster. When all disks are slow, the leader stays.
     private func abdicateIfStalled(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
-        guard replica.hasPeers, view.logBusySince != 0, now > view.logBusySince else { return }
-        let nanoseconds = now - view.logBusySince
-        guard nanoseconds > options.electionNanoseconds else { return }
-        if replica.transferTarget == .none { actions.notes.append(.abdicatesStalled(nanoseconds: nanoseconds)) }
+        guard view.logBusySince != 0, now > view.logBusySince + options.electionNanoseconds else { return }
+        let (nanoseconds, durable) = (now - view.logBusySince, replica.raft.durableIndex)
+        let successor = replica.raft.transferCandidate { member, progress in
+            progress.match > durable && ackTimes.nanoseconds(of: member) < nanoseconds / Self.successorSpeedup
+        }
+        guard successor != .none else { return }
+        if replica.transferTarget == .none {
+            actions.notes.append(.abdicatesStalled(nanoseconds: nanoseconds))
+            replica.handle(.transferLeadership(to: successor))
+        }
         replica.handle(.abdicate)
     }
 

@@ -15,32 +15,10 @@ package import StateMachine
 
 /// See the head of this file. Owner: the replica thread.
 package struct ReplicaTurn {
-    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
-    package enum Fault: Sendable {
-        /// Votes are sent before they are on disk.
-        case votesBeforeSync
-        /// A leader answers linearizable reads without a read index.
-        case readsWithoutQuorum
-        /// A follower answers linearizable reads from its own state.
-        case readsAtFollower
-        /// Entries are applied as soon as they are handed to the log, before they are committed.
-        case appliesUncommitted
-        /// A new leader counts the TTL of leases from before its election.
-        case shortensLeases
-        /// A proposal that was refused for lack of a leader is still given to the next leader.
-        case keepsRefused
-        /// A quiescent member ignores the calls of clients.
-        case staysQuiescent
-        /// A leader keeps its leadership when its disk stalls or its process stops.
-        case keepsLeadership
-    }
-
     package struct Options: Sendable {
         /// The time between two heartbeats.
         package var tickNanoseconds: UInt64 = 100_000_000
         package var electionNanoseconds: UInt64 = 1_000_000_000
-        /// A cluster pauses its heartbeats after so many ticks without work (`Quiescence`); nil for never.
-        package var quiescenceTicks: UInt64? = 100
         package var quota = SpaceQuota(bytes: -1)
         package var autoCompaction = AutoCompactor.Policy.off
         /// The first ID for requests that the member makes itself.
@@ -53,18 +31,15 @@ package struct ReplicaTurn {
     private static let partingNanoseconds: UInt64 = 300_000_000
     /// The longest time by which a resting member delays its tick.
     private static let restNanoseconds: UInt64 = 1_900_000_000
-    /// The ticks between two heartbeats of a quiescent cluster.
-    private static let pauseTicks: UInt64 = 100
 
     let replica: Replica
     let stateMachine: StateMachine
     let options: Options
-    let fault: Fault?
     /// When the next heartbeat interval ends.
     package private(set) var nextTick: UInt64
     var published = RaftView()
     var autoCompactor: AutoCompactor
-    private var quiescence: Quiescence
+    var ackTimes = AcknowledgementTimes()
     /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
     /// The reason and the time for this member's exit; nil unless it must exit.
@@ -73,19 +48,11 @@ package struct ReplicaTurn {
 
     var lessor: Lessor { stateMachine.lessor }
 
-    /// - Parameter fault: nil in production.
-    package init(
-        replica: Replica, stateMachine: StateMachine, options: Options, now: UInt64, fault: Fault? = nil
-    ) {
+    package init(replica: Replica, stateMachine: StateMachine, options: Options, now: UInt64) {
         self.replica = replica
         self.stateMachine = stateMachine
         self.options = options
-        self.fault = fault
-        replica.held.keepsRefused = fault == .keepsRefused
         autoCompactor = AutoCompactor(options.autoCompaction)
-        quiescence = Quiescence(
-            idleNanoseconds: options.quiescenceTicks.map { $0 * options.tickNanoseconds } ?? .max,
-            pauseNanoseconds: Self.pauseTicks * options.tickNanoseconds, now: now)
         nextRequestID = options.firstRequestID
         nextTick = now + options.tickNanoseconds
         published.leaderlessSince = now
@@ -97,7 +64,6 @@ package struct ReplicaTurn {
     /// The latest time for the next turn. A leader without peers sends no heartbeats, so it rests while no entry, lease
     /// or compaction needs a tick.
     package var wakeTime: UInt64 {
-        if let end = quiescence.pauseEnd { return max(nextTick, end) }
         guard published.servesReadsLocally, !hasPeers, replica.applied == replica.lastIndex, parting == nil else {
             return nextTick
         }
@@ -122,30 +88,11 @@ package struct ReplicaTurn {
             replica.handle(event)
         }
         if hasApplied, published.isRevokingLeases { revokeExpired(now: now, view, into: &actions) }
-        let isPaused = followQuiescence(events, now: now, view)
-        let ticks = !isPaused && now >= nextTick
-        if ticks { tick(now: now, view, into: &actions) }
+        if now >= nextTick { tick(now: now, view, into: &actions) }
         replica.collect(into: &actions)
-        quiescence.complete(&actions.messages, replica, now: now, hasTicked: ticks)
-        if let fault { make(fault, in: &actions) }
         if let reason = replica.contradiction { part(reason, now: now, into: &actions) }
         followLeadership(now: now)
         publish(now: now, into: &actions)
-    }
-
-    /// Returns whether the ticks pause. Leases prevent a pause, because they would outlive a silent leader.
-    private mutating func followQuiescence(_ events: [ReplicaEvent], now: UInt64, _ view: ReplicaView) -> Bool {
-        if quiescence.pauseEnd != nil {
-            if fault == .staysQuiescent, case .wake = events.first { return true }
-            // The first tick after a pause is not late.
-            nextTick = max(nextTick, now)
-        }
-        let needsTicks = view.needsTicks(stalledBefore: now - min(now, options.tickNanoseconds))
-        let compaction = published.isLeader ? autoCompactor.idleUntil : .max
-        quiescence.observe(events, replica, now: now) { [lessor] in
-            needsTicks || lessor.idleUntil != .max ? 0 : compaction
-        }
-        return quiescence.pauseEnd != nil
     }
 
     private mutating func tick(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
@@ -167,18 +114,13 @@ package struct ReplicaTurn {
         isLeasePrimary = leads
         published.isRevokingLeases = false
         guard leads else { return lessor.demote() }
-        if fault == .shortensLeases {
-            lessor.promote(now: now - min(now, 4 * options.electionNanoseconds), extend: 0)
-        } else {
-            lessor.promote(now: now, extend: options.electionNanoseconds)
-        }
+        lessor.promote(now: now, extend: options.electionNanoseconds)
     }
 
     private mutating func publish(now: UInt64, into actions: inout ReplicaActions) {
         published.term = replica.term
         (published.commitIndex, published.commitTerm) = (replica.committed.index, replica.committed.term)
         published.hasConfirmedLeader = replica.hasConfirmedLeader
-        published.isQuiescent = quiescence.isActive
         published.lastIndex = replica.lastIndex
         if replica.leader != .none {
             published.leaderlessSince = 0
@@ -189,12 +131,7 @@ package struct ReplicaTurn {
         if published.isLeader, !replica.isLeader { actions.matchIndexes = [:] }
         published.isLeader = replica.isLeader
         // Local reads are unsafe beside a learner, which may apply and serve an entry before this leader does.
-        published.servesReadsLocally =
-            switch fault {
-            case .readsWithoutQuorum: replica.isLeader
-            case .readsAtFollower: !replica.isLeader
-            default: replica.isSoleVoterLeader && !replica.hasPeers && replica.isReadyLeader
-            }
+        published.servesReadsLocally = replica.isSoleVoterLeader && !replica.hasPeers && replica.isReadyLeader
         actions.published = published
     }
 
@@ -217,16 +154,5 @@ package struct ReplicaTurn {
     mutating func makeRequestID() -> UInt64 {
         defer { nextRequestID &+= 1 }
         return nextRequestID
-    }
-
-    // MARK: Faults
-
-    private func make(_ fault: Fault, in actions: inout ReplicaActions) {
-        for case .append(let batch) in actions.logItems {
-            if fault == .appliesUncommitted { actions.committed += batch.entries }
-            if fault == .votesBeforeSync {
-                actions.messages += batch.messagesAfterAppend.filter { $0.type == .voteResponse }
-            }
-        }
     }
 }

@@ -35,8 +35,6 @@ package struct Proposal: Sendable {
 package enum ReplicaEvent: Sendable {
     /// One heartbeat interval has passed.
     case tick
-    /// Ends the pause of a quiescent cluster, so that a lost leader is noticed.
-    case wake
     /// A request for the log. The replica holds it until a leader is known, and submits it again if a leader change
     /// loses it. A refusal appears in `ReplicaActions.dropped`.
     case propose(Proposal)
@@ -64,7 +62,7 @@ package enum ReplicaEvent: Sendable {
     case read(context: UInt64)
     /// A message from another member. The replica takes only the term and the leader from a `.snapshot` message;
     /// `SnapshotInstall` handles the image.
-    case message(Message)
+    case received(PeerMessage)
     /// Requests a leadership transfer. Has no effect if the target is not a voter.
     case transferLeadership(to: MemberID)
     /// Messages to this member are probably lost.
@@ -127,7 +125,7 @@ package struct ReplicaOptions: Sendable {
     /// The number of the first ReadIndex request. The value also identifies this process in forwarded proposals, so it
     /// must change with each restart. Production takes it from the wall clock.
     package var firstContext: UInt64 = 1
-    /// A random number that each process draws and reveals only to cluster members; 0 for none. See `PeerNonces`.
+    /// A random number that each process draws and reveals only to cluster members. See `PeerNonces`.
     package var nonce: UInt64 = 0
 
     package init() {}

@@ -35,8 +35,18 @@ struct SubmittedProposals {
 
     var isEmpty: Bool { items.isEmpty }
 
+    func contains(_ id: UInt64) -> Bool { items[id] != nil }
+
     /// Messages with lower numbers are acknowledged or abandoned.
     var lowestNumber: UInt64 { forwards.reduce(nextNumber) { min($0, $1.number) } }
+
+    /// - Parameter terms: from the term of the last committed entry to the member's term.
+    func checkInvariants(terms: ClosedRange<Term>) {
+        invariant(items.values.allSatisfy { terms.contains($0.term) }, "a proposal waits for a term that is over")
+        invariant(forwardedBytes == forwards.reduce(0) { $0 + $1.bytes }, "forwarded bytes are miscounted")
+        invariant(Set(forwards.map(\.number)).count == forwards.count, "two forwarded messages have one number")
+        invariant(forwards.allSatisfy { $0.number < nextNumber }, "a number of a message will be used again")
+    }
 
     // MARK: Submission
 

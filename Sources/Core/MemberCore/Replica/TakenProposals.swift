@@ -49,7 +49,8 @@ struct TakenProposals {
 
     mutating func note(_ identity: ForwardIdentity, from member: MemberID, isTaken: Bool) {
         guard let place = senders[member]?.firstIndex(where: { $0.life == identity.life }) else { return }
-        senders[member]?[place].answers[identity.number] = isTaken
+        let earlier = senders[member]?[place].answers.updateValue(isTaken, forKey: identity.number)
+        invariant(earlier == nil, "forwarded proposals are taken twice")
     }
 }
 

@@ -29,6 +29,12 @@ struct WaitingReads {
     var hasWaiting: Bool { !waiting.isEmpty }
     var isAsking: Bool { !questions.isEmpty }
 
+    func checkInvariants(countMax: Int) {
+        invariant(count == questions.reduce(waiting.count) { $0 + $1.reads.count }, "waiting reads are miscounted")
+        invariant(count <= countMax, "more reads wait than the limit allows")
+        invariant(questions.count { $0.leader != .none } <= 1, "a follower asks two questions at once")
+    }
+
     /// Adds a read; false when there are too many.
     mutating func add(context: UInt64, tick: UInt64, countMax: Int) -> Bool {
         guard count < countMax else { return false }

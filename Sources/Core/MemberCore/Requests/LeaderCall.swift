@@ -43,12 +43,10 @@ package struct LeaderCall {
     package let request: LeaderRequest
     /// The request's deadline, in nanoseconds of the caller's monotonic clock.
     package let deadline: UInt64
-    private let fault: RequestFault?
 
-    package init(_ request: LeaderRequest, deadline: UInt64, fault: RequestFault? = nil) {
+    package init(_ request: LeaderRequest, deadline: UInt64) {
         self.request = request
         self.deadline = deadline
-        self.fault = fault
     }
 
     /// Begins an attempt.
@@ -74,5 +72,5 @@ package struct LeaderCall {
     package func isObsolete(asked: MemberID, leader: MemberID) -> Bool { isRepeatable && asked != leader }
 
     /// Asking twice does no harm.
-    private var isRepeatable: Bool { !request.changesMembers || fault == .repeatedChange }
+    private var isRepeatable: Bool { !request.changesMembers }
 }

@@ -12,14 +12,10 @@ package import Wire
 /// Run by the leader's event loop, and by the simulator.
 package struct LeaseAnswers {
     package let lessor: Lessor
-    package let fault: RequestFault?
 
-    package init(lessor: Lessor, fault: RequestFault? = nil) {
-        self.lessor = lessor
-        self.fault = fault
-    }
+    package init(lessor: Lessor) { self.lessor = lessor }
 
-    /// The step before the read. Returns whether a read is needed.
+    /// The step before the read.
     ///
     /// Leases that are to be renewed do not run out while the read is under way.
     ///
@@ -28,12 +24,11 @@ package struct LeaseAnswers {
     ///   - isAlone: the read is answered at once (`RequestPath.servesReadsLocally`).
     package func begin(
         _ request: LeaderRequest, _ body: Bytes, isCorrupt: Bool, isAlone: Bool, now: UInt64
-    ) throws(RequestError) -> Bool {
+    ) throws(RequestError) {
         if isCorrupt { throw .notLeader }
-        guard request == .leaseRenew else { return true }
+        guard request == .leaseRenew else { return }
         guard let ids = LeaderRequest.unpack(body) else { throw .malformed }
         if !isAlone { lessor.prolong(ids.map { LeaseID($0) }, now: now) }
-        return fault != .unconfirmedRenewal
     }
 
     /// The step after the read.

@@ -7,13 +7,10 @@ import Synchronization
 /// checked when they are applied (`StateMachine.authorize`). Owner: the event loop.
 package struct LoopPermissions {
     private let auth: PublishedAuth
-    private let fault: RequestFault?
     private var authorizer: Authorizer
 
-    /// - Parameter fault: nil in production.
-    package init(_ auth: PublishedAuth, fault: RequestFault? = nil) {
+    package init(_ auth: PublishedAuth) {
         self.auth = auth
-        self.fault = fault
         authorizer = Authorizer(auth.table)
     }
 
@@ -52,7 +49,6 @@ package struct LoopPermissions {
         // Enabling authentication does not raise the revision. The checks here do not use the copy's `isEnabled`.
         let revision = auth.revision.load(ordering: .acquiring)
         guard revision != authorizer.table.revision else { return }
-        if fault == .stalePermissions, revision == authorizer.table.revision + 1 { return }
         authorizer.adopt(auth.table)
     }
 }

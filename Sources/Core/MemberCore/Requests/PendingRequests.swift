@@ -53,7 +53,6 @@ package struct PendingRequests<Waiter> {
     private var backlog: ProposalBacklog
     /// Reads with an earlier deadline have been looked at by `newSlowReads`.
     private var slowReadsCountedTo: UInt64 = 0
-    package var fault: RequestFault?
 
     package init(identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog) {
         self.identities = identities
@@ -108,7 +107,7 @@ package struct PendingRequests<Waiter> {
     package mutating func read(
         for waiter: @autoclosure () -> Waiter, through path: some RequestPath, now: @autoclosure () -> UInt64
     ) -> ReadStart {
-        if path.servesReadsLocally || fault == .readWithoutIndex { return .now }
+        if path.servesReadsLocally { return .now }
         let id = makeID()
         guard path.send(.read(context: id)) else { return .refused(refusal(path)) }
         wait(for: id, waiter(), now: now(), isRead: true)
@@ -140,7 +139,7 @@ package struct PendingRequests<Waiter> {
         while let first = timeouts.first, first.deadline <= now || waiters[first.id] == nil {
             timeouts.removeFirst()
             guard let waiter = end(first.id) else { continue }
-            return (waiter, fault == .timeoutAsRefusal ? .tooManyRequests : .timeout)
+            return (waiter, .timeout)
         }
         return nil
     }

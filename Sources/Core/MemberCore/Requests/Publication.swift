@@ -24,16 +24,14 @@ package struct Publication {
     private let stateMachine: StateMachine
     private let name: String
     private let clientURLs: [String]
-    private let fault: RequestFault?
 
-    package init(stateMachine: StateMachine, name: String, clientURLs: [String], fault: RequestFault? = nil) {
+    package init(stateMachine: StateMachine, name: String, clientURLs: [String]) {
         self.stateMachine = stateMachine
         self.name = name
         self.clientURLs = clientURLs
-        self.fault = fault
     }
 
-    package func begin() -> Step { fault == .servesEarly ? afterRead(succeeded: true) : .read }
+    package func begin() -> Step { .read }
 
     package func afterRead(succeeded: Bool) -> Step {
         let members = stateMachine.published.withLock { $0.members }

@@ -6,12 +6,6 @@ package import Primitives
 ///
 /// Owner: the backend thread (tests and simulator: their only thread).
 package final class BackendWriter {
-    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
-    package enum Fault: Sendable {
-        /// A commit that failed on a full disk is treated as successful.
-        case forgetsFailedCommits
-    }
-
     /// Bytes of records in one commit, at most.
     package static let commitBytesMax = 32 << 20
 
@@ -21,8 +15,6 @@ package final class BackendWriter {
     private var unfinished: PersistBatch?
     /// True if the disk has room for the catalog to grow. `StoreTurn` sets it.
     var hasRoomForCatalog = true
-    /// Nil in production.
-    package var fault: Fault?
 
     package init(store: Store, backend: any Backend) {
         self.store = store
@@ -45,9 +37,7 @@ package final class BackendWriter {
         }
         batch.extendsCatalog = hasRoomForCatalog
         unfinished = batch
-        do throws(StoreError) { try backend.commit(batch) } catch {
-            guard error == .noSpace, fault == .forgetsFailedCommits else { throw error }
-        }
+        try backend.commit(batch)
         unfinished = nil
         store.persisted(batch)
         return batch.through.appliedIndex

@@ -68,12 +68,6 @@ package enum StoreNote: Equatable, Sendable {
 
 /// See the head of this file. Owner: the backend thread.
 package struct StoreTurn {
-    /// Deliberate bugs that only the simulator enables. Some seed must detect each of them.
-    package enum Fault: Sendable {
-        /// A disk that was full once counts as full for ever.
-        case staysFull
-    }
-
     /// The longest wait of a few writes for their commit. The log makes them durable, and each commit writes about 20 KB
     /// of pages beside its records, which wears a flash disk.
     package static let lazyDelay: UInt64 = 60_000_000_000
@@ -86,7 +80,6 @@ package struct StoreTurn {
     private let room: StoreRoom
     private let commitDelay: UInt64
     private let lazyDelay: UInt64?
-    private let fault: Fault?
     private var pacing: CommitPacing
     private var releasing = SpaceReleasing()
     /// Commits follow each other without rests until this entry's effects are persisted: a caller waits for them.
@@ -101,17 +94,15 @@ package struct StoreTurn {
     ///   - commitDelay: the longest wait for a commit while space is short or many entries wait, in nanoseconds.
     ///   - lazyDelay: the longest wait otherwise. With nil, everything waits for `commitDelay`.
     ///   - pollMillisecondsMax: the longest sleep while bytes wait; at least 20.
-    ///   - fault: nil in production.
     package init(
         store: Store, writer: BackendWriter, room: StoreRoom = StoreRoom(), commitDelay: UInt64 = 1_000_000_000,
-        lazyDelay: UInt64? = nil, pollMillisecondsMax: Int = 100, fault: Fault? = nil
+        lazyDelay: UInt64? = nil, pollMillisecondsMax: Int = 100
     ) {
         self.store = store
         self.writer = writer
         self.room = room
         self.commitDelay = commitDelay
         self.lazyDelay = lazyDelay
-        self.fault = fault
         pacing = CommitPacing(delay: commitDelay, pollMillisecondsMax: pollMillisecondsMax)
     }
 
@@ -212,7 +203,6 @@ package struct StoreTurn {
     /// Returns whether the disk, or the free pages of the store's file, have room for `bytes`. Notes the result in
     /// `isFull`.
     private mutating func hasRoom(for bytes: Int, _ view: StoreView) -> Bool {
-        if isFull, fault == .staysFull { return false }
         var needed = UInt64(2 * min(bytes, room.commitBytes) + room.reserveBytes)
         if isFull { needed = UInt64(2 * room.commitBytes + room.reserveBytes + room.returnBytes) }
         var free = view.freeBytes

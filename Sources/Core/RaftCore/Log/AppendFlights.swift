@@ -9,7 +9,6 @@ struct AppendFlights {
         /// The last entry of the current log that becomes durable with this append; zero for none.
         var last: LogIndex
         var hardState: HardState?
-        var snapshot: EntryID?
     }
 
     /// In order of number.
@@ -24,11 +23,6 @@ struct AppendFlights {
         for position in head..<flights.count where flights[position].last >= index {
             flights[position].last = index.advanced(by: -1)
         }
-    }
-
-    /// Forgets all entries in flight: a snapshot takes the place of the log.
-    mutating func dropEntries() {
-        for position in head..<flights.count { flights[position].last = .zero }
     }
 
     /// Removes and returns the oldest flight if its number is at most `number`.

@@ -3,7 +3,7 @@ import Primitives
 extension RaftLog {
     // MARK: To the disk
 
-    var hasAppends: Bool { appended < lastIndex || (pendingSnapshot != nil && !isSnapshotHandedOut) }
+    var hasAppends: Bool { appended < lastIndex }
 
     /// The entries not handed out yet.
     mutating func takeAppends() -> [Entry] {
@@ -13,29 +13,10 @@ extension RaftLog {
         return entries
     }
 
-    /// The snapshot not handed out yet.
-    mutating func takeSnapshot() -> SnapshotMetadata? {
-        guard let pendingSnapshot, !isSnapshotHandedOut else { return nil }
-        isSnapshotHandedOut = true
-        return pendingSnapshot
-    }
-
-    /// Notes that `flight` is durable, and its snapshot installed.
-    mutating func land(_ flight: AppendFlights.Flight) {
-        durable = max(durable, flight.last)
-        guard let snapshot = flight.snapshot else { return }
-        if pendingSnapshot?.entryID == snapshot {
-            pendingSnapshot = nil
-            isSnapshotHandedOut = false
-        }
-        applying = max(applying, snapshot.index)
-        applied(through: snapshot.index)
-    }
-
     // MARK: To the state machine
 
     /// The last entry that may be applied now.
-    private var appliable: LogIndex { pendingSnapshot == nil ? min(commit, durable) : applying }
+    private var appliable: LogIndex { min(commit, durable) }
 
     func hasCommitted(outstandingBytesMax: Int) -> Bool {
         applying < appliable && applyOutstandingBytes < outstandingBytesMax
@@ -64,31 +45,16 @@ extension RaftLog {
 
     // MARK: Forgetting
 
-    /// Replaces the whole log by a snapshot.
-    mutating func restore(_ snapshot: SnapshotMetadata) {
-        invariant(snapshot.index > commit, "snapshot of the past installed")
-        compacted = snapshot.entryID
-        memory = EntryWindow(first: snapshot.index.advanced(by: 1))
-        terms = TermRuns(first: snapshot.index)
-        terms.append(index: snapshot.index, term: snapshot.term)
-        commit = snapshot.index
-        appended = snapshot.index
-        durable = snapshot.index
-        flights.dropEntries()
-        pendingSnapshot = snapshot
-        isSnapshotHandedOut = false
-    }
-
     /// Drops entries through `index` (at most the applied one) from memory; `LogStorage` must have them.
     mutating func evict(through index: LogIndex) {
         invariant(index <= applied && index <= durable, "entries evicted that are still needed")
-        if pendingSnapshot == nil { memory.dropFirst(through: index) }
+        memory.dropFirst(through: index)
     }
 
     /// Drops the oldest applied and durable entries from memory until `bytesMax` bytes are left, or no such entry
     /// remains.
     mutating func evict(keepingBytes bytesMax: Int) {
-        guard pendingSnapshot == nil, memory.bytes > bytesMax else { return }
+        guard memory.bytes > bytesMax else { return }
         let limit = min(applied, durable)
         var bytes = memory.bytes
         var next = memory.first
@@ -103,7 +69,7 @@ extension RaftLog {
     /// or the term at `index` could not be read.
     mutating func compact(through index: LogIndex) -> Bool {
         invariant(index <= applied, "log compacted beyond the applied index")
-        guard index > compacted.index, pendingSnapshot == nil, let term = try? term(at: index) else { return false }
+        guard index > compacted.index, let term = try? term(at: index) else { return false }
         compacted = EntryID(term: term, index: index)
         memory.dropFirst(through: index)
         // The entry at `index` keeps its term: members that have it can be appended to.

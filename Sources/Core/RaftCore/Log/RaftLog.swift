@@ -19,9 +19,6 @@ struct RaftLog {
     var appended: LogIndex
     /// The last entry known to be durable here.
     var durable: LogIndex
-    /// A snapshot that will replace the state machine's state, and is not fully installed yet.
-    var pendingSnapshot: SnapshotMetadata?
-    var isSnapshotHandedOut = false
     var flights = AppendFlights()
     /// Batches handed out to be applied, oldest first.
     var applyBatches: [(last: LogIndex, bytes: Int)] = []
@@ -174,7 +171,7 @@ struct RaftLog {
     /// True if committed entries after `applied` change the membership.
     var hasUnappliedChanges: Bool {
         var index = applied.advanced(by: 1)
-        while index <= commit, pendingSnapshot == nil {
+        while index <= commit {
             if memory[index].kind.changesConfiguration { return true }
             index = index.advanced(by: 1)
         }

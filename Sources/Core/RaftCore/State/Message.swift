@@ -3,6 +3,7 @@ package import Primitives
 /// The type of a message. Raw values are those of `raftpb.MessageType`; its process-internal types (hup, beat, check
 /// quorum, storage threads, ...) are methods here and have no case.
 package enum MessageType: UInt8, Sendable, Hashable, CaseIterable {
+    /// Proposals that a member forwards to the leader. Raft's caller sends and handles these itself.
     case propose = 2
     case append = 3
     case appendResponse = 4
@@ -42,7 +43,6 @@ package struct Message: Sendable, Hashable {
     package var logTerm: Term
     /// `append`: the entry before the first of `entries`. `appendResponse`: the last entry known to match, or the
     /// rejected `index`. `vote`, `preVote`: the candidate's last entry. `readIndexResponse`: the read index.
-    /// `heartbeat`, `heartbeatResponse`: free for the caller.
     package var index: LogIndex
     /// The sender's commit index: in `append`, `heartbeat` (as far as the receiver is known to match) and, unlike
     /// etcd, in `voteResponse` and `preVoteResponse`.

@@ -35,7 +35,7 @@ package struct ReadState: Sendable, Hashable {
 /// The work the core has for its caller, taken by `Raft.ready()`. The caller:
 ///
 /// 1. sends `messages` at once, in order (a leader's appends leave before its own disk has answered);
-/// 2. when `needsAppend`: makes `snapshot`, `appends` and `hardState` durable, in that order, after those of all Readys
+/// 2. when `needsAppend`: makes `appends` and `hardState` durable, in that order, after those of all Readys
 ///    before (with a sync if `mustSync`); it may take further Readys meanwhile;
 /// 3. once *that and every Ready before* is durable, calls `Raft.appendDurable(through: number)` and sends
 ///    `messagesAfterAppend`. A Ready without `needsAppend` has no `messagesAfterAppend` unless one before it is still
@@ -49,15 +49,11 @@ package struct Ready: Sendable {
     package var softState: SoftState?
     /// Set when changed since the last Ready that carried one.
     package var hardState: HardState?
-    /// True if the caller must sync before it calls `appendDurable`: there are entries or a snapshot, or term or vote
-    /// changed.
+    /// True if the caller must sync before it calls `appendDurable`: there are entries, or term or vote changed.
     package var mustSync: Bool
     /// Entries to append, contiguous. When the first has an index that was appended before, everything stored from
     /// that index on is superseded.
     package var appends: [Entry]
-    /// A snapshot (received in full before its message was stepped) to install in place of log and state machine.
-    /// `appendDurable` for this Ready reports that the state machine is at the snapshot's index.
-    package var snapshot: SnapshotMetadata?
     package var messages: [Message]
     /// Messages to other members that must wait until this Ready and those before it are durable.
     package var messagesAfterAppend: [Message]
@@ -68,7 +64,7 @@ package struct Ready: Sendable {
     package var abortedReads: [UInt64]
 
     /// True when there is something to make durable.
-    package var needsAppend: Bool { hardState != nil || !appends.isEmpty || snapshot != nil }
+    package var needsAppend: Bool { hardState != nil || !appends.isEmpty }
 
     /// True when there is nothing to do.
     package var isEmpty: Bool {

@@ -69,14 +69,12 @@ struct KeepaliveTimer {
 
     private let interval: TimeAmount
     private let timeout: TimeAmount
-    private let postponement: @Sendable () -> TimeAmount?
     private var lastRead: NIODeadline
     private var pingedAt: NIODeadline?
 
     init(_ configuration: KeepaliveConfiguration, now: NIODeadline) {
         interval = configuration.interval
         timeout = configuration.timeout
-        postponement = configuration.postponement
         lastRead = now
     }
 
@@ -90,7 +88,6 @@ struct KeepaliveTimer {
         if let pingedAt {
             return now >= pingedAt + timeout ? .close : .wait(until: pingedAt + timeout)
         }
-        if let time = postponement() { return .wait(until: now + time) }
         guard now >= lastRead + interval else { return .wait(until: lastRead + interval) }
         pingedAt = now
         return .ping(until: now + timeout)

@@ -83,8 +83,6 @@ package struct KeepaliveConfiguration: Sendable {
     package var interval: TimeAmount = .hours(2)
     /// The time to wait for an answer to a ping before the connection is closed.
     package var timeout: TimeAmount = .seconds(20)
-    /// Postpones keepalive checks while the peer is expected to be silent. Returns the delay, or nil to check as usual.
-    package var postponement: @Sendable () -> TimeAmount? = { nil }
 
     package init() {}
 }

@@ -15,8 +15,6 @@ package final class Inboxes: Sendable {
     package let wantsCommit = Atomic<Bool>(false)
     /// Set when the server stops. The inboxes are then closed one after another, beginning with the replica's.
     package let isStopping = Atomic<Bool>(false)
-    /// The number of streams that must end when the leader is lost, on all event loops.
-    let leaderBoundStreams = Atomic<Int>(0)
     /// One for each event loop, by loop index.
     package let loops: [LoopInbox]
 

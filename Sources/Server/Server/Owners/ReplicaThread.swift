@@ -69,9 +69,7 @@ final class ReplicaThread {
     }
 
     private func step(_ events: [ReplicaEvent]) {
-        let wasQuiescent = actions.published.isQuiescent
         turn.step(events, now: clock.now(), view: view, into: &actions)
-        if actions.published.isQuiescent != wasQuiescent { peers.setQuiescent(!wasQuiescent) }
         if status.raft.publish(actions.published) { metrics.leaderChanges.add() }
         if actions.published.refusesClients, status.applied.refuseClients() { inboxes.tellLoopsOfMember() }
         if let indexes = actions.matchIndexes { status.raft.matchIndexes.withLock { $0 = indexes } }
@@ -101,7 +99,6 @@ final class ReplicaThread {
         view.isDiskFull = status.disks.isFull
         view.logBusySince = status.disks.logBusySince.load(ordering: .relaxed)
         view.refusedGrowth = status.writes.refusedGrowth.load(ordering: .relaxed)
-        view.hasLeaderBoundStreams = inboxes.leaderBoundStreams.load(ordering: .relaxed) > 0
         return view
     }
 

@@ -33,10 +33,9 @@ final class LeaderAnswers {
     func answer(_ request: LeaderRequest, _ body: Bytes, then action: @escaping (Result<Bytes, RequestError>) -> Void) {
         if request.changesMembers { return membership.change(request, body, then: action) }
         do throws(RequestError) {
-            let needsRead = try leases.begin(
+            try leases.begin(
                 request, body, isCorrupt: applied.isCorrupt.load(ordering: .relaxed),
                 isAlone: raft.servesReadsLocally.load(ordering: .relaxed), now: clock.now())
-            guard needsRead else { return finish(request, body, then: action) }
             requests.linearize { [self] error in
                 if let error { return action(.failure(error)) }
                 finish(request, body, then: action)

@@ -62,6 +62,10 @@ final class Machine {
     var incomingTransfer: Int?
     /// True while a fault keeps the disk full.
     var isDiskFull = false
+    /// The time of a sync while the disk is slow; nil while it is not.
+    var slowSyncNanoseconds: UInt64?
+    /// The items of the log's inbox that the scheduled turn of a slow disk covers. Later ones need another sync.
+    var slowItems: Int?
     var internalIDs: UInt64
     /// True after the member has applied its own removal.
     var isRemoved = false
@@ -123,7 +127,7 @@ final class Machine {
         try fileSystem.createDirectory(Self.dataDirectory)
         let opened: any Backend =
             switch bug {
-            case .lateAppliedIndex: LateIndexBackend(backend)
+            case .lateAppliedIndex, .forgetFailedCommits: CarelessBackend(backend, bug: bug)
             case .trustRecords: TrustingBackend(backend, flippedRecords)
             default: backend
             }
@@ -132,9 +136,8 @@ final class Machine {
             core: core, now: now, firstInternalID: internalIDs, options: driverOptions, bug: bug,
             random: PRNG(seed: random.next()))
         watchFront = try WatchFront(
-            store: core.store, clusterID: options.founding.clusterID, memberID: id, rests: driverOptions.rests,
-            random: &random)
-        front = RequestFront(member: id, life: life, fault: bug?.requestFault)
+            store: core.store, clusterID: options.founding.clusterID, memberID: id, random: &random)
+        front = RequestFront(member: id, life: life)
         status = .running
     }
 

@@ -10,12 +10,12 @@ import Wire
 extension MemberDriver {
     /// Applies up to `itemsMax` items of the inbox.
     func applyTurn(_ itemsMax: Int) throws(StoreError) {
-        let items = fresh(applyInbox.prefix(itemsMax))
+        let items = withBug(applyInbox.prefix(itemsMax))
         applyInbox.removeFirst(items.count)
         try applier.step(items.map { altered($0) }, now: now, view: applyView, into: &applyActions)
         published = applyActions.published ?? published
-        replicaInbox += applyActions.replicaEvents
-        if options.honoursWakeUps, !applyActions.wakesReplica { silentEvents += applyActions.replicaEvents.count }
+        replicaInbox += withBug(applied: applyActions.replicaEvents)
+        if options.rests, !applyActions.wakesReplica { silentEvents += applyActions.replicaEvents.count }
         try passOn(items)
         output.readable += applyActions.readable
         lookAfterStore()
@@ -43,7 +43,7 @@ extension MemberDriver {
     }
 
     private func lookAfterStore() {
-        let upkeep = applier.lookAfterStore(now: now, view: applyView)
+        let upkeep = withBug(applier.lookAfterStore(now: now, view: applyView))
         liveBytes = upkeep.liveBytes
         hasMoreToSweep = upkeep.hasMore
         isSettled = upkeep.isSettled
@@ -53,18 +53,6 @@ extension MemberDriver {
     }
 
     // MARK: Faults
-
-    /// Removes entries that are applied already. Two planted bugs deliver entries twice.
-    private func fresh(_ items: ArraySlice<ApplyItem>) -> [ApplyItem] {
-        guard bug == .applyUncommitted || bug == .commitByCount else { return Array(items) }
-        var last = core.store.appliedIndex
-        return items.map { item in
-            guard case .entries(let entries) = item else { return item }
-            let new = entries.filter { $0.index > last }
-            last = new.last?.index ?? last
-            return .entries(new)
-        }
-    }
 
     /// Replaces the payload of the first entry for which `alter` returns a replacement.
     private func altered(_ item: ApplyItem) -> ApplyItem {

@@ -32,7 +32,7 @@ extension MemberDriver {
             }
         }
         output.attempted += unsynced.compactMap { $0.entries.first?.index }
-        try appender.write(items, into: &logActions)
+        try writeWithBug(items)
         if !appender.isBehind { logBusySince = nil }
         output.messages += logActions.messages
         for case .appendDurable(let number) in logActions.events { noteSynced(through: number) }

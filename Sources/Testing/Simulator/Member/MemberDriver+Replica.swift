@@ -14,15 +14,16 @@ extension MemberDriver {
         }
         let events = replicaInbox.prefix(itemsMax).map { withheld($0) }
         replicaInbox.removeFirst(events.count)
-        silentEvents = 0
+        (silentEvents, isWoken) = (0, false)
         step(events)
         while writesLogItself, try answersItself() { step(logActions.events) }
         if bug == .commitByCount { try applyWhatQuorumHas() }
     }
 
     private func step(_ events: [ReplicaEvent]) {
-        coordinator.step(events, now: now, view: replicaView, into: &replicaActions)
-        let actions = replicaActions
+        let wasPrimary = isPrimary
+        coordinator.step(events, now: now, view: withBug(replicaView), into: &replicaActions)
+        let actions = withBug(replicaActions, after: events, wasPrimary: wasPrimary)
         raft = actions.published
         if coordinator.hasPeers { writesLogItself = false }
         if !writesLogItself { logInbox += actions.logItems }
@@ -44,7 +45,6 @@ extension MemberDriver {
         view.isDiskFull = isDiskFull
         view.logBusySince = logBusySince ?? 0
         view.refusedGrowth = refusedGrowth
-        view.hasLeaderBoundStreams = hasLeaderBoundStreams
         return view
     }
 
@@ -54,27 +54,5 @@ extension MemberDriver {
         case .contradicted(let reason): contradiction = reason
         default: break
         }
-    }
-
-    // MARK: Faults
-
-    /// Limits the applied index that the replica learns to its commit index. Two planted bugs apply uncommitted
-    /// entries, for which the replica would stop the process.
-    private func withheld(_ event: ReplicaEvent) -> ReplicaEvent {
-        guard bug == .applyUncommitted || bug == .commitByCount, case .applied(let index) = event else { return event }
-        return .applied(through: min(index, core.replica.commit))
-    }
-
-    /// The planted bug `commit-by-count`: a leader applies every entry that a quorum has, whatever its term.
-    private func applyWhatQuorumHas() throws(WALError) {
-        let replica = core.replica
-        guard replica.isLeader else { return }
-        let voters = replica.configuration.voters
-        let matches = replica.progress.filter { voters.contains($0.member) }.map(\.progress.match).sorted()
-        let index = matches[(matches.count - 1) / 2]
-        let applied = core.store.appliedIndex
-        guard index > applied else { return }
-        let read = LogRead(from: applied.advanced(by: 1), to: index.advanced(by: 1), bytesMax: 1 << 20)
-        if case .logEntries(let entries) = try core.logWriter.read(read) { applyInbox.append(.entries(entries)) }
     }
 }

@@ -21,7 +21,8 @@ extension MemberDriver {
 
     /// One turn of the backend thread: a commit if one is due, and a part of returning disk space.
     func storeTurn() throws(StoreError) {
-        let view = StoreView(freeBytes: storeFreeBytes, isLogFull: isLogFull)
+        let view = StoreView(
+            freeBytes: bug == .keepDiskFull && persister.isFull ? 0 : storeFreeBytes, isLogFull: isLogFull)
         if let commit = persister.nextCommit(view, now: now) { try persist(commit) }
         if wantsSpace, !isReturningSpace, persister.takesCallers {
             isReturningSpace = true

@@ -64,19 +64,15 @@ package final class MemberDriver {
         var room = StoreRoom()
         /// The longest time that a small amount of data waits for a commit, nanoseconds.
         var commitDelay: UInt64 = 0
-        var storePollMillisecondsMax = 20
         /// The longest duration of a commit, nanoseconds.
         var commitNanosecondsMax = 0
         /// The time between two checks of all stored records, nanoseconds.
         var scrubPeriod = ScrubPacing.passPeriod
-        /// True to skip the turns of an idle owner, as production does.
-        package var rests = false
-        /// True if the replica sleeps on unless `ApplyActions` or `LeaseAnswers` ask to wake it.
-        var honoursWakeUps = false
+        /// True to skip the turns of an idle owner, and to let the replica sleep on unless `ApplyActions` or
+        /// `LeaseAnswers` ask to wake it, as production does. Scripted tests want every turn at once.
+        var rests = false
         /// The replica's inbox refuses requests from this number of events on.
         var replicaEventsMax = Int.max
-        /// See `ReplicaTurn.Options`.
-        package var quiescenceTicks: UInt64?
 
         package init() {}
     }
@@ -84,6 +80,7 @@ package final class MemberDriver {
     package let core: MemberParts
     let options: Options
     let bug: PlantedBug?
+    var bugState = BugState()
     /// The member's own monotonic clock, in nanoseconds.
     package var now: UInt64
     /// True if the replica's turn writes the log, as on a member without peers.
@@ -91,6 +88,8 @@ package final class MemberDriver {
     /// The time when the log began its unfinished write; nil when it is idle.
     var logBusySince: UInt64?
     var hasBegun: Bool
+    /// True if the replica was asked for a turn without an event.
+    var isWoken = false
     package var output = Output()
 
     var replicaInbox: [ReplicaEvent] = []
@@ -117,8 +116,6 @@ package final class MemberDriver {
     package internal(set) var end: RaftError?
     /// True if the process stops as soon as this member does not lead.
     package var isStopping = false
-    /// See `ReplicaView`.
-    package var hasLeaderBoundStreams = false
     /// True while the log's disk hangs. The log then has no turns of its own.
     package var isLogStalled = false
 
@@ -132,7 +129,7 @@ package final class MemberDriver {
     var published: AppliedView
     var persister: StoreTurn
     var scrubbing: ScrubPacing
-    var comparison: StateComparison
+    var comparison = StateComparison()
     var compactionComparison = CompactionComparison()
     /// Bytes that count against the quota, as last published.
     var liveBytes = 0
@@ -167,24 +164,18 @@ package final class MemberDriver {
         replicaOptions.electionNanoseconds = 10 * Self.tickNanoseconds
         replicaOptions.quota = options.quota
         replicaOptions.autoCompaction = options.autoCompaction
-        replicaOptions.quiescenceTicks = options.quiescenceTicks
         replicaOptions.firstRequestID = firstInternalID | 1 << 47
         coordinator = ReplicaTurn(
-            replica: core.replica, stateMachine: core.stateMachine, options: replicaOptions, now: now,
-            fault: bug?.replicaFault)
-        permissions = LoopPermissions(core.stateMachine.auth, fault: bug?.requestFault)
-        appender = LogTurn(writer: core.logWriter, fault: bug?.logFault)
+            replica: core.replica, stateMachine: core.stateMachine, options: replicaOptions, now: now)
+        permissions = LoopPermissions(core.stateMachine.auth)
+        appender = LogTurn(writer: core.logWriter)
         self.options = options
         // Small steps allow a crash between any two of them.
-        applier = ApplyTurn(
-            stateMachine: core.stateMachine, quota: options.quota, sweepKeys: 4, fault: bug?.applyFault)
+        applier = ApplyTurn(stateMachine: core.stateMachine, quota: options.quota, sweepKeys: 4)
         published = AppliedView(core.stateMachine)
-        core.backendWriter.fault = bug == .forgetFailedCommits ? .forgetsFailedCommits : nil
         persister = StoreTurn(
-            store: core.store, writer: core.backendWriter, room: options.room, commitDelay: options.commitDelay,
-            pollMillisecondsMax: options.storePollMillisecondsMax, fault: bug == .keepDiskFull ? .staysFull : nil)
+            store: core.store, writer: core.backendWriter, room: options.room, commitDelay: options.commitDelay)
         scrubbing = ScrubPacing(now: now, isVerified: core.store.opening.isVerified, passPeriod: options.scrubPeriod)
-        comparison = StateComparison(ignoresDifferences: bug == .ignoreDifferences)
     }
 
     // MARK: State
@@ -224,7 +215,7 @@ package final class MemberDriver {
     /// True if an owner has something to do.
     package func hasWork(_ turn: MemberTurn) -> Bool {
         switch turn {
-        case .replica: replicaInbox.count > silentEvents || !hasBegun
+        case .replica: replicaInbox.count > silentEvents || !hasBegun || isWoken
         case .tick: now >= nextTick
         case .log:
             !writesLogItself && !isLogStalled && (!logInbox.isEmpty || isLogWaiting)
@@ -242,6 +233,7 @@ package final class MemberDriver {
     package func take(_ turn: MemberTurn, itemsMax: Int) throws(MemberStop) {
         switch turn {
         case .tick where isReplicaResting: break
+        case .log where isLogStalled, .idleLog where isLogStalled: break
         case .idleApply where options.rests && isSettled && !isDiskFull: break
         case .replica, .tick:
             do throws(WALError) { try replicaTurn(itemsMax) } catch { throw .log(error) }

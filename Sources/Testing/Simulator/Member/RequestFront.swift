@@ -34,12 +34,11 @@ struct RequestFront {
     var watchesBacklog = false
 
     /// - Parameter life: the number of the member's current process.
-    init(member: MemberID, life: Int, fault: RequestFault?) {
+    init(member: MemberID, life: Int) {
         // These identities differ from those of proposals, which the simulation assigns.
         let identities = RequestIdentities(member: member, loop: 1, firstNumber: UInt64(life) << 24)
         let backlog = ProposalBacklog(loopCount: 1, waitingBytes: ProposalBacklog.WaitingBytes())
         pending = PendingRequests(identities: identities, limits: Self.limits, backlog: backlog)
-        pending.fault = fault
     }
 }
 

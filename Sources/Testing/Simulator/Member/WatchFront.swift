@@ -81,15 +81,14 @@ final class WatchFront {
     private let state: State
     private var streams: [WatchStream] = []
     private let interest = WatchInterest()
-    /// Nil if the hub is told of every revision.
-    private var news: RevisionNews?
+    private var news: RevisionNews
 
     private final class State {
         var wantsTurn = false
     }
 
-    init(store: Store, clusterID: UInt64, memberID: MemberID, rests: Bool, random: inout PRNG) throws(StoreError) {
-        news = rests ? RevisionNews(store: store, skippedBytesMax: 1500) : nil
+    init(store: Store, clusterID: UInt64, memberID: MemberID, random: inout PRNG) throws(StoreError) {
+        news = RevisionNews(store: store, skippedBytesMax: 1500)
         self.store = store
         var configuration = WatchConfiguration()
         configuration.batchBytesMax = [500, 5000, 256 << 10][random.next(in: 0..<3)]
@@ -111,12 +110,12 @@ final class WatchFront {
     deinit { for stream in streams { stream.close() } }
 
     /// True if the event loop has something to do for watchers.
-    var hasWork: Bool { state.wantsTurn || (news?.revision ?? hub.currentPosition) < store.currentRevision }
+    var hasWork: Bool { state.wantsTurn || news.revision < store.currentRevision }
 
     /// One turn of the event loop.
     func turn(now: UInt64) throws(StoreError) {
-        news?.update()
-        if news?.concerns(interest) ?? true { hub.newRevisions(upTo: store.currentRevision) }
+        news.update()
+        if news.concerns(interest) { hub.newRevisions(upTo: store.currentRevision) }
         if state.wantsTurn {
             state.wantsTurn = false
             try hub.turn()
@@ -125,7 +124,7 @@ final class WatchFront {
     }
 
     /// Gives the hub the revisions that it was not told of. Called before each request, as in production.
-    func catchUp() { if news != nil { hub.newRevisions(upTo: store.currentRevision) } }
+    func catchUp() { hub.newRevisions(upTo: store.currentRevision) }
 
     /// Opens a stream with one watcher.
     func open(

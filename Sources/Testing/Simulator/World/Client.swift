@@ -17,10 +17,9 @@ struct Client {
     /// A paged list, which continues at the revision of its first page.
     var pinned: (range: KeyRange, revision: Int64)?
     var latestRevision: Int64 = 1
-    /// A lease whose revocation was just acknowledged. The client then tries to renew it, which must fail. Generation
-    /// 3.
+    /// A lease whose revocation was just acknowledged. The client then tries to renew it, which must fail.
     var revoked: Int64?
-    /// The user of the current request. Generation 6.
+    /// The user of the current request.
     var user = Bytes()
 }
 

@@ -29,7 +29,7 @@ extension Simulation {
 
     /// True after all faults have ended. A run with damage never counts as healthy: a member with a wrong state sends
     /// no snapshots, and others may wait for one.
-    var isHealthy: Bool { options.generation >= 3 && healedAt != nil && !options.hasDamage }
+    var isHealthy: Bool { healedAt != nil && !options.hasDamage }
 
     /// Ends the client's current request. The next one follows after a pause.
     private func goOn(_ index: Int, after pause: UInt64? = nil) {
@@ -57,15 +57,15 @@ extension Simulation {
         case .serializable(let range, let at): return try readLocally(index, machine, range, at)
         case .write(let request, let key): kind = .write(request, key: key)
         case .read(let range, let at, let key): kind = .read(range, at: at, key: key)
-        case .keepAlive(let lease) where options.generation >= 9 && id % 6 == 0: kind = .leaseList(lease)
+        case .keepAlive(let lease) where id % 6 == 0: kind = .leaseList(lease)
         case .keepAlive(let lease):
-            kind = options.generation >= 8 && id % 3 == 0 ? .timeToLive(lease) : .keepAlive(lease)
+            kind = id % 3 == 0 ? .timeToLive(lease) : .keepAlive(lease)
         }
         nextRequestID = id
         clients[index].pending = id
         trace.note(.invoke, time: now, member: machine.index, UInt64(index), id)
-        // From generation 4 on, some clients wait longer than the member's own time limit.
-        let patience = time(1_000_000_000..<8_000_000_000) * (options.generation >= 4 ? 2 : 1)
+        // Some clients wait longer than the member's own time limit.
+        let patience = time(2_000_000_000..<16_000_000_000)
         queue.add(
             .client(index, request: clients[index].request), at: now + (isHealthy ? AnswerChecker.limit : patience))
         linearizability.invoke(id)
@@ -95,10 +95,10 @@ extension Simulation {
         }
         if let healedAt, asked.askedAt >= healedAt { hasProgressed = true }
         clients[asked.client].learn(answer, of: request, key: key)
-        if case .revoke(let lease) = request, answer.result == .done, options.generation >= 3 {
+        if case .revoke(let lease) = request, answer.result == .done {
             leases.revocationAnswered(lease, now: now)
             clients[asked.client].revoked = lease
-            return goOn(asked.client, after: UInt64(linkRandom.next(in: 1000..<200_000)))
+            return goOn(asked.client, after: time(1000..<200_000))
         }
         goOn(asked.client)
     }

@@ -9,21 +9,17 @@ import Synchronization
 import Wire
 
 /// Damage that only the replacement of a member repairs, one member at a time: flipped bits on disks, and a state
-/// machine that differs from the others. The damage has a random generator of its own.
+/// machine that differs from the others.
 extension Simulation {
     func beginDamage() {
         if options.hasDamage { scheduleDamage() }
         if options.hasDamage || options.quotaBytes >= 0 {
-            queue.add(.operate, at: now + damageTime(100_000_000..<1_000_000_000))
+            queue.add(.operate, at: now + time(100_000_000..<1_000_000_000))
         }
-        for machine in machines { queue.add(.probe(member: machine.index), at: damageTime(0..<Duration.second)) }
+        for machine in machines { queue.add(.probe(member: machine.index), at: time(0..<Duration.second)) }
     }
 
-    private func damageTime(_ range: Range<UInt64>) -> UInt64 {
-        range.lowerBound + UInt64(damageRandom.next(in: 0..<Int(range.upperBound - range.lowerBound)))
-    }
-
-    private func scheduleDamage() { queue.add(.damage, at: now + damageTime(200_000_000..<3_000_000_000)) }
+    private func scheduleDamage() { queue.add(.damage, at: now + time(200_000_000..<3_000_000_000)) }
 
     func damage() throws(Violation) {
         guard phase == .safety else { return }
@@ -35,7 +31,7 @@ extension Simulation {
         if options.flipsRecordBits { kinds.append(flipRecordBit) }
         if options.cutsLogs { kinds.append(cutLog) }
         if options.alters { kinds.append(alterState) }
-        try kinds[damageRandom.next(in: 0..<kinds.count)]()
+        try kinds[random.next(in: 0..<kinds.count)]()
     }
 
     /// True if the cluster survives the loss of a member. All members are sound, there are at least three voters, and a
@@ -59,18 +55,18 @@ extension Simulation {
 
     private func drawVoter() -> Machine? {
         let voters = configuration.voters
-        return machine(voters[damageRandom.next(in: 0..<voters.count)])
+        return machine(voters[random.next(in: 0..<voters.count)])
     }
 
     // MARK: Kinds of damage
 
     private func flipLogBit() throws(Violation) {
         guard let machine = drawVoter(), machine.isUp else { return }
-        let losesPower = options.losesPower && damageRandom.chance(oneIn: 2)
-        kill(machine, losesPower: losesPower, delay: damageTime(10_000_000..<1_000_000_000))
+        let losesPower = options.losesPower && random.chance(oneIn: 2)
+        kill(machine, losesPower: losesPower, delay: time(10_000_000..<1_000_000_000))
         let zones = LogZones(machine.fileSystem, directory: Machine.dataDirectory + "/wal")
-        let inTail = damageRandom.chance(oneIn: 4)
-        guard let damage = zones.flip(machine.fileSystem, inTail: inTail, &damageRandom) else { return }
+        let inTail = random.chance(oneIn: 4)
+        guard let damage = zones.flip(machine.fileSystem, inTail: inTail, &random) else { return }
         counters.logFlips += 1
         trace.note(.damage, time: now, member: machine.index, UInt64(damage.record), 0, 0, inTail ? "tail" : "log")
         machine.logDamage = damage
@@ -80,12 +76,12 @@ extension Simulation {
     /// Kills the process and removes the newest synced records of its log.
     private func cutLog() throws(Violation) {
         guard let machine = drawVoter(), machine.isUp else { return }
-        kill(machine, losesPower: false, delay: damageTime(10_000_000..<1_000_000_000))
+        kill(machine, losesPower: false, delay: time(10_000_000..<1_000_000_000))
         let directory = Machine.dataDirectory + "/wal"
         let forgets = options.bug == .forgetMark
         let zones = LogZones(machine.fileSystem, directory: directory)
-        let shortens = !forgets && damageRandom.chance(oneIn: 2)
-        guard let damage = zones.cut(machine.fileSystem, shortens: shortens, &damageRandom) else { return }
+        let shortens = !forgets && random.chance(oneIn: 2)
+        guard let damage = zones.cut(machine.fileSystem, shortens: shortens, &random) else { return }
         counters.logFlips += 1
         trace.note(.damage, time: now, member: machine.index, UInt64(damage.record), 0, 0, "cut")
         if forgets { try? machine.fileSystem.remove(directory + "/synced.mark") } else { machine.logDamage = damage }
@@ -104,8 +100,8 @@ extension Simulation {
         guard let machine = drawVoter(), machine.isUp, let store = machine.driver?.core.store else { return }
         // Draws a revision until it has a stored record. After a compaction some have none.
         for _ in 0..<20 {
-            let revision = Revision(main: Int64(damageRandom.next(in: 2..<Int(max(3, store.currentRevision + 1)))))
-            let byte = damageRandom.next(in: 0..<24)
+            let revision = Revision(main: Int64(random.next(in: 2..<Int(max(3, store.currentRevision + 1)))))
+            let byte = random.next(in: 0..<24)
             if options.bug == .trustRecords {
                 machine.flippedRecords.bytes[revision] = byte
             } else {
@@ -205,9 +201,10 @@ extension Simulation {
     func probe(_ machine: Machine) throws(Violation) {
         queue.add(.probe(member: machine.index), at: now + Duration.second)
         guard machine.status == .running, let driver = machine.driver, isMember(machine) else { return }
-        if damageRandom.chance(oneIn: 16) { driver.wantsSpace = true }
+        if random.chance(oneIn: 16) { driver.wantsSpace = true }
         // A member repairs its catalog by itself, so any number of them may be damaged.
-        if options.damagesCatalogs, damageRandom.chance(oneIn: 4) { machine.backend.damageCatalog(&damageRandom) }
+        if options.damagesCatalogs, random.chance(oneIn: 4) { machine.backend.damageCatalog(&random) }
+        if options.bug == .ignoreDifferences { return }
         let marks = driver.ownMarks
         for other in machines where other !== machine && other.status == .running {
             guard !network.isCut(from: machine.index, to: other.index), isMember(other), let hearer = other.driver
@@ -219,7 +216,7 @@ extension Simulation {
             try absorb(other)
             schedule(other)
         }
-        guard options.generation >= 7, driver.isLeader else { return }
+        guard driver.isLeader else { return }
         driver.compareCompactions { id in
             guard let other = self.machine(id), other.status == .running,
                 !network.isCut(from: other.index, to: machine.index)
@@ -265,7 +262,7 @@ extension Simulation {
 
     /// Makes one repair: replaces a broken or wrong member, disarms an old alarm, or makes room.
     func operate() throws(Violation) {
-        queue.add(.operate, at: now + damageTime(200_000_000..<800_000_000))
+        queue.add(.operate, at: now + time(200_000_000..<800_000_000))
         if let pendingChange, now < pendingChange.askedAt + 10 * Duration.second { return }
         let leaders = machines.filter { $0.status == .running && $0.driver?.isLeader == true }
         guard
@@ -279,11 +276,11 @@ extension Simulation {
         let stale = state.alarms.first { alarm in
             let isMember = state.members.contains { $0.id == alarm.member }
             let isWrong = isMember && machine(alarm.member)?.wrongSince != nil
-            return alarm.kind == .corrupt && !isWrong && damageRandom.chance(oneIn: 3)
+            return alarm.kind == .corrupt && !isWrong && random.chance(oneIn: 3)
         }
         if let stale { return disarm(stale, at: leader) }
         guard let full = state.alarms.first(where: { $0.kind == .noSpace }) else { return }
-        switch damageRandom.next(in: 0..<8) {
+        switch random.next(in: 0..<8) {
         case 0: if options.bug != .keepNoSpace { disarm(full, at: leader) }
         case 1..<4: ask(.compact(history.model.revision), at: leader)
         default: ask(.single(.delete(Client.pods, wantsPrevious: false)), at: leader)
@@ -320,12 +317,14 @@ extension Simulation {
     /// The sender of the requests that the simulated operator makes.
     var operatorCaller: Caller { options.changesUsers ? .cluster : .anonymous }
 
-    /// Proposes a request without waiting for its answer.
-    private func ask(_ request: Request, at machine: Machine) {
+    /// Proposes a request without waiting for its answer. Returns its identity.
+    @discardableResult
+    func ask(_ request: Request, at machine: Machine) -> UInt64 {
         nextRequestID += 1
         let payload = request.payload(id: nextRequestID, by: operatorCaller)
         history.propose(nextRequestID, request, payload: payload)
         hand(machine, .propose(Proposal(id: nextRequestID, payload: payload)))
+        return nextRequestID
     }
 }
 

@@ -2,8 +2,7 @@ import MemberCore
 import Primitives
 import RaftCore
 
-/// A phase of some runs. The idle cluster must become quiescent. Then its leader fails, and the members must stop
-/// following it within a time limit.
+/// A phase of some runs. The leader of the idle cluster fails, and the members must stop following it within a time limit.
 extension Simulation {
     enum LeaderFailure: CaseIterable { case silence, stalledDisk, stop }
 
@@ -13,33 +12,57 @@ extension Simulation {
     private static let failoverNanoseconds = 3 * Duration.second
 
     func runFailover(_ failure: LeaderFailure) throws(Violation) {
-        let (members, calm) = (finalMembers, now + Self.calmNanoseconds)
         beginPhase(.failover)
-        try expect("the idle cluster is not quiescent", within: 30 * Duration.second) {
-            now > calm && members.allSatisfy { $0.driver?.raft.isQuiescent == true }
-        }
-        guard let leader = members.first(where: { $0.driver?.isLeader == true }), let driver = leader.driver else {
-            throw Violation("failover", "a cluster without a leader is quiescent; \(status)")
-        }
-        let (followers, term) = (members.filter { $0 !== leader }, driver.raft.term)
+        let (leader, driver) = try calmLeader()
+        let (followers, term, crashes) = (finalMembers.filter { $0 !== leader }, driver.raft.term, counters.crashes)
         counters.failovers += 1
         switch failure {
         case .silence: pause(leader, nanoseconds: Self.failoverNanoseconds)
-        case .stalledDisk: (driver.isLogStalled, driver.logBusySince) = (true, leader.clock.now(at: now))
+        case .stalledDisk:
+            (driver.isLogStalled, driver.logBusySince) = (true, leader.clock.now(at: now))
+            put(at: leader)
         case .stop: driver.isStopping = true
         }
-        hand(failure == .stop ? leader : followers[0], .wake)
-        try expect("the leader is still followed after its \(failure)", within: Self.failoverNanoseconds) {
+        // A commit that was to fail earlier may still end a process, and then the time limit does not hold.
+        try expect("failover", "the leader is still followed after its \(failure)", within: Self.failoverNanoseconds) {
             followers.allSatisfy { $0.driver?.raft.leader != leader.id || $0.driver?.raft.term != term }
+                || counters.crashes > crashes
         }
         (driver.isLogStalled, driver.logBusySince, driver.isStopping) = (false, nil, false)
+        schedule(leader)
         try runConvergence()
     }
 
-    private func expect(_ complaint: String, within nanoseconds: UInt64, _ condition: () -> Bool) throws(Violation) {
+    /// Waits until the faults have no effects any more, and all members serve and follow one leader.
+    func calmLeader() throws(Violation) -> (Machine, MemberDriver) {
+        let (members, calm) = (finalMembers, now + Self.calmNanoseconds)
+        var found: (Machine, MemberDriver)?
+        try expect("liveness", "the idle cluster has no leader", within: 60 * Duration.second) {
+            guard now > calm, let leader = readyLeader, let driver = leader.driver else { return false }
+            found = (leader, driver)
+            return members.allSatisfy {
+                $0.acceptsClients && $0.driver?.raft.leader == leader.id && $0.driver?.raft.term == driver.raft.term
+            }
+        }
+        guard let found else { invariantFailed("a leader was found and lost") }
+        return found
+    }
+
+    var readyLeader: Machine? { machines.first { $0.driver?.core.replica.isReadyLeader == true } }
+
+    /// Writes a key without a client. Returns the identity of the request.
+    @discardableResult
+    func put(at machine: Machine) -> UInt64 {
+        ask(.single(.put(key: Client.key(0), value: "v", lease: 0, wantsPrevious: false)), at: machine)
+    }
+
+    /// Runs until `condition` holds, or reports a violation in the name of `checker`.
+    func expect(
+        _ checker: String, _ complaint: String, within nanoseconds: UInt64, _ condition: () -> Bool
+    ) throws(Violation) {
         let end = now + nanoseconds
         while !condition() {
-            guard try advance(), now < end else { throw Violation("failover", "\(complaint); \(status)") }
+            guard try advance(), now < end else { throw Violation(checker, "\(complaint); \(status)") }
         }
     }
 }

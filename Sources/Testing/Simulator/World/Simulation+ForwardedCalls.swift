@@ -124,7 +124,7 @@ extension Simulation {
         guard let asked = call.asked else { return }
         let target = machines[asked.member]
         let isBroken =
-            !target.isUp || target.life != asked.life || isCut(call, asked.member) && linkRandom.chance(oneIn: 8)
+            !target.isUp || target.life != asked.life || isCut(call, asked.member) && random.chance(oneIn: 8)
         if isBroken || driver.now >= call.call.deadline {
             try carryOut(call.call.next(after: .connectionLost, now: driver.now), call, nil)
         } else if call.call.isObsolete(asked: target.id, leader: driver.core.replica.leader) {
@@ -140,7 +140,8 @@ extension Simulation {
 
     /// - Parameter answered: the leader's error, if it answered with one.
     private func carryOut(_ step: LeaderCall.Step, _ call: ForwardedCall, _ answered: RequestError?) throws(Violation) {
-        switch step {
+        let repeats = options.bug == .repeatChange && step == .fail(.connectionLost)
+        switch repeats ? .retry : step {
         case .retry:
             // Later answers to this attempt are ignored.
             forwardedCalls[call.id]?.attempt += 1
@@ -169,17 +170,18 @@ extension Simulation {
             return add(.arrive(member: machine.index), of: call, at: now + 10 * Duration.millisecond)
         }
         driver.now = machine.clock.now(at: now)
-        var needsRead = true
         if case .leases(let ids) = call.body {
             do throws(RequestError) {
-                needsRead = try leaseAnswers(driver).begin(
+                try leaseAnswers(driver).begin(
                     call.call.request, ids, isCorrupt: driver.isCorrupt, isAlone: driver.answersReadsAlone,
                     now: driver.now)
             } catch {
                 return respond(to: call, .failure(error), from: machine)
             }
         }
-        guard needsRead else { return try goOn(call.id, call.attempt, .readable, at: machine, driver) }
+        if options.bug == .earlyRenewal, call.call.request == .leaseRenew {
+            return try goOn(call.id, call.attempt, .readable, at: machine, driver)
+        }
         let waiter = RequestFront.Waiter.leader(call.id, attempt: call.attempt)
         switch machine.front?.pending.read(for: waiter, through: OwnerPath(driver: driver), now: driver.now) {
         case .now: try goOn(call.id, call.attempt, .readable, at: machine, driver)
@@ -190,7 +192,7 @@ extension Simulation {
     }
 
     private func leaseAnswers(_ driver: MemberDriver) -> LeaseAnswers {
-        LeaseAnswers(lessor: driver.core.lessor, fault: options.bug?.requestFault)
+        LeaseAnswers(lessor: driver.core.lessor)
     }
 
     /// Continues a request at the leader when its read or its proposal has ended.
@@ -209,8 +211,9 @@ extension Simulation {
                     try leaseAnswers(driver).finish(call.call.request, ids, header: Self.leaseHeader, now: driver.now))
             } catch { result = .failure(error) }
             respond(to: call, result, from: machine)
-            if driver.options.honoursWakeUps, driver.answersReadsAlone, leaseAnswers(driver).needsReplica {
-                hand(machine, .wake)
+            if driver.answersReadsAlone, leaseAnswers(driver).needsReplica {
+                driver.isWoken = true
+                schedule(machine)
             }
         case (.readable, .change(let message)):
             forwardedCalls[id]?.proposal = MembershipProposal(call.call.request, message, addresses: Self.addresses)
@@ -244,7 +247,7 @@ extension Simulation {
     private func respond(to call: ForwardedCall, _ result: Result<Bytes, RequestError>, from machine: Machine) {
         guard machine.index != call.member else { return add(.answered(result), of: call, at: now) }
         guard !isCut(call, machine.index) else { return }
-        let breaks = phase == .safety && linkRandom.chance(oneIn: options.bug == .repeatChange ? 2 : 20)
+        let breaks = phase == .safety && random.chance(oneIn: options.bug == .repeatChange ? 2 : 20)
         add(
             breaks ? .broken : .answered(result), of: call,
             at: network.arrival(from: machine.index, to: call.member, now: now))

@@ -2,11 +2,10 @@ import MemberCore
 import Primitives
 
 /// The connections between members. As in `Peers`, each direction has its own connection, which carries nothing before
-/// it is open. Generation 3.
+/// it is open.
 extension Simulation {
     /// Opens the connections from and to a process that has started.
     func openLinks(of machine: Machine) {
-        guard options.linkNanosecondsMax > 0 else { return }
         for other in machines where other !== machine {
             openLink(from: machine.index, to: other.index)
             openLink(from: other.index, to: machine.index)
@@ -15,8 +14,8 @@ extension Simulation {
 
     /// Opens a connection after a network fault or at the start of a process.
     func openLink(from: Int, to: Int) {
-        guard options.linkNanosecondsMax > 0, from != to else { return }
-        let time = now + UInt64(linkRandom.next(in: 1..<Int(options.linkNanosecondsMax)))
+        guard from != to else { return }
+        let time = now + UInt64(random.next(in: 1..<Int(options.linkNanosecondsMax)))
         network.keepClosed(from: from, to: to, until: time)
         queue.add(.connected(member: from, life: machines[from].life, peer: to), at: time)
     }

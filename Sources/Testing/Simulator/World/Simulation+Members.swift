@@ -11,7 +11,7 @@ extension Simulation {
     func start(_ machine: Machine) throws(Violation) {
         guard machine.status == .down, !machine.isBroken else { return }
         machine.options.replica.firstContext = UInt64(machine.life + 1) << 32
-        if options.generation >= 5 { machine.options.replica.nonce = restorationRandom.next() | 1 }
+        machine.options.replica.nonce = random.next() | 1
         do {
             try machine.start(now: machine.clock.now(at: now), options.driver, bug: options.bug)
         } catch {
@@ -38,7 +38,7 @@ extension Simulation {
         }
         machine.watchFront.map { _ in scheduleTick(machine) }
         openLinks(of: machine)
-        if options.generation >= 7, phase != .restoration { try beginPublication(machine, core) }
+        if phase != .restoration { try beginPublication(machine, core) }
         try absorb(machine)
         schedule(machine)
     }
@@ -93,7 +93,7 @@ extension Simulation {
         counters.diskStops += 1
         // A large store detects its damage only after it has started. Sometimes the operator then notices the error and
         // replaces the member.
-        if options.actsLarge, isRefusal(of: machine, reason), damageRandom.chance(oneIn: 2) {
+        if options.actsLarge, isRefusal(of: machine, reason), random.chance(oneIn: 2) {
             return breakDown(machine)
         }
         kill(
@@ -137,7 +137,8 @@ extension Simulation {
                 do throws(StoreError) { try machine.watchFront?.turn(now: driver.now) } catch { throw .store(error) }
             } else {
                 // Some turns take only a part of the inbox, so that a crash can come in between.
-                try driver.take(turn, itemsMax: random.chance(oneIn: 4) ? random.next(in: 1..<4) : .max)
+                let itemsMax = random.chance(oneIn: 4) ? random.next(in: 1..<4) : .max
+                try driver.take(turn, itemsMax: turn == .log ? machine.slowItems ?? itemsMax : itemsMax)
             }
         } catch {
             try absorbDying(machine, driver)
@@ -174,7 +175,11 @@ extension Simulation {
         switch turn {
         case .replica, .tick: return time(2_000..<100_000)
         case .log:
+            machine.slowItems = machine.slowSyncNanoseconds == nil ? nil : driver.logInbox.count
             if driver.isLogWaiting { return 200_000_000 }
+            if let slow = machine.slowSyncNanoseconds, driver.logInbox.contains(where: { $0.batch?.mustSync == true }) {
+                return time(slow - slow / 10..<slow + slow / 10)
+            }
             let isStall = phase == .safety && options.stallOneIn > 0 && random.chance(oneIn: options.stallOneIn)
             guard isStall else { return time(options.syncNanosecondsMin..<options.syncNanosecondsMax) }
             counters.stalls += 1
@@ -289,6 +294,7 @@ extension Simulation {
     private func checkMember(_ machine: Machine, _ driver: MemberDriver) throws(Violation) {
         let replica = driver.core.replica
         replica.inspect { machine.witness.check($0) }
+        if driver.hasBegun { replica.checkInvariants() }
         noteLoneliness(machine, replica)
         let isNewLeader = try election.check(machine.id, term: replica.term, isLeader: replica.isLeader)
         guard isNewLeader else { return }

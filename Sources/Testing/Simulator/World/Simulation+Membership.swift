@@ -34,13 +34,10 @@ extension Simulation {
         try ask(for: request, message, at: leader)
     }
 
-    /// Asks a member for a change. Before generation 4 this is always `leader`.
+    /// Asks any member for a change.
     func ask(for request: LeaderRequest, _ message: MemberRequest, at leader: Machine) throws(Violation) {
-        var machine = leader
-        if options.generation >= 4 {
-            let running = machines.filter { $0.status == .running && isMember($0) }
-            if !running.isEmpty { machine = running[linkRandom.next(in: 0..<running.count)] }
-        }
+        let running = machines.filter { $0.status == .running && isMember($0) }
+        let machine = running.isEmpty ? leader : running[random.next(in: 0..<running.count)]
         guard let driver = machine.driver else { return }
         driver.now = machine.clock.now(at: now)
         nextRequestID += 1
@@ -51,8 +48,7 @@ extension Simulation {
         {
             return try answerChange(nextRequestID, .failure(error))
         }
-        let call = LeaderCall(
-            request, deadline: driver.now + RequestFront.timeoutNanoseconds, fault: options.bug?.requestFault)
+        let call = LeaderCall(request, deadline: driver.now + RequestFront.timeoutNanoseconds)
         try begin(ForwardedCall(nextRequestID, call, .change(message), from: machine))
     }
 
@@ -87,7 +83,7 @@ extension Simulation {
     }
 
     private func drawChange(_ members: [ClusterMember]) -> (LeaderRequest, MemberRequest)? {
-        if options.generation >= 9, random.chance(oneIn: 5) {
+        if random.chance(oneIn: 5) {
             // Two members can draw the same URL. The second one is refused.
             let (id, host) = (members[random.next(in: 0..<members.count)].id, random.next(in: 0..<4))
             return (.memberUpdate, MemberRequest(id: id.rawValue, peerURLs: ["http://moved\(host):2380"]))

@@ -8,7 +8,7 @@ import RaftCore
 extension Simulation {
     private enum Disturbance {
         case crash, crashAll, crashWhileWriting, pause, partition, oneWay, clog, failDisk, failCommit, fillDisk,
-            jumpClock
+            slowDisks, jumpClock
         case transfer, changeMembers
     }
 
@@ -36,6 +36,7 @@ extension Simulation {
         case .failDisk: failDisk(machine, forever: false)
         case .failCommit: failCommit(machine)
         case .fillDisk: fillDisk(machine)
+        case .slowDisks: slowDisks()
         case .jumpClock: jumpClock(machine)
         case .transfer: transferLeadership()
         case .changeMembers: try changeMembers()
@@ -52,6 +53,7 @@ extension Simulation {
         if options.clogsLinks { list.append(.clog) }
         if options.failsOperations { list += [.failDisk, .failCommit] }
         if options.fillsDisks { list.append(.fillDisk) }
+        if options.slowsDisks { list.append(.slowDisks) }
         if options.jumps { list.append(.jumpClock) }
         if options.transfers { list.append(.transfer) }
         if options.changesMembers { list += [.changeMembers, .changeMembers] }
@@ -132,6 +134,8 @@ extension Simulation {
             for link in links { openLink(from: link.from, to: link.to) }
         case .fullDisk(let member):
             machines[member].freeDisk()
+        case .slowDisks:
+            for machine in machines { machine.slowSyncNanoseconds = nil }
         }
     }
 
@@ -172,6 +176,14 @@ extension Simulation {
         trace.note(.disk, time: now, member: machine.index, 0, 0, 0, "full")
         machine.fillDisk(usedBytes: usedBytes, freeBytes: random.next(in: 0..<3) * 4096)
         begin(.fullDisk(member: machine.index), for: time(500_000_000..<6_000_000_000))
+    }
+
+    private func slowDisks() {
+        let nanoseconds = time(300_000_000..<2_000_000_000)
+        counters.slowDisks += 1
+        trace.note(.disk, time: now, 0, 0, 0, "slow")
+        for machine in machines { machine.slowSyncNanoseconds = nanoseconds }
+        begin(.slowDisks, for: time(1_000_000_000..<10_000_000_000))
     }
 
     private func jumpClock(_ machine: Machine) {

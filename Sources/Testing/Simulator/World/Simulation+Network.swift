@@ -83,8 +83,9 @@ extension Simulation {
         guard lost.type == .propose, !lost.entries.isEmpty, machines[envelope.from].life == envelope.life else {
             return
         }
-        let answer = Message(
+        var answer = Message(
             type: .propose, to: lost.from, from: lost.to, logTerm: lost.logTerm, context: lost.context)
+        (answer.nonce, answer.echo) = (lost.echo, lost.nonce)
         hand(machines[envelope.from], .message(answer))
     }
 
@@ -111,7 +112,7 @@ extension Simulation {
             hand(sender, .snapshotSent(to: receiver.id, succeeded: false))
             return
         }
-        if options.generation >= 9, let core = receiver.driver?.core,
+        if let core = receiver.driver?.core,
             !SnapshotReceiver(of: transfer.message, at: core).needsImage
         {
             hand(receiver, .message(transfer.message))
@@ -208,7 +209,7 @@ extension Simulation {
             try install(transfer, number)
         case .notNews:
             (transfers[number], receiver.incomingTransfer) = (nil, nil)
-            hand(machines[transfer.from], .snapshotSent(to: receiver.id, succeeded: options.generation < 9))
+            hand(machines[transfer.from], .snapshotSent(to: receiver.id, succeeded: false))
         case .otherHistory(_, let proof) where phase == .restoration:
             hand(receiver, .message(proof))
             fail(number)

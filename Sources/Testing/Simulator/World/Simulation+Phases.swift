@@ -30,6 +30,7 @@ extension Simulation {
         for machine in machines {
             machine.fileSystem.clearFaults()
             machine.freeDisk()
+            machine.slowSyncNanoseconds = nil
             // Cancels a planned difference, because without clients no member would notice it.
             machine.driver?.alter = nil
             try resume(machine)
@@ -44,7 +45,7 @@ extension Simulation {
         healedAt = now
         let (endTime, endStep) = (now + Self.progressBound, step + Self.phaseStepsMax)
         // Clients get some time to use the members that have just restarted.
-        let earliestEnd = options.generation >= 3 ? now + 2 * Duration.second : now
+        let earliestEnd = now + 2 * Duration.second
         while !hasProgressed || unnoticed != nil || now < earliestEnd {
             let goesOn = try advance()
             guard goesOn, now < endTime, step < endStep else {

@@ -20,11 +20,11 @@ extension Simulation {
         let name = Self.member(machine.index).name
         // Every second process has a new URL to publish.
         let urls = ["http://\(name):\(3000 + (machine.life - 1) / 2)"]
-        let publication = Publication(
-            stateMachine: core.stateMachine, name: name, clientURLs: urls, fault: options.bug?.requestFault)
+        let publication = Publication(stateMachine: core.stateMachine, name: name, clientURLs: urls)
         let checker = ReadinessChecker(member: machine.id, clientURLs: urls, floor: linearizability.floorIndex)
         machine.front?.startup = Startup(publication: publication, checker: checker)
-        try carryOut(publication.begin(), at: machine)
+        let first = options.bug == .serveEarly ? publication.afterRead(succeeded: true) : publication.begin()
+        try carryOut(first, at: machine)
     }
 
     func retryPublication(_ machine: Machine, step: Int) throws(Violation) {

@@ -18,19 +18,19 @@ extension Simulation {
             return
         }
         driver.now = machine.clock.now(at: now)
-        if driver.raft.isQuiescent { hand(machine, .wake) }
         if let error = refusal(of: asked.kind, driver) { return try fail(id, error) }
         switch asked.kind {
         case .write(let request, _):
             let caller = driver.permissions.caller(named: clients[asked.client].user)
             let payload = request.payload(id: id, by: options.bug == .writeAsCluster ? .cluster : caller)
-            if options.generation >= 2, try !admits(id, payload, machine, driver) { break }
+            if try !admits(id, payload, machine, driver) { break }
             history.propose(id, request, payload: payload, by: caller)
             let error = machine.front?.pending.propose(
                 Proposal(id: id, payload: payload), for: .client(id), through: OwnerPath(driver: driver),
                 now: driver.now)
             if let error { return try fail(id, error) }
             watchBacklog(machine)
+        case .read where options.bug == .readWithoutIndex: try answerRead(id, at: machine, driver)
         case .read:
             switch machine.front?.pending.read(for: .client(id), through: OwnerPath(driver: driver), now: driver.now) {
             case .now: try answerRead(id, at: machine, driver)
@@ -49,7 +49,7 @@ extension Simulation {
         _ id: UInt64, _ request: LeaderRequest, _ body: Bytes, from machine: Machine, _ driver: MemberDriver
     ) throws(Violation) {
         let deadline = driver.now + RequestFront.timeoutNanoseconds
-        let call = LeaderCall(request, deadline: deadline, fault: options.bug?.requestFault)
+        let call = LeaderCall(request, deadline: deadline)
         try begin(ForwardedCall(id, call, .leases(body), from: machine))
     }
 
@@ -132,10 +132,10 @@ extension Simulation {
     /// leader is known, so that `AnswerChecker` sees whether the owners answer by themselves. An election can outlast a
     /// request even without faults, and then only the timeout ends a write that the old leader has received.
     func expireRequests(_ machine: Machine) throws(Violation) {
-        guard let driver = machine.driver, !isHealthy || options.generation >= 9 && driver.raft.leader == .none
+        guard let driver = machine.driver, !isHealthy || driver.raft.leader == .none
         else { return }
         while let (waiter, error) = machine.front?.pending.nextExpired(now: driver.now) {
-            try end(waiter, .failed(error), at: machine)
+            try end(waiter, .failed(options.bug == .timeoutAsRefusal ? .tooManyRequests : error), at: machine)
         }
     }
 

@@ -20,21 +20,21 @@ extension Simulation {
         beginPhase(.restoration)
         let common = machines.compactMap { $0.driver?.core.replica.lastIndex }.max() ?? .zero
         stopAll()
-        let first = restorationRandom.next(in: 0..<voters.count)
+        let first = random.next(in: 0..<voters.count)
         let restored = (0...voters.count / 2).map { voters[(first + $0) % voters.count] }
-        let copies = restored.map { ($0.fileSystem.copy(seed: restorationRandom.next()), $0.backend.copy()) }
+        let copies = restored.map { ($0.fileSystem.copy(seed: random.next()), $0.backend.copy()) }
         for machine in members { try bringBack(machine) }
-        let lostTerm = try write(count: restorationRandom.next(in: 1..<40))
+        let lostTerm = try write(count: random.next(in: 1..<40))
         stopAll()
         // Messages that are still on their way would bring the lost entries to the restored disks.
-        let arrival = options.generation >= 8 ? now + 5 * Duration.second : now
+        let arrival = now + 5 * Duration.second
         while now < arrival, try advance() {}
         for (machine, (fileSystem, backend)) in zip(restored, copies) {
             (machine.fileSystem, machine.backend) = (fileSystem, backend)
             counters.disksRestored += 1
             try bringBack(machine)
         }
-        let term = try write(count: restorationRandom.next(in: 1..<40))
+        let term = try write(count: random.next(in: 1..<40))
         // The random term can equal the lost term by chance. The check is skipped in that rare case.
         if term == lostTerm, options.bug == nil { return }
         let intact = members.filter(\.isLeftOut)

@@ -4,7 +4,7 @@ import MemberCore
 import Primitives
 import StateMachine
 
-/// Generation 6: requests have users, and the clients change users and roles while they work.
+/// Requests have users, and the clients change users and roles while they work.
 extension Simulation {
     /// Lets a member decide on a read, and checks the decision.
     func permitsRead(_ range: KeyRange, by user: Bytes, floor: LogIndex, _ driver: MemberDriver) throws(Violation)
@@ -16,7 +16,7 @@ extension Simulation {
             range.end.withUnsafeBytes { end -> RequestError? in
                 if caller == .anonymous { return nil }
                 do throws(RequestError) {
-                    _ = try driver.permissions.checkRead(caller, key: key, end: end)
+                    try driver.checkReadWithBug(caller, key: key, end: end)
                     return nil
                 } catch { return error }
             }

@@ -30,14 +30,14 @@ extension Simulation {
         // A member that does not know of its removal gets no new events.
         if phase == .convergence, !isMember(machines[watchers[index].member]) { close(index) }
         if watchers[index].stream == nil { open(index) } else { try use(index) }
-        let pause = phase == .safety ? time(1_000_000..<120_000_000) : time(1_000_000..<20_000_000)
+        let pause = phase == .convergence ? time(1_000_000..<20_000_000) : time(1_000_000..<120_000_000)
         queue.add(.watcher(index), at: now + pause)
     }
 
     /// True if the member's state is wrong. Its events cannot be checked, and it ends its watches when it learns of the
     /// alarm.
     private func isUnwatchable(_ machine: Machine) -> Bool {
-        machine.wrongSince != nil || options.generation >= 2 && machine.driver?.isCorrupt == true
+        machine.wrongSince != nil || machine.driver?.isCorrupt == true
     }
 
     private func open(_ index: Int) {

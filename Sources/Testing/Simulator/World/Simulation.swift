@@ -8,7 +8,7 @@ import WriteAheadLog
 
 /// One run. Simulator.swift describes how it works.
 package final class Simulation {
-    enum Phase: UInt64 { case safety = 1, majority, convergence, failover, restoration, end }
+    enum Phase: UInt64 { case safety = 1, majority, convergence, failover, slowDisks, restoration, end }
 
     static let clusterID: UInt64 = 0xc1
 
@@ -40,12 +40,6 @@ package final class Simulation {
     var configurationIndex = LogIndex.zero
     /// The request for a membership change that has no answer yet.
     var pendingChange: PendingChange?
-    /// Draws the faults of generation 2. It is separate, so that the rest of a run does not depend on them.
-    var damageRandom: PRNG
-    /// Draws the faults of generations 3 and 4.
-    var linkRandom: PRNG
-    /// Draws the faults of generation 5.
-    var restorationRandom: PRNG
 
     // Checkers.
     let history: CommittedHistory
@@ -65,9 +59,6 @@ package final class Simulation {
     package init(_ options: SimulationOptions, print: ((String) -> Void)? = nil) {
         self.options = options
         random = PRNG(seed: options.seed)
-        damageRandom = PRNG(seed: options.seed &* 0x2545_f491 &+ 3)
-        linkRandom = PRNG(seed: options.seed &* 0x6a09_e667 &+ 5)
-        restorationRandom = PRNG(seed: options.seed &* 0xbb67_ae85 &+ 7)
         network = Network(
             options: options.network, capacity: options.machineCount, random: PRNG(seed: random.next()))
         network.doublesProposals = options.bug == .doubleProposal
@@ -105,8 +96,7 @@ package final class Simulation {
                 core.store.batchDeletionsMax = 40
                 core.store.largeDeletionKeysMin = 2
             }
-            if options.generation < 5 || options.bug == .reuseTerms { core.firstTermStepMax = 1 }
-            core.sendsCommitNotices = options.generation >= 9
+            if options.bug == .reuseTerms { core.firstTermStepMax = 1 }
             core.replica.recentEntriesBytesMax = [0, 2000, 32 << 20][random.next(in: 0..<3)]
             core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]
             // Few runs are without a leader for the default seven seconds.
@@ -145,6 +135,7 @@ package final class Simulation {
             try runMajority()
             try runConvergence()
             if let failure = options.leaderFailure { try runFailover(failure) }
+            if let nanoseconds = options.slowSyncNanoseconds { try runSlowDisks(syncNanoseconds: nanoseconds) }
             if options.restoresDisks { try runRestoration() }
             trace.note(.phase, time: now, UInt64(step), 0, 0, "end")
         } catch {
@@ -171,7 +162,7 @@ package final class Simulation {
         }
         for watcher in watchers { queue.add(.watcher(watcher.index), at: UInt64(random.next(in: 0..<500_000_000))) }
         scheduleNemesis()
-        if options.generation >= 2 { beginDamage() }
+        beginDamage()
     }
 
     /// Handles the next event. Returns false if there is none.
@@ -235,6 +226,7 @@ extension Simulation.Phase {
         case .majority: "majority"
         case .convergence: "convergence"
         case .failover: "failover"
+        case .slowDisks: "slow disks"
         case .restoration: "restoration"
         case .end: "end"
         }
@@ -246,6 +238,7 @@ struct Fault {
     enum Kind {
         case cut([(from: Int, to: Int)])
         case fullDisk(member: Int)
+        case slowDisks
     }
 
     var kind: Kind

@@ -151,10 +151,7 @@ final class LoopRequests {
     }
 
     /// Starts the timers that a client's call may need.
-    func noteCall() {
-        ticker.noteWork()
-        path.endQuiescence()
-    }
+    func noteCall() { ticker.noteWork() }
 
     /// Wakes an idle replica, so that its next tick is not late.
     func wakeReplica() { path.inboxes.replica.wake() }

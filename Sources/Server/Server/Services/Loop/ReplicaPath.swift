@@ -22,8 +22,6 @@ final class ReplicaPath: RequestPath {
     var isStopping: Bool { inboxes.isStopping.load(ordering: .relaxed) }
     var servesReadsLocally: Bool { raft.servesReadsLocally.load(ordering: .acquiring) }
 
-    func endQuiescence() { if raft.isQuiescent.load(ordering: .relaxed) { _ = send(.wake) } }
-
     func send(_ event: ReplicaEvent) -> Bool {
         let replica = inboxes.replica
         guard replica.admitsGuests else { return replica.push(event) }

@@ -1,23 +1,30 @@
 import MVCC
 import Primitives
 
-/// The planted bug `late-applied-index`: a backend that stores each commit's applied index with the next one.
-final class LateIndexBackend: Backend, @unchecked Sendable {
+/// A backend with the planted bug `late-applied-index`, which stores each commit's applied index with the next one, or
+/// with `forget-failed-commits`.
+final class CarelessBackend: Backend, @unchecked Sendable {
     // Used by the simulation's thread alone.
     private let backend: MemoryBackend
+    private let bug: PlantedBug?
     private var late: MetaChange?
 
-    init(_ backend: MemoryBackend) { self.backend = backend }
+    init(_ backend: MemoryBackend, bug: PlantedBug?) {
+        self.backend = backend
+        self.bug = bug
+    }
 
     func commit(_ batch: PersistBatch) throws(StoreError) {
         var batch = batch
         let key: Bytes = "store/applied"
-        if let place = batch.meta.lastIndex(where: { $0.key == key }) {
+        if bug == .lateAppliedIndex, let place = batch.meta.lastIndex(where: { $0.key == key }) {
             let current = batch.meta[place]
             if let late { batch.meta[place] = late }
             late = current
         }
-        try backend.commit(batch)
+        do throws(StoreError) { try backend.commit(batch) } catch {
+            guard error == .noSpace, bug == .forgetFailedCommits else { throw error }
+        }
     }
 
     func makeReader() throws(StoreError) -> any BackendReader { try backend.makeReader() }

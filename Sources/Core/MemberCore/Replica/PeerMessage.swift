@@ -1,0 +1,81 @@
+import Primitives
+package import RaftCore
+
+/// A message from another member, by its meaning. On the wire everything is a `Message` (`raftpb.Message`), whose fields
+/// mean different things for each type. This file alone knows how the replica's own messages use those fields.
+package struct PeerMessage: Sendable {
+    enum Content {
+        /// A message for `Raft.step`.
+        case raft(Message)
+        /// Proposals for the log of the member that leads `term`.
+        case proposals(ForwardIdentity, term: Term, payloads: [Bytes])
+        /// The leader's answer to `proposals`. Unless `isTaken`, none of them is in the log.
+        case receipt(ForwardIdentity, isTaken: Bool)
+        /// Bytes without a meaning.
+        case malformed
+    }
+
+    /// The part that the sender claims, which decides what `PeerNonces` demands of it.
+    enum Claim {
+        case leader
+        case candidate
+        /// The message asks for a transfer of leadership, and `from` is the next leader instead of the sender.
+        case transfer
+        case member
+    }
+
+    let from: MemberID
+    let claim: Claim
+    /// See `Message.nonce`.
+    let nonce: UInt64
+    let echo: UInt64
+    let content: Content
+
+    /// Any thread may decode.
+    package init(_ wire: Message) {
+        (from, nonce, echo) = (wire.from, wire.nonce, wire.echo)
+        claim =
+            switch wire.type {
+            case .vote, .preVote: .candidate
+            case .transferLeader: .transfer
+            default: wire.type.isFromLeader ? .leader : .member
+            }
+        content = wire.type == .propose ? Self.forwarding(wire) : .raft(wire)
+    }
+
+    private static func forwarding(_ wire: Message) -> Content {
+        guard let identity = ForwardIdentity(wire.context), wire.entries.allSatisfy({ $0.kind == .normal }) else {
+            return .malformed
+        }
+        if wire.entries.isEmpty { return .receipt(identity, isTaken: !wire.reject) }
+        return .proposals(identity, term: wire.logTerm, payloads: wire.entries.map(\.payload))
+    }
+}
+
+extension ReplicaEvent {
+    /// The arrival of a message.
+    package static func message(_ wire: Message) -> ReplicaEvent { .received(PeerMessage(wire)) }
+}
+
+/// The wire forms of the messages that the replica sends beside Raft's.
+extension Message {
+    /// See `PeerMessage.Content.proposals`.
+    static func proposals(
+        _ identity: ForwardIdentity, term: Term, payloads: [Bytes], from: MemberID, to: MemberID
+    ) -> Message {
+        Message(
+            type: .propose, to: to, from: from, logTerm: term,
+            entries: payloads.map { Entry(term: .zero, index: .zero, payload: $0) }, context: identity.encoded)
+    }
+
+    /// See `PeerMessage.Content.receipt`.
+    static func receipt(_ identity: ForwardIdentity, isTaken: Bool, term: Term, from: MemberID, to: MemberID) -> Message
+    {
+        Message(type: .propose, to: to, from: from, logTerm: term, reject: !isTaken, context: identity.encoded)
+    }
+
+    /// An answer to a leader that says no more than that this process runs. It confirms no read and names no founding.
+    static func signOfLife(term: Term, from: MemberID, to: MemberID) -> Message {
+        Message(type: .heartbeatResponse, to: to, from: from, term: term)
+    }
+}
