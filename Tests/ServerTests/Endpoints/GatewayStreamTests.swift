@@ -208,6 +208,10 @@ extension ServerTests {
                     #"grpc_server_handled_total{grpc_code="OutOfRange",grpc_method="Range",\#(unary) 1"#,
                     #"grpc_server_msg_sent_total{grpc_method="Put",\#(unary) 3"#,
                     "grpc_server_started_total\(watch) 1", "grpc_server_msg_received_total\(watch) 1",
+                    #"etcd_server_request_duration_seconds_count{success="true",type="Put"} 3"#,
+                    #"etcd_server_request_duration_seconds_count{success="false",type="Range"} 1"#,
+                    #"etcd_server_request_duration_seconds_count{success="true",type="ReadonlyTxn"} 1"#,
+                    #"etcd_server_range_duration_seconds_count{success="false"} 1"#,
                 ] { #expect(page.contains("\n\(sample)\n"), "\(sample)") }
                 #expect(try await HTTPProbe.metric(port: port, "etcd_disk_wal_write_duration_seconds_count") >= 3)
                 #expect(try await HTTPProbe.metric(port: port, "martlet_http_requests_total") >= 8)

@@ -82,6 +82,7 @@ struct MemberMetrics: MetricsSection {
             "Alarms for every member in cluster. 1 for 'server_id' label with current alarm.",
             "gauge", alarms.map { ("alarm_type=\"\($0.kind.name)\",server_id=\"\($0.member)\"", 1) })
         addLeases(to: &page)
+        metrics.calls.add(to: &page)
     }
 
     private func addVersions(to page: inout MetricsPage) {

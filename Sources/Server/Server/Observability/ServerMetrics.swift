@@ -5,6 +5,7 @@ package import Synchronization
 package final class ServerMetrics: Sendable {
     package let walFsync = Histogram(first: 0.001, count: 14)
     package let walWrite = Histogram(first: 0.001, count: 14)
+    let calls = CallDurations()
     package let backendCommit = Histogram(first: 0.001, count: 14)
     package let applyDuration = Histogram(first: 0.0001, count: 20)
     package let leaderChanges = Counter()

@@ -26,6 +26,7 @@ final class KVService {
     private let transactionOperationsMax: Int
     private let failStop: FailStop
     let pinned: PinnedAnswers
+    let durations: LoopDurations
 
     /// - Parameters:
     ///   - ranges: counts the ranges that are answered here.
@@ -34,7 +35,7 @@ final class KVService {
         requests: LoopRequests, admission: WriteAdmission, sweeps: SweepWaiters,
         authorization: Authorization, reader: StoreReader, headers: ResponseHeaders, raft: RaftStatus,
         applied: AppliedStatus, ranges: Counter, transactionOperationsMax: Int, failStop: FailStop,
-        pinned: PinnedAnswers
+        pinned: PinnedAnswers, durations: LoopDurations
     ) {
         self.requests = requests
         self.admission = admission
@@ -48,6 +49,7 @@ final class KVService {
         self.transactionOperationsMax = transactionOperationsMax
         self.failStop = failStop
         self.pinned = pinned
+        self.durations = durations
     }
 
     // MARK: Reads
@@ -72,6 +74,9 @@ final class KVService {
     }
 
     private func answer(_ call: RPCCall, _ request: RangeRequestView) {
+        let start = NIODeadline.now()
+        var hasSucceeded = true
+        defer { durations.noteRange(hasSucceeded: hasSucceeded, since: start) }
         do throws(RequestError) {
             var plan = try plan(request, for: call)
             let header = headers.make(revision: plan.headerRevision)
@@ -97,6 +102,7 @@ final class KVService {
             }
             if let failure { failStop.reading(failure) }
         } catch {
+            hasSucceeded = false
             call.fail(RPCStatus(error))
         }
     }
@@ -166,6 +172,7 @@ final class KVService {
         do throws(RequestError) {
             let request = try RequestChecks.txn(message, operationsMax: transactionOperationsMax)
             if request.isReadOnly {
+                call.isReadOnly = true
                 let copy = Bytes(copying: message)
                 if request.isSerializable { return requests.readOnly(call, request: copy) }
                 return requests.linearize { [requests] error in

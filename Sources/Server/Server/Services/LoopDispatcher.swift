@@ -70,6 +70,8 @@ package final class LoopDispatcher: RPCDispatcher {
 
     package func unaryEnded(_ call: RPCCall, after duration: TimeAmount) {
         guard let method = Wire.RPCMethod(rawValue: call.method.index) else { return }
+        services.kv.durations.noteRequest(
+            method, isReadOnly: call.isReadOnly, hasSucceeded: call.hasSucceeded, duration: duration)
         switch method {
         case .range: activity?.noteCall(isWrite: false, nanoseconds: duration.nanoseconds)
         case .put, .deleteRange, .txn: activity?.noteCall(isWrite: true, nanoseconds: duration.nanoseconds)

@@ -102,7 +102,8 @@ final class ClientLoop {
             kv: KVService(
                 requests: requests, admission: admission, sweeps: sweeps, authorization: authorization, reader: reader,
                 headers: headers, raft: raft, applied: applied, ranges: metrics.rangeTotal,
-                transactionOperationsMax: configuration.maxTxnOperations, failStop: failStop, pinned: pinned),
+                transactionOperationsMax: configuration.maxTxnOperations, failStop: failStop, pinned: pinned,
+                durations: metrics.calls.of(loop: inboxes.loops.firstIndex { $0 === inbox } ?? 0)),
             lease: LeaseService(
                 requests: requests, leader: leader, admission: admission,
                 permissions: LeasePermissions(
