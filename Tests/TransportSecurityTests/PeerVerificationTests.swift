@@ -136,6 +136,13 @@ import TransportSecurity
         Self.expectServerRefuses(try Self.run(server, client), .peerCertificate, "allowed host names")
     }
 
+    @Test func anAllowedNameMustHaveTheSameBytes() throws {
+        let request = CertificateRequest(commonName: "ren\u{e9}", validitySeconds: 60)
+        let peer = try Certificates().authority.issue(request).certificate
+        #expect(peer.refusal(allowedHostnames: [], allowedCommonNames: ["ren\u{e9}"]) == nil)
+        #expect(peer.refusal(allowedHostnames: [], allowedCommonNames: ["rene\u{301}"]) != nil)
+    }
+
     @Test(arguments: versions) func serverNames(version: TLSVersion) throws {
         let files = try Certificates()
         var server = files.serverConfiguration()
