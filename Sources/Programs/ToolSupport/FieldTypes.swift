@@ -61,6 +61,9 @@ package enum FieldTypes {
     package static func problems(of object: JSONValue, in resource: Resource) -> [(field: String, message: String)] {
         guard let kind = KubernetesKinds.kind(group: resource.group, plural: resource.name)?.kind else { return [] }
         var problems: [(field: String, message: String)] = []
+        if let own = object["kind"]?.string, !own.isEmpty, !own.hasSameBytes(as: kind) {
+            problems.append(("kind", "must be \(kind)"))
+        }
         check(object, ["metadata": metadata], "", &problems)
         check(object, kinds[kind] ?? [:], "", &problems)
         return problems

@@ -160,6 +160,11 @@ package enum ObjectRules {
         if object.apiVersion.split(separator: "/", omittingEmptySubsequences: false).count > 2 {
             wrong("apiVersion", "is VERSION or GROUP/VERSION")
         }
+        // Both become part of the key.
+        for (field, text, marks) in [("apiVersion", object.apiVersion, "-./"), ("kind", object.kind, "-")] {
+            if text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || marks.contains($0)) }) { continue }
+            wrong(field, "\"\(text)\" may have only ASCII letters, digits and \(marks)")
+        }
         guard let metadata = object["metadata"]?.object else {
             wrong("metadata", "must be given, with the object's name")
             return problems

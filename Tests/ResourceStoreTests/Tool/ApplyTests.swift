@@ -138,6 +138,11 @@ extension ResourceStoreTests {
                     "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  labels:\n    b: \"a b\"\n",
                     ":6: metadata.labels.b: \"a b\" is no label value"
                 ),
+                (
+                    "apiVersion: v1\nkind: \" ConfigMap\"\nmetadata: {name: a}\n",
+                    ":2: kind: \" ConfigMap\" may have only"
+                ),
+                ("apiVersion: v1\nkind: configmap\nmetadata: {name: a}\n", ":2: kind: must be ConfigMap"),
                 ("- a\n- b\n", ":1: a document must be an object"),
                 ("apiVersion: v1\nkind: List\nitems:\n- kind: X\n", ":4: items[0].apiVersion: must be given"),
                 ("apiVersion: v1\nkind: Pod\nmetadata:\n  name: p\n  namespace: 5\n", ":5: metadata.namespace: "),

@@ -136,7 +136,7 @@ extension ResourceStoreTests {
             }
         }
 
-        @Test("aliases that repeat a long text, and a file without an end, are refused")
+        @Test("aliases that repeat a long text, a file without an end, and a line of too many words are refused")
         func limits() async throws {
             try await Tool.with { (tool) async throws in
                 var text = Self.map + "metadata: {name: a}\na0: &a0 " + String(repeating: "x", count: 100_000)
@@ -145,6 +145,8 @@ extension ResourceStoreTests {
                 }
                 #expect(try await tool.run("apply", "-f", "-", input: text).errors.contains("aliases repeat more than"))
                 #expect(try await tool.run("apply", "-f", "/dev/zero").errors.contains("is longer than 64 MiB"))
+                let words = "\nput k" + String(repeating: " v", count: 300) + "\n\n\n"
+                #expect(try await tool.run("txn", input: words).errors.contains("more than 256 words"))
             }
         }
 

@@ -84,6 +84,8 @@ enum TxnGrammar {
         guard var words = words(line), !words.isEmpty else {
             throw .invalidInput("invalid txn request: \(shown)")
         }
+        // The parser's time is quadratic in the number of words.
+        guard words.count <= 256 else { throw .invalidInput("a txn request has more than 256 words: quote its value") }
         let name = words.removeFirst()
         // The arguments have the forms of the command line, but take no values from the environment.
         func parse<Arguments: ParsableArguments>(_: Arguments.Type, _ flags: DeclaredFlags) -> Arguments? {

@@ -13,6 +13,7 @@ struct ClusterVisit {
         var cluster: ClusterReport
         var client: EtcdClient
         var isEtcd = false
+        var isFromConsole = false
         var notChecked: [String] = []
     }
 
@@ -59,7 +60,7 @@ struct ClusterVisit {
         // Without a leader, reads would only wait for their timeout.
         if !verdict.findings.contains(where: { ["quorum-lost", "no-leader"].contains($0.rule) }) {
             var objects = ObjectVisit(sight.client)
-            await objects.run(&verdict)
+            await objects.run(&verdict, hasConsole: sight.isFromConsole)
         }
         for member in cluster.members where member.answers && member.report == nil {
             verdict.notChecked.append("\(member.name), which has no console")
@@ -72,7 +73,9 @@ struct ClusterVisit {
         var best: Sight?
         for client in clients {
             guard let cluster: ClusterReport = try? await client.consoleReport("cluster") else { continue }
-            if cluster.answering > best?.cluster.answering ?? 0 { best = Sight(cluster: cluster, client: client) }
+            if cluster.answering > best?.cluster.answering ?? 0 {
+                best = Sight(cluster: cluster, client: client, isFromConsole: true)
+            }
             if cluster.answering > cluster.members.count / 2 { break }
         }
         return best

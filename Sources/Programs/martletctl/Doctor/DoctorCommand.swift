@@ -64,8 +64,6 @@ struct Verdict: Report {
         }
         if findings.isEmpty { lines += ["", "No problem found."] }
         if !notChecked.isEmpty { lines += [""] + notChecked.map { "Not checked: \($0)." } }
-        // Strips control characters, because names from the cluster could contain terminal escape sequences.
-        return lines.map { String($0.unicodeScalars.filter { $0.properties.generalCategory != .control }) }
-            .joined(separator: "\n")
+        return lines.map(TerminalText.line).joined(separator: "\n")
     }
 }

@@ -9,19 +9,25 @@ struct ObjectVisit {
     private static let bytesMax = 128 << 20
     private static let namedObjectsMax = 5
 
+    private let client: EtcdClient
     private let store: ObjectStore
     private var count = 0
     private var examples: [String] = []
 
-    init(_ client: EtcdClient) { store = ObjectStore(client: client, prefix: "/registry") }
+    init(_ client: EtcdClient) {
+        self.client = client
+        store = ObjectStore(client: client, prefix: "/registry")
+    }
 
     /// Adds its finding to the verdict, or says what it could not check.
-    mutating func run(_ verdict: inout Verdict) async {
-        do throws(ObjectStoreError) {
+    mutating func run(_ verdict: inout Verdict, hasConsole: Bool) async {
+        do {
+            // On a metrics URL the console refuses at once, while a read would wait for its timeout.
+            if hasConsole { let _: KeyListing? = try await client.consoleReport("keys?prefix=/registry/ranges/") }
             guard try await store.hasAPIServer() else { return }
             if let key = try await scan() { verdict.notChecked.append("the objects from \(key) on (too many)") }
         } catch {
-            verdict.notChecked.append("whether an API server can decode its objects (\(error.message))")
+            verdict.notChecked.append("whether an API server can decode its objects (\(error))")
         }
         guard count > 0 else { return }
         let finding = Finding(
