@@ -37,6 +37,8 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
         let head = text[..<rest.startIndex]
         if let at = rest.prefix(while: { !"/?#".contains($0) }).lastIndex(of: "@") { rest = rest[at...].dropFirst() }
         if rest.hasPrefix(":") { return "\(head)127.0.0.1\(rest)" }
+        // A member that listens on all addresses may have only those of IPv4.
+        if rest.hasPrefix("[::]:") { return "\(head)localhost\(rest.dropFirst(4))" }
         if rest.hasPrefix("["), let bracket = rest.firstIndex(of: "]"), !rest[..<bracket].contains(":"),
             rest[bracket...].hasPrefix("]:")
         {

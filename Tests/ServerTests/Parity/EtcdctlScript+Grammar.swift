@@ -52,6 +52,7 @@ extension EtcdctlScript {
         "endpoints",
         lines: [
             ":PORT", "http://:PORT", "[127.0.0.1]:PORT", "http://[127.0.0.1]:PORT", "[localhost]:PORT", "0.0.0.0:PORT",
+            "[::]:PORT",
             "http://127.0.0.1:PORT/", "http://127.0.0.1:PORT/v3?x", "HTTP://localhost:PORT",
             "http://a:b@localhost:PORT",
             #""localhost:PORT","127.0.0.1:PORT""#,

@@ -17,10 +17,10 @@ struct MigrateToEtcdCommand: ParsableCommand {
             the directory. After an interruption, run the command again.
             """)
 
-    @Option(help: "Path to the member's data directory.")
+    @Option(help: "Path to the member's data directory.", completion: .directory)
     var dataDir: String
 
-    @Option(help: "Path to the member's WAL directory, if it has a separate one.")
+    @Option(help: "Path to the member's WAL directory, if it has a separate one.", completion: .directory)
     var walDir = ""
 
     @OptionGroup var global: GlobalOptions

@@ -36,7 +36,7 @@ struct ResourceOptions: ParsableArguments {
 struct ManifestOptions: ParsableArguments {
     @Option(
         name: [.customShort("f", allowingJoined: true), .long],
-        help: "A file, a folder, or - for standard input; may be repeated.")
+        help: "A file, a folder, or - for standard input; may be repeated.", completion: .file())
     var filename: [String] = []
 
     init() {}
