@@ -174,7 +174,8 @@ package final class MemberDriver {
         applier = ApplyTurn(stateMachine: core.stateMachine, quota: options.quota, sweepKeys: 4)
         published = AppliedView(core.stateMachine)
         persister = StoreTurn(
-            store: core.store, writer: core.backendWriter, room: options.room, commitDelay: options.commitDelay)
+            store: core.store, writer: core.backendWriter, room: options.room, commitDelay: options.commitDelay,
+            lazyDelay: 2 * options.commitDelay)
         scrubbing = ScrubPacing(now: now, isVerified: core.store.opening.isVerified, passPeriod: options.scrubPeriod)
     }
 
