@@ -35,7 +35,7 @@ import Testing
         let machine = try StateMachine(store: store, lessor: Lessor(), identity: fixture.stateMachine.identity)
         turn = ApplyTurn(stateMachine: machine, quota: SpaceQuota(bytes: -1))
         let writes: [BranchOperation] = [
-            .put(PutOperation(key: "b")), .put(PutOperation(key: "a", wantsPrevious: true)),
+            .put(PutOperation(key: "b")), .put(PutOperation(key: "a", ignoresValue: true)),
         ]
         do {
             try step(.entries([fixture.entry(.txn(TxnOperation(success: writes)))]))
