@@ -33,6 +33,8 @@ package enum DataDirectoryRestore {
         /// A random number that salts the log's checksums.
         package var salt: UInt64
         package var log = WALOptions()
+        /// False to leave out the final read of all records, which maps the whole store into memory.
+        package var rereadsRecords = true
 
         package init(
             dataDirectory: String, members: [ClusterMember], memberID: MemberID, revisionBump: Int64,
@@ -197,7 +199,9 @@ package enum DataDirectoryRestore {
             }
         }
         // Opening the store verifies every record, so damage shows now and not at the member's start.
-        let store = try orStop { () throws(StoreError) in try Store.open(backend: backend) }
+        var options = StoreOptions()
+        if !plan.rereadsRecords { options.verifiedAtOpeningBytesMax = 0 }
+        let store = try orStop { () throws(StoreError) in try Store.open(backend: backend, options: options) }
         guard store.appliedIndex == restart.appliedIndex, store.currentRevision == restart.currentRevision else {
             throw StartError("\(path): the restored store is not at the revision it should be")
         }

@@ -21,7 +21,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
             Without a snapshot, use the data file of a stopped member: \
             DATA-DIR/member/snap/db, of Martlet or of etcd, with --skip-hash-check. \
-            It may lack the writes of the last seconds.
+            After a crash it may lack the writes of the last minute.
             """)
 
     @Argument(

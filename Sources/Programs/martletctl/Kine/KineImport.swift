@@ -82,6 +82,8 @@ final class KineImport {
     func run(_ plan: DataDirectoryRestore.Plan, progress: ProgressDisplay) throws -> DataDirectoryRestore.Result {
         var plan = plan
         plan.marksCompacted = true
+        // The records get their checksums here, so reading them again would find nothing.
+        plan.rereadsRecords = false
         // A watch may begin at the compacted revision. It must not silently miss a deletion that happened there.
         plan.revisionBump = source.hasNewestWrite ? 0 : 1
         let image = DataDirectoryRestore.Image(
