@@ -226,10 +226,12 @@ extension ServerTests {
         func timeout() async throws {
             try await withServer { server in
                 var lock = HTTPClient.Request(method: "POST", "/v3/lock/lock", body: Array(#"{"name":"YQ=="}"#.utf8))
-                #expect(try await HTTPProbe.send(port: server.clientPort, lock).status == 200)
+                let held = try await HTTPProbe.send(port: server.clientPort, lock)
+                #expect(held.status == 200)
                 for (timeout, status) in [("100m", 504), ("soon", 400)] {
                     lock.headers = [("Grpc-Timeout", timeout)]
-                    #expect(try await HTTPProbe.send(port: server.clientPort, lock).status == status)
+                    let answer = try await HTTPProbe.send(port: server.clientPort, lock)
+                    #expect(answer.status == status)
                 }
             }
         }
