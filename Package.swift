@@ -145,6 +145,12 @@ let package = Package(
                 "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots", "Leasing", "StateMachine",
                 "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire",
             ], in: "Sources/Server"),
+        library(
+            "Backups",
+            [
+                "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing", "StateMachine", "MemberCore",
+                "DataTransfer", "TransportSecurity", "CCurl", "COpenSSL", "CZlib",
+            ], in: "Sources/Server"),
         // The messages of the API as swift-protobuf types. The server does not link them.
         library("EtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),
         library(
@@ -168,7 +174,7 @@ let package = Package(
             [
                 "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
-                "DataTransfer", "Console", "Diagnosis", "CCurl", "CZlib",
+                "DataTransfer", "Console", "Diagnosis", "Backups", "CZlib",
                 "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections, concurrencyHelpers,
             ], in: "Sources/Server"),
         executable("martlet", ["Server", "IOInterfaces"]),
@@ -193,7 +199,7 @@ let package = Package(
             [
                 "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport", "TransportSecurity", "MemberCore",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
-                "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
+                "Backups", "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
             ]),
         executable(
             "martlet-bench",
@@ -298,6 +304,7 @@ let package = Package(
         tests(
             "ServerTests",
             [
+                "Backups", "DataTransfer", "MVCC",
                 "TestSupport", "ServerProcesses", "Server", "MemberCore", "Peers", "StateMachine", "Client", "Console",
                 "Transport",
                 "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,

@@ -22,7 +22,7 @@ struct Martletctl: AsyncParsableCommand {
             MoveLeaderCommand.self, AlarmCommand.self, DefragCommand.self, SnapshotCommand.self,
             AuthCommand.self, UserCommand.self, RoleCommand.self, TopCommand.self, VersionCommand.self,
             MakeMirrorCommand.self, CheckCommand.self, DowngradeCommand.self, CompletionCommand.self,
-            OptionsCommand.self, DoctorCommand.self, BenchCommand.self,
+            OptionsCommand.self, DoctorCommand.self, BackupCommand.self, BenchCommand.self,
             ResourceCommand.self, ApplyCommand.self, DiffCommand.self, ResourceDeleteCommand.self,
             DescribeCommand.self, DuCommand.self, MigrateCommand.self, FileHashCommand.self,
         ])

@@ -18,7 +18,7 @@ package struct SavedSnapshot {
 
     private static let pieceBytes = 1 << 20
 
-    package let image: DataDirectoryRestore.Image
+    package var image: DataDirectoryRestore.Image
     private let file: any File
     private let content: Content
     private let checksHash: Bool

@@ -1,5 +1,12 @@
 import Glibc
 import IOInterfaces
+package import Primitives
+
+/// Encrypts a file. The results of all calls, in order, are its bytes.
+package protocol FileCipher {
+    func seal(_ bytes: UnsafeRawBufferPointer) -> Bytes
+    func finish() -> Bytes
+}
 
 /// Takes the stream of a snapshot, and checks its SHA-256 at the end.
 package protocol SnapshotTarget: AnyObject {
@@ -10,16 +17,23 @@ package protocol SnapshotTarget: AnyObject {
 /// Passes a snapshot on as it arrives. Only `finish` tells whether it was complete.
 package final class SnapshotPipe: SnapshotTarget {
     private let write: (UnsafeRawBufferPointer) throws -> Void
+    private let cipher: (any FileCipher)?
     private var trailer = TrailerCheck()
 
-    package init(_ write: @escaping (UnsafeRawBufferPointer) throws -> Void) { self.write = write }
+    package init(cipher: (any FileCipher)? = nil, _ write: @escaping (UnsafeRawBufferPointer) throws -> Void) {
+        self.cipher = cipher
+        self.write = write
+    }
 
     package func append(_ bytes: UnsafeRawBufferPointer) throws {
         trailer.append(bytes)
-        try write(bytes)
+        if let cipher { try cipher.seal(bytes).withUnsafeBytes(write) } else { try write(bytes) }
     }
 
-    package func finish() throws { try trailer.finish() }
+    package func finish() throws {
+        try trailer.finish()
+        try cipher?.finish().withUnsafeBytes(write)
+    }
 }
 
 /// Saves a snapshot. The data go to `PATH.part`, which only its owner can read. The file is renamed to `PATH` when it
@@ -32,13 +46,18 @@ package final class SnapshotFile: SnapshotTarget {
     private let files = SystemFileSystem()
     private let path: String
     private let file: any File
-    private var trailer = TrailerCheck()
+    private let cipher: (any FileCipher)?
+    private var trailer: TrailerCheck?
     private var syncedBytes = 0
     private var sizeBytes = 0
 
     /// Creates the part file, and replaces an old one.
-    package init(partOf path: String) throws(TransferError) {
+    ///
+    /// - Parameter checksHash: False for data that do not end with their SHA-256.
+    package init(partOf path: String, checksHash: Bool = true, cipher: (any FileCipher)? = nil) throws(TransferError) {
         self.path = path
+        self.cipher = cipher
+        trailer = checksHash ? TrailerCheck() : nil
         // The rename would replace a device such as /dev/null.
         var old = stat()
         guard stat(path, &old) != 0 || old.st_mode & S_IFMT == S_IFREG else {
@@ -55,9 +74,13 @@ package final class SnapshotFile: SnapshotTarget {
 
     /// Writes the next part of the stream.
     package func append(_ bytes: UnsafeRawBufferPointer) throws {
+        trailer?.append(bytes)
+        if let cipher { try cipher.seal(bytes).withUnsafeBytes(write) } else { try write(bytes) }
+    }
+
+    private func write(_ bytes: UnsafeRawBufferPointer) throws {
         try file.write(bytes, at: sizeBytes)
         sizeBytes += bytes.count
-        trailer.append(bytes)
         guard sizeBytes - syncedBytes >= Self.unsyncedBytesMax else { return }
         try file.syncData()
         syncedBytes = sizeBytes
@@ -65,7 +88,8 @@ package final class SnapshotFile: SnapshotTarget {
 
     /// Checks the SHA-256, syncs the file, and renames it.
     package func finish() throws {
-        try trailer.finish()
+        try trailer?.finish()
+        try cipher?.finish().withUnsafeBytes(write)
         try file.syncData()
         try file.close()
         try files.rename(file.path, to: path)

@@ -113,6 +113,13 @@ groups:
       severity: warning
     annotations:
       summary: "{{ $labels.instance }} has made no backup for two intervals; its log has the reason"
+  - alert: MartletBackupLags
+    expr: martlet_backup_lag_seconds{job="martlet"} > 3 * martlet_backup_changes_interval_seconds + 10
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: "The continuous backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind; its log has the reason"
   - alert: MartletFileDescriptors
     expr: process_open_fds{job="martlet"} / process_max_fds > 0.8
     for: 10m

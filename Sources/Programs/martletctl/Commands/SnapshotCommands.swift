@@ -1,4 +1,5 @@
 import ArgumentParser
+import Backups
 import Client
 import DataTransfer
 import EtcdAPI
@@ -30,6 +31,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     @Option(help: "The format that a member of Martlet sends: its compressed one, or the one that etcd's tools read.")
     var format: SnapshotFormatName = standsInForEtcd ? .etcd : .martlet
 
+    @OptionGroup var encryption: RecipientOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -44,11 +46,13 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     }
 
     private func save(to path: String) async throws {
+        let recipients = try encryption.read()
         try await global.session(endpoints: [try await global.healthyEndpoint()]) { client in
             let stream = try await client.snapshot(isCompressed: format == .martlet)
             let file = try failingCommand { () -> any SnapshotTarget in
-                guard path == "-" else { return try SnapshotFile(partOf: path) }
-                return SnapshotPipe { Output.write(Array($0)) }
+                let cipher: AgeWriter? = recipients.isEmpty ? nil : try AgeWriter(recipients)
+                guard path == "-" else { return try SnapshotFile(partOf: path, cipher: cipher) }
+                return SnapshotPipe(cipher: cipher) { Output.write(Array($0)) }
             }
             let progress = ProgressDisplay(global)
             defer { progress.end() }
@@ -78,6 +82,7 @@ struct SnapshotStatusCommand: ParsableCommand {
         help: ArgumentHelp("The snapshot file, or a ZIP archive with it.", valueName: "file"), completion: .file())
     var words: [String] = []
 
+    @OptionGroup var keys: IdentityOptions
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
@@ -85,6 +90,6 @@ struct SnapshotStatusCommand: ParsableCommand {
             throw CommandError.badArguments("snapshot status requires exactly one argument")
         }
         let printer = try global.printer()
-        Output.write(try printer.snapshotStatus(try failingCommand { try SnapshotFileStatus(path: words[0]) }))
+        Output.write(try printer.snapshotStatus(try keys.withContent(of: words[0], SnapshotFileStatus.init(path:))))
     }
 }

@@ -1,5 +1,8 @@
 import ArgumentParser
+import Backups
 import DataTransfer
+import Glibc
+import IOInterfaces
 import MemberCore
 import Primitives
 import StateMachine
@@ -9,15 +12,19 @@ import TransportSecurity
 
 struct SnapshotRestoreCommand: ParsableCommand {
     /// The default revision bump, which is more than a cluster writes between two backups. etcdutl's default is 0.
-    private static let revisionBump: UInt64 = standsInForEtcd ? 0 : 1_000_000_000
+    private static let revisionBump: UInt64 = standsInForEtcd ? 0 : UInt64(BackupRetention.revisionBump)
 
     static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Make a data directory from a snapshot",
-        usage: "martletctl snapshot restore FILE --data-dir DIRECTORY [<options>]",
+        commandName: "restore", abstract: "Make a data directory from a snapshot, or from the backups at a place",
+        usage: "martletctl snapshot restore FILE|PLACE --data-dir DIRECTORY [<options>]",
         discussion: """
             Restore every member of the new cluster from the same file, each with its own --name, --data-dir and \
             --initial-advertise-peer-urls, and all other flags equal. The revision is bumped and everything before it \
             marked as compacted, so that clients that watch or cache start again; --bump-revision 0 leaves both out.
+
+            A place is a folder or s3://BUCKET/PREFIX with the backups of --backup-to. Its newest state is restored, \
+            or that of --to-revision or --to-time. That needs room for a second copy of the store, in TMPDIR if it is \
+            set, and else beside the data directory.
 
             Without a snapshot, use the data file of a stopped member: \
             DATA-DIR/member/snap/db, of Martlet or of etcd, with --skip-hash-check. \
@@ -26,7 +33,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
     @Argument(
         help: ArgumentHelp(
-            "A snapshot in Martlet's format or in etcd's, or the data file of a stopped member.",
+            "A snapshot in Martlet's format or in etcd's, a place with backups, or the data file of a stopped member.",
             valueName: "file"))
     var words: [String] = []
 
@@ -59,6 +66,13 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Flag(inversion: .prefixedNo, help: "Mark everything before the latest revision after restore as compacted.")
     var markCompacted: Bool?
 
+    @Option(help: "Restore a place's state right after this revision.")
+    var toRevision: Int64?
+
+    @Option(help: "Restore a place's state at this time: RFC 3339, or a duration such as \"10m ago\".")
+    var toTime: String?
+
+    @OptionGroup var place: PlaceOptions
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
@@ -88,15 +102,53 @@ struct SnapshotRestoreCommand: ParsableCommand {
             revisionBump: bump, marksCompacted: marks, salt: random.next())
         plan.walDirectory = Self.withoutSlashes(walDir)
         let result = try global.showingProgress { progress in
-            try failingCommand {
-                try SavedSnapshot(path: words[0], checksHash: !skipHashCheck, progress: progress.transfer).restore(plan)
-            }
+            try restore(words[0], plan, progress)
         }
         var text =
             "Snapshot restored to \(plan.dataDirectory): member \(own.id.rawValue.hex()) of cluster "
             + "\(result.clusterID.hex()), revision \(result.currentRevision)"
         if result.compactRevision > 0 { text += ", compacted at \(result.compactRevision)" }
         Output.write(Array((text + "\n").utf8))
+    }
+
+    private func restore(
+        _ source: String, _ plan: DataDirectoryRestore.Plan, _ progress: ProgressDisplay
+    ) throws -> DataDirectoryRestore.Result {
+        let target = try target()
+        // The system's folder for temporary files may be small, or in memory.
+        let parent = parentDirectory(of: plan.dataDirectory)
+        let scratch = Environment.value("TMPDIR") == nil && access(parent, W_OK) == 0 ? parent : nil
+        guard place.settings(source).isURL || (try? SystemFileSystem().isDirectory(source)) == true else {
+            guard target == .newest, place.chain == nil else {
+                throw CommandError.badArguments("--to-revision, --to-time and --chain need a folder or a bucket")
+            }
+            return try place.keys.withContent(of: source, in: scratch) {
+                try SavedSnapshot(path: $0, checksHash: !skipHashCheck, progress: progress.transfer).restore(plan)
+            }
+        }
+        let archive = try place.open(source)
+        (archive.scratchParent, archive.progress) = (scratch, progress.transfer)
+        return try failingCommand {
+            try archive.withState(at: target, warn: { Output.error("Warning: \($0)") }) { saved, moment, title in
+                var plan = plan
+                // Clients may have seen the revisions after the restored one.
+                let later = plan.revisionBump > 0 ? max(0, archive.newestRevision - moment.revision) : 0
+                plan.revisionBump = min(plan.revisionBump, .max - later) + later
+                let result = try saved.restore(plan)
+                progress.print("Restored \(moment) from \(title)\n")
+                return result
+            }
+        }
+    }
+
+    private func target() throws(CommandError) -> BackupTarget {
+        guard let toRevision else {
+            guard let toTime else { return .newest }
+            return .time(try PlaceOptions.time(toTime, flag: "--to-time"))
+        }
+        guard toTime == nil else { throw .badArguments("--to-revision and --to-time exclude each other") }
+        guard toRevision > 0 else { throw .badArguments("--to-revision must be positive") }
+        return .revision(toRevision)
     }
 
     private static func withoutSlashes(_ path: String) -> String {

@@ -23,6 +23,10 @@ package struct MemberReport: Report {
     /// The time of the last successful backup; 0 before the first.
     package var backupTime = 0.0
     package var backupFailures = 0
+    /// 0 unless this member sends the changes of continuous backups.
+    package var backupChangesIntervalSeconds = 0.0
+    /// The age of the oldest change that the continuous backup lacks.
+    package var backupLagSeconds = 0
     package var certificates: [CertificateReport] = []
     /// The name of a `PeerPortGap`; empty if there is none.
     package var peerPortGap = ""
@@ -52,6 +56,8 @@ package struct MemberReport: Report {
         field("backupIntervalSeconds", &backupIntervalSeconds)
         field("backupTime", &backupTime)
         field("backupFailures", &backupFailures)
+        field("backupChangesIntervalSeconds", &backupChangesIntervalSeconds)
+        field("backupLagSeconds", &backupLagSeconds)
         field("certificates", &certificates)
         field("peerPortGap", &peerPortGap)
         field("flags", &flags)

@@ -75,7 +75,18 @@ extension Examination {
             command: "ss -tnp | grep \(service)")
     }
 
+    private mutating func checkBackupLag(_ member: ObservedMember, _ report: MemberReport) {
+        let lag = Double(report.backupLagSeconds)
+        guard lag > 3 * report.backupChangesIntervalSeconds + 10 else { return }
+        add(
+            .warning, "backup-lags", "The continuous backup of \(member.title) is \(Wording.duration(lag)) behind.",
+            why: "A restore loses the writes of that time.",
+            remedy: "The member's log names the cause. Until it is mended, save backups by hand:",
+            command: "martletctl snapshot save backup.snapshot")
+    }
+
     mutating func checkBackups(_ member: ObservedMember, _ report: MemberReport) {
+        checkBackupLag(member, report)
         let interval = Double(report.backupIntervalSeconds)
         let age = report.time - report.backupTime
         let hadChance = report.backupFailures > 0 || report.time - report.startTime > 2 * interval

@@ -1,32 +1,59 @@
+package import Backups
+
 /// The settings of scheduled backups.
 package struct BackupSettings: Sendable {
-    /// A folder, or `s3://BUCKET/PREFIX`. Empty for no backups.
-    package var destination = ""
+    /// Its address is empty for no backups.
+    package var place: PlaceSettings = PlaceSettings()
     package var intervalSeconds = 3600.0
+    /// 0 without continuous backups.
+    package var changesIntervalSeconds = 0.0
     package var keptCount = 24
-    /// Empty for Amazon's endpoint of the region.
-    package var s3Endpoint = ""
-    package var s3Region = "us-east-1"
-    package var s3CAFile = ""
+    /// The texts of all occurrences of the flag, separated by commas.
+    package var recipients = ""
 
     static let flags: [Flag] = [
         .text(
             "backup-to", "PLACE", "folder or s3://BUCKET/PREFIX for scheduled backups", default: "none",
-            \.backup.destination),
-        .duration("backup-interval", "time between two backups", default: "1h", \.backup.intervalSeconds),
-        .number("backup-keep", "backups of this member that are kept", 1...100_000, \.backup.keptCount),
-        .text("backup-s3-endpoint", "URL", "S3 server", default: "Amazon's for the region", \.backup.s3Endpoint),
-        .text("backup-s3-region", "NAME", "region of the bucket", \.backup.s3Region),
-        .text("backup-s3-ca-file", "FILE", "CA of the S3 server", default: "the system's", \.backup.s3CAFile),
+            \.backup.place.address),
+        .duration("backup-interval", "time between two snapshots", default: "1h", \.backup.intervalSeconds),
+        .duration(
+            "backup-changes-interval", "time between two pieces of changes, best 10s", default: "off",
+            \.backup.changesIntervalSeconds),
+        .number("backup-keep", "snapshots that are kept", 1...100_000, \.backup.keptCount),
+        // As with age, a repeated flag adds a recipient. To drop one in silence would lock its owner out.
+        .custom("backup-recipient", "KEY,...", "public keys of age that backups are encrypted for", default: "none") {
+            (configuration, text) throws(ConfigurationError) in
+            configuration.backup.recipients += text + ","
+        },
+        .text("backup-s3-endpoint", "URL", "S3 server", default: "Amazon's for the region", \.backup.place.s3Endpoint),
+        .text("backup-s3-region", "NAME", "region of the bucket", \.backup.place.s3Region),
+        .text("backup-s3-ca-file", "FILE", "CA of the S3 server", default: "the system's", \.backup.place.s3CAFile),
+        .text(
+            "backup-s3-credentials-file", "FILE", "keys for S3, read again for each request",
+            default: "the environment's", \.backup.place.s3CredentialsFile),
+        .boolean("backup-s3-virtual-host", "put the bucket into the host's name", \.backup.place.s3UsesVirtualHost),
     ]
 
-    /// Checks the settings, but does not contact the destination: an outage there must not keep a member from starting.
-    func makeDestination(stop: Latch) throws(ConfigurationError) -> any BackupDestination {
+    var isContinuous: Bool { changesIntervalSeconds > 0 }
+
+    /// Checks the intervals, and returns the recipients.
+    func checkedRecipients() throws(ConfigurationError) -> [AgeRecipient] {
         guard intervalSeconds >= 1 else { throw ConfigurationError("--backup-interval must be at least 1s") }
-        if destination.hasPrefix(S3Bucket.scheme) { return try S3Bucket(self, stop: stop) }
-        guard !destination.drop(while: \.isLetter).hasPrefix("://") else {
-            throw ConfigurationError("--backup-to takes a folder or s3://BUCKET/PREFIX")
+        guard !isContinuous || changesIntervalSeconds >= 0.1 else {
+            throw ConfigurationError("--backup-changes-interval must be at least 100ms")
         }
-        return BackupFolder(path: destination)
+        let list: [AgeRecipient]
+        do { list = try AgeRecipient.list(recipients) } catch {
+            throw ConfigurationError("--backup-recipient: \(error)")
+        }
+        guard list.isEmpty == recipients.isEmpty else { throw ConfigurationError("--backup-recipient names no key") }
+        return list
+    }
+
+    /// Opens the place for one thread.
+    func openPlace(pause: @escaping BackupPause) throws(ConfigurationError) -> any BackupPlace {
+        do { return try place.open(createsFolder: true, pause: pause) } catch {
+            throw ConfigurationError("--backup-to: \(error)")
+        }
     }
 }

@@ -83,6 +83,8 @@ final class ConsoleSource: MonitoredMember {
         report.backupIntervalSeconds = metrics.backups.intervalSeconds.load(ordering: .relaxed)
         report.backupTime = Double(metrics.backups.lastSuccessSeconds.load(ordering: .relaxed))
         report.backupFailures = metrics.backups.failures.current
+        report.backupChangesIntervalSeconds = metrics.backups.changesIntervalSeconds
+        report.backupLagSeconds = metrics.backups.lagSeconds
         (report.certificates, report.disk.freeBytes) = files.latest
         return report
     }
@@ -146,6 +148,7 @@ extension ServerConfiguration {
             ("strict-reconfig-check", strictReconfigCheck), ("auto-compaction-mode", autoCompactionMode.rawValue),
             ("auto-compaction-retention", autoCompactionRetention.nonEmpty ?? "0"),
             ("auth-token", authToken.hasPrefix("jwt") ? "jwt" : "simple"), ("auth-token-ttl", authTokenSeconds),
+            ("backup-changes-interval", "\(backup.changesIntervalSeconds)s"),
             ("client-cert-auth", clientCertificateAuth), ("unsafe-no-fsync", unsafeNoFsync),
         ]
         return values.map { FlagReport(name: $0, value: $1.description) }

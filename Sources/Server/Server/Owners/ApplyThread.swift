@@ -73,6 +73,7 @@ final class ApplyThread {
         }
         tellOwners()
         deliver()
+        inboxes.changes.record(items, appliedTo: store)
         var end = now
         if !actions.answers.isEmpty {
             end = clock.now()

@@ -10,6 +10,8 @@ package final class Inboxes: Sendable {
     package let maintenance = Mailbox<MaintenanceJob>(itemsMax: 64)
     /// Calls that wait until the backend thread has returned disk space to the file system.
     package let defragment = Mailbox<DefragmentRequest>(itemsMax: 64)
+    /// The applied entries that continuous backups have yet to send.
+    let changes = ChangeJournal()
     package let backendSignal = Signal()
     /// Set when a caller waits for the next commit of the store, which must then not be delayed.
     package let wantsCommit = Atomic<Bool>(false)

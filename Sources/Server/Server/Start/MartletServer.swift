@@ -120,6 +120,7 @@ package final class MartletServer: Sendable {
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
         let status = MemberStatus(applied: AppliedStatus(AppliedView(stateMachine)))
         let inboxes = Inboxes(loops: group.makeIterator().map { LoopInbox(eventLoop: $0) })
+        flags.backups?.prepare(stateMachine, inboxes)
         let metrics = ServerMetrics()
         let failStop = FailStop(configuration, log: logQueue)
         let alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
@@ -152,7 +153,7 @@ package final class MartletServer: Sendable {
                 side.adopt(loop: front.loops[0])
                 let join: @Sendable () -> Void = { [backups = flags.backups] in
                     front.join(configuration, stateMachine, logger) {
-                        backups?.start(stateMachine, inboxes, metrics.backups)
+                        backups?.start(stateMachine, inboxes, status.raft, metrics.backups)
                         onServing()
                     }
                 }
@@ -262,9 +263,9 @@ package final class MartletServer: Sendable {
         inboxes.isStopping.store(true, ordering: .releasing)
         inboxes.replica.wake()
         await handOver()
-        backups?.stop()
         await front.server.shutdown(gracePeriod: isRestart ? Self.restartGracePeriod : Self.gracePeriod)
         await Self.end(inboxes, peers, threads)
+        backups?.stop()
         await front.finish()
         try? await group.shutdownGracefully()
         lock?.release()

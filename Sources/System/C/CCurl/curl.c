@@ -17,8 +17,7 @@ enum {
 
 /// Earlier versions do not sign the hash of the body as S3 requires.
 static const unsigned version_min = 0x075700;
-/// A request fails after `stall_seconds` without a connection, or below `bytes_per_second_min`.
-static const long stall_seconds = 30, bytes_per_second_min = 1024;
+static const long connect_seconds = 30, bytes_per_second_min = 1024;
 
 static struct {
     const struct { int age; const char *text; unsigned number; } *(*version_info)(int);
@@ -71,15 +70,17 @@ long martlet_curl_perform(void *session, const martlet_curl_request *request, ch
 #define SET(option, value) result = result ? result : curl.easy_setopt(session, option, value)
     SET(ERRORBUFFER, error);
     SET(NOSIGNAL, 1L);
-    SET(CONNECTTIMEOUT, stall_seconds);
-    SET(LOW_SPEED_TIME, stall_seconds);
+    SET(CONNECTTIMEOUT, connect_seconds);
+    SET(LOW_SPEED_TIME, request->stall_seconds);
     SET(LOW_SPEED_LIMIT, bytes_per_second_min);
     SET(URL, request->url);
     SET(CUSTOMREQUEST, request->method);
     SET(HTTPHEADER, headers);
-    SET(AWS_SIGV4, request->signing);
-    SET(USERNAME, request->key_id);
-    SET(PASSWORD, request->secret);
+    if (request->signing) {
+        SET(AWS_SIGV4, request->signing);
+        SET(USERNAME, request->key_id);
+        SET(PASSWORD, request->secret);
+    }
     if (request->ca_file[0]) SET(CAINFO, request->ca_file);
     if (strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0) {
         SET(POSTFIELDSIZE, (long)request->body_bytes);

@@ -13,7 +13,7 @@ typedef struct {
     const char *url;
     /// Lines of the form `name: value`, separated by newlines.
     const char *headers;
-    /// `aws:amz:REGION:s3`.
+    /// `aws:amz:REGION:s3`; NULL for a request without a signature.
     const char *signing;
     const char *key_id;
     const char *secret;
@@ -21,6 +21,8 @@ typedef struct {
     const char *ca_file;
     const void *body;
     size_t body_bytes;
+    /// The request fails after this time below 1 KiB/s.
+    long stall_seconds;
     void *context;
     /// Callbacks for each header line and each part of the response body. They return `count`, or 0 to fail.
     size_t (*on_header)(const char *bytes, size_t one, size_t count, void *context);

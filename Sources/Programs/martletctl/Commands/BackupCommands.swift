@@ -1,0 +1,152 @@
+import ArgumentParser
+import Backups
+import Primitives
+import ToolSupport
+
+struct BackupCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup", abstract: "Inspect the backups in a folder or a bucket",
+        discussion: "`snapshot restore PLACE` restores them.",
+        subcommands: [BackupListCommand.self, BackupVerifyCommand.self, BackupLogCommand.self])
+}
+
+struct BackupListCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the spans of time that can be restored",
+        discussion: "The list rests on the names of the files. `backup verify` reads them.")
+
+    @Argument(help: "A folder, or s3://BUCKET/PREFIX.")
+    var place: String
+
+    @OptionGroup var options: PlaceOptions
+    @OptionGroup var global: GlobalOptions
+
+    func run() throws {
+        let printer = try global.printer()
+        let chains = try options.open(place).chains
+        let spans = chains.flatMap { chain in chain.spans.map { (chain: chain, span: $0) } }
+        func revision(_ moment: BackupMoment) -> String { moment.revision > 0 ? "\(moment.revision)" : "-" }
+        var table = TableWriter(headings: [
+            "CHAIN OR FILE", "FROM", "TO", "FROM REVISION", "TO REVISION", "SNAPSHOTS", "PIECES",
+        ])
+        for (chain, span) in spans {
+            table.append([
+                chain.id?.description ?? chain.title, UTCTime.text(span.start.seconds), UTCTime.text(span.end.seconds),
+                revision(span.start), revision(span.end), "\(span.snapshots.count)", "\(span.pieceCount)",
+            ])
+        }
+        var json = JSONText()
+        json.array { json in
+            for (chain, span) in spans {
+                json.object { json in
+                    json.field(chain.id == nil ? "file" : "chain", chain.id?.description ?? chain.title)
+                    json.field("from", UTCTime.text(span.start.seconds))
+                    json.field("to", UTCTime.text(span.end.seconds))
+                    json.field("fromRevision", unlessZero: span.start.revision)
+                    json.field("toRevision", unlessZero: span.end.revision)
+                    json.field("snapshots", span.snapshots.count)
+                    json.field("pieces", span.pieceCount)
+                    json.field("gap", unlessEmpty: span.gap ?? "")
+                }
+            }
+        }
+        guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported }
+        Output.write(Array((printer.format == .json ? json.text + "\n" : table.render()).utf8))
+        for gap in spans.compactMap({ $0.span.gap }) { Output.error("Warning: \(gap)") }
+        for chain in chains where chain.snapshots.isEmpty { Output.error("Warning: \(chain.title) has no snapshot") }
+    }
+}
+
+/// The arguments of the commands that read whole chains.
+struct WalkOptions: ParsableArguments {
+    @Argument(help: "A folder, or s3://BUCKET/PREFIX.")
+    var place: String
+
+    @Option(help: "Leave out what is before this time: RFC 3339, or a duration such as \"2h ago\".")
+    var since: String?
+
+    @OptionGroup var options: PlaceOptions
+
+    /// Calls `body` for each chain, with the time of `--since` and a function for problems. Fails after a problem.
+    func forEachChain(_ body: (BackupArchive, BackupChain, Int, (String) -> Void) -> Void) throws -> BackupArchive {
+        let seconds = try since.map { try PlaceOptions.time($0, flag: "--since") } ?? 0
+        let archive = try options.open(place)
+        var count = 0
+        for chain in archive.chains {
+            body(archive, chain, seconds) { problem in
+                Output.error(problem)
+                count += 1
+            }
+        }
+        guard count == 0 else {
+            throw CommandError.failure("the backups have \(count) problem\(count == 1 ? "" : "s")")
+        }
+        return archive
+    }
+}
+
+struct BackupVerifyCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "verify", abstract: "Restore the backups into a scratch folder, and compare their hashes",
+        discussion: "The command needs room for a temporary copy of the store in TMPDIR.")
+
+    @OptionGroup var walk: WalkOptions
+    @OptionGroup var global: GlobalOptions
+
+    func run() throws {
+        var count = 0
+        _ = try walk.forEachChain { archive, chain, since, onProblem in
+            archive.verify(
+                chain, since: since,
+                onVerified: { start, end, hash in
+                    let span = start == end ? "\(end)" : "\(start) to \(end)"
+                    Output.write(Array("\(chain.title): \(span) is sound, hash \(hash)\n".utf8))
+                    count += 1
+                }, onProblem: onProblem)
+        }
+        guard count > 0 else { throw CommandError.failure("no backup is as new as --since") }
+    }
+}
+
+struct BackupLogCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "log", abstract: "Show when keys were created, changed and deleted",
+        discussion: """
+            Each line has the time, the revision, the kind of change and the key. To undo a change, restore the \
+            revision before it. The command needs room for a temporary copy of the store in TMPDIR.
+            """)
+
+    @OptionGroup var walk: WalkOptions
+
+    @Option(help: "Show only the keys that begin with this.")
+    var prefix = ""
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() throws {
+        let printer = try global.printer()
+        guard [.simple, .json].contains(printer.format) else { throw printer.unsupported }
+        let archive = try walk.forEachChain { archive, chain, since, onProblem in
+            archive.forEachChange(
+                in: chain, prefix: RawText.bytes(prefix), since: since,
+                { Output.write(Array((Self.line($0, isJSON: printer.format == .json) + "\n").utf8)) },
+                onProblem: onProblem)
+        }
+        guard archive.chains.contains(where: { $0.id != nil }) else {
+            throw CommandError.failure("\(walk.place) has only snapshots: changes need --backup-changes-interval")
+        }
+    }
+
+    private static func line(_ change: KeyChange, isJSON: Bool) -> String {
+        let time = UTCTime.text(change.moment.seconds)
+        guard isJSON else { return "\(time) \(change.moment.revision) \(change.kind.rawValue) \(change.key)" }
+        var json = JSONText()
+        json.object { json in
+            json.field("time", time)
+            json.field("revision", change.moment.revision)
+            json.field("change", change.kind.rawValue)
+            json.field("key", change.key.description)
+        }
+        return json.text
+    }
+}

@@ -1,0 +1,95 @@
+import ArgumentParser
+import Backups
+import Glibc
+import ToolSupport
+
+/// The public keys that a file is encrypted for.
+struct RecipientOptions: ParsableArguments {
+    @Option(
+        name: [.long, .customLong("backup-recipient")],
+        help: ArgumentHelp("Encrypt the file for this public key of age; may be repeated.", valueName: "key"))
+    var recipient: [String] = []
+
+    func read() throws(CommandError) -> [AgeRecipient] {
+        let keys = try failingCommand { try AgeRecipient.list(recipient.joined(separator: ",")) }
+        // An unset variable in a script must not lead to a file in clear text.
+        guard keys.count >= recipient.count else { throw .badArguments("--recipient names no key") }
+        return keys
+    }
+}
+
+/// The private keys for encrypted files.
+struct IdentityOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("A file with private keys of age, for encrypted backups.", valueName: "file"))
+    var identity: [String] = []
+
+    func read() throws(CommandError) -> [AgeIdentity] {
+        try failingCommand { try identity.flatMap { try AgeIdentity.read($0) } }
+    }
+
+    /// Calls `body` with the path of a snapshot, which is a temporary copy if the file is encrypted.
+    func withContent<Result>(
+        of path: String, in parent: String? = nil, _ body: (String) throws -> Result
+    ) throws(CommandError) -> Result {
+        let identities = try read()
+        return try failingCommand { try AgeReader.withContent(of: path, identities: identities, in: parent, body) }
+    }
+}
+
+/// The flags that describe a place with backups. Those for S3 have the server's names and variables.
+struct PlaceOptions: ParsableArguments {
+    @OptionGroup var keys: IdentityOptions
+
+    @Option(help: "Use only the chain with this number, which `backup list` shows.")
+    var chain: String?
+
+    @Option(name: .customLong("backup-s3-endpoint"), help: "The URL of the S3 server; Amazon's unless given.")
+    var endpoint: String?
+
+    @Option(name: .customLong("backup-s3-region"), help: "The region of the bucket; us-east-1 unless given.")
+    var region: String?
+
+    @Option(name: .customLong("backup-s3-ca-file"), help: "The CA of the S3 server; the system's unless given.")
+    var caFile: String?
+
+    @Option(name: .customLong("backup-s3-credentials-file"), help: "The keys for S3; the environment's unless given.")
+    var credentialsFile: String?
+
+    @Flag(name: .customLong("backup-s3-virtual-host"), help: "Put the bucket into the host's name.")
+    var usesVirtualHost = false
+
+    func settings(_ address: String) -> PlaceSettings {
+        func variable(_ name: String) -> String? {
+            Environment.value("ETCD_BACKUP_S3_" + name).flatMap { $0.isEmpty ? nil : $0 }
+        }
+        var settings = PlaceSettings()
+        settings.address = address
+        settings.s3Endpoint = endpoint ?? variable("ENDPOINT") ?? ""
+        settings.s3Region = region ?? variable("REGION") ?? settings.s3Region
+        settings.s3CAFile = caFile ?? variable("CA_FILE") ?? ""
+        settings.s3CredentialsFile = credentialsFile ?? variable("CREDENTIALS_FILE") ?? ""
+        settings.s3UsesVirtualHost =
+            usesVirtualHost || ["true", "t", "1"].contains(variable("VIRTUAL_HOST")?.lowercased())
+        return settings
+    }
+
+    func open(_ address: String) throws(CommandError) -> BackupArchive {
+        let identities = try keys.read()
+        return try failingCommand {
+            let place = try settings(address).open(createsFolder: false) { milliseconds in
+                usleep(UInt32(milliseconds) * 1000)
+                return false
+            }
+            return try BackupArchive(place, address: address, identities: identities, chain: chain)
+        }
+    }
+
+    /// Parses the value of a flag for a time, in seconds since 1970.
+    static func time(_ text: String, flag: String) throws(CommandError) -> Int {
+        guard let seconds = UTCTime.parse(text, now: UTCTime.now) else {
+            throw .badArguments(
+                "\(flag) takes a time with its zone, such as 2026-01-31T12:00:00Z, or a duration such as \"10m ago\"")
+        }
+        return seconds
+    }
+}

@@ -1,0 +1,78 @@
+import Primitives
+
+/// The files of one chain, or one snapshot on its own.
+///
+/// Pieces may overlap: all members have the same committed entries, so it does no harm if two leaders send one. A
+/// leader that cannot continue the pieces begins a new chain. So a hole inside a chain means that a file was lost.
+package struct BackupChain: Sendable {
+    /// An unbroken run of moments that can be restored.
+    package struct Span: Sendable {
+        package let start: BackupMoment
+        package var end: BackupMoment
+        package var snapshots: [BackupName]
+        package var pieceCount = 0
+        /// Describes the missing entries after `end`, if later pieces exist.
+        package var gap: String?
+    }
+
+    /// Nil for a snapshot on its own.
+    package let id: ChainID?
+    /// In the order of their entries, like `pieces`.
+    package let snapshots: [BackupName]
+    package let pieces: [BackupName]
+    /// The oldest state of a snapshot, or else of a piece.
+    package let start: BackupMoment
+    /// The newest state of any file.
+    package let end: BackupMoment
+
+    private init(_ names: [BackupName]) {
+        let names = names.sorted { ($0.first, $0.end.index, $0.text) < ($1.first, $1.end.index, $1.text) }
+        id = names[0].chain
+        snapshots = names.filter { $0.kind == .snapshot }
+        pieces = names.filter { $0.kind == .changes }
+        start = (snapshots.first ?? names[0]).end
+        end = names.map(\.end).max { ($0.index, $0.seconds) < ($1.index, $1.seconds) } ?? names[0].end
+    }
+
+    /// Groups files: first the snapshots on their own, then the chains, each from the oldest to the newest.
+    package static func group(_ names: [BackupName]) -> [BackupChain] {
+        let singles = names.filter { $0.chain == nil }.sorted { ($0.end.seconds, $0.text) < ($1.end.seconds, $1.text) }
+        var chains: [ChainID: [BackupName]] = [:]
+        for name in names { if let id = name.chain { chains[id, default: []].append(name) } }
+        return singles.map { BackupChain([$0]) } + chains.sorted { $0.key < $1.key }.map { BackupChain($0.value) }
+    }
+
+    /// The entry after which the next piece must begin.
+    package var head: BackupMoment { pieces.map(\.end).max { $0.index < $1.index } ?? start }
+
+    package var title: String { id.map { "chain \($0)" } ?? snapshots[0].text }
+
+    /// The spans, as far as the names tell.
+    package var spans: [Span] {
+        var spans: [Span] = []
+        var rest = pieces[...]
+        for snapshot in snapshots {
+            if let last = spans.indices.last, snapshot.end.index <= spans[last].end.index {
+                spans[last].snapshots.append(snapshot)
+                spans[last].end.seconds = max(spans[last].end.seconds, snapshot.end.seconds)
+                continue
+            }
+            var span = Span(start: snapshot.end, end: snapshot.end, snapshots: [snapshot])
+            while let piece = rest.first, piece.first <= span.end.index.advanced(by: 1) {
+                rest.removeFirst()
+                guard piece.end.index > span.end.index else { continue }
+                span.end = piece.end
+                span.pieceCount += 1
+            }
+            span.gap = rest.first.map { Self.missing(after: span.end, before: $0) }
+            spans.append(span)
+        }
+        return spans
+    }
+
+    /// Describes the hole between a moment and the next file.
+    static func missing(after moment: BackupMoment, before name: BackupName) -> String {
+        let last = name.kind == .snapshot ? name.first : name.first.advanced(by: -1)
+        return "the piece with the entries \(moment.index.advanced(by: 1)) to \(last) is missing, before \(name.text)"
+    }
+}

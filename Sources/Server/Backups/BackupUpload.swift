@@ -1,0 +1,55 @@
+import DataTransfer
+package import Primitives
+import TransportSecurity
+
+/// Writes one file to a place, encrypted if there are recipients, and compares the stored bytes with those it sent.
+package final class BackupUpload {
+    /// The place has other bytes than those that were sent. Only this shows that a file is bad.
+    package struct Mismatch: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    package let name: BackupName
+    package private(set) var sizeBytes = 0
+    private let place: any BackupPlace
+    /// Nil until the last chunk was handed to the place.
+    private var sha256: [UInt8]?
+
+    package init(_ name: BackupName, to place: any BackupPlace) {
+        self.name = name
+        self.place = place
+    }
+
+    /// After an error the file may exist all the same, because only the answer may have been lost.
+    package func write(for recipients: [AgeRecipient], chunks next: () throws -> Bytes?) throws {
+        let cipher = recipients.isEmpty ? nil : try AgeWriter(recipients)
+        let digest = Digest(.sha256)
+        try place.write(name.text) {
+            if sha256 != nil { return nil }
+            let plain = try next()
+            var chunk = plain ?? Bytes()
+            if let cipher { chunk = plain == nil ? cipher.finish() : chunk.withUnsafeBytes { cipher.seal($0) } }
+            chunk.withUnsafeBytes { digest.update($0) }
+            sizeBytes += chunk.count
+            if plain == nil { sha256 = digest.finish() }
+            return chunk
+        }
+    }
+
+    /// Reads the file back. Throws `Mismatch` if it differs, and tries to remove it then.
+    package func verify(eachChunk: () throws -> Void = {}) throws {
+        let (next, digest) = (place.chunks(of: name.text), Digest(.sha256))
+        var count = 0
+        do {
+            while count <= sizeBytes, let chunk = try next() {
+                try eachChunk()
+                chunk.withUnsafeBytes { digest.update($0) }
+                count += chunk.count
+            }
+        } catch { throw TransferError("reading \(name.text) back: \(error)") }
+        guard digest.finish() != sha256 else { return }
+        try? place.remove(name.text)
+        throw Mismatch(
+            description: "\(name.text) was stored wrongly: \(sizeBytes) bytes were sent, \(count) others read")
+    }
+}

@@ -1,0 +1,67 @@
+import DataTransfer
+import IOInterfaces
+package import MVCC
+package import Primitives
+package import Snapshots
+
+/// The stream of a snapshot that is being uploaded. While its image is open, the store cannot reuse pages, and its file
+/// grows with every write. So the image is given up if the place is too slow.
+package final class HeldImage {
+    package let header: SnapshotHeader
+    private let store: Store
+    private let deadlineNanoseconds: UInt64
+    private let fileBytesMax: Int
+    private var stream: SnapshotStream?
+    private var head: Bytes?
+    private var failure: TransferError?
+
+    /// - Parameter growthBytesMin: The store's file may grow by half, or by this much if that is more.
+    package init(
+        of store: Store, clusterID: UInt64, memberID: MemberID, secondsMax: Int, growthBytesMin: Int = 256 << 20
+    ) throws {
+        let stream = try SnapshotStream(
+            .martlet(clusterID: clusterID, memberID: memberID), reader: try store.makeImageReader())
+        let head = try stream.nextChunk() ?? Bytes()
+        header = try SnapshotHeader(head)
+        (self.store, self.stream, self.head) = (store, stream, head)
+        deadlineNanoseconds = SystemClock().now() + UInt64(secondsMax) * 1_000_000_000
+        let fileBytes = store.backendSizes.fileBytes
+        fileBytesMax = fileBytes + max(fileBytes / 2, growthBytesMin)
+    }
+
+    /// Closes the image if it is over a limit. Call this also while a request is under way.
+    package func checkLimits() {
+        guard stream?.isFinished == false else { return }
+        let hasGrown = store.backendSizes.fileBytes > fileBytesMax
+        guard hasGrown || SystemClock().now() >= deadlineNanoseconds else { return }
+        stream = nil
+        failure = TransferError(
+            "the place is too slow: " + (hasGrown ? "the store's file grew too much" : "the time is over")
+                + " while the snapshot was sent")
+    }
+
+    package func nextChunk() throws -> Bytes? {
+        checkLimits()
+        if let failure { throw failure }
+        if let head = head.take() { return head }
+        return try stream?.nextChunk()
+    }
+}
+
+extension SnapshotHeader {
+    /// Reads the header from the first bytes of a snapshot.
+    init(_ bytes: Bytes) throws {
+        let reader = SnapshotReader()
+        reader.append(bytes)
+        guard case .header(let header) = try reader.next() else {
+            throw SnapshotError.truncated(offset: UInt64(bytes.count))
+        }
+        self = header
+    }
+
+    /// The state in the snapshot, which was taken at that time.
+    package func moment(at seconds: Int) -> BackupMoment {
+        BackupMoment(
+            entry: EntryID(term: appliedTerm, index: appliedIndex), revision: currentRevision, seconds: seconds)
+    }
+}

@@ -1,0 +1,83 @@
+import DataTransfer
+import IOInterfaces
+import Leasing
+import MVCC
+import Primitives
+import Snapshots
+import StateMachine
+
+/// A store in a scratch folder that begins with a snapshot, and applies the entries of its chain like a member.
+final class Replay {
+    /// The size of the store's tail and of its commits. It keeps the memory small.
+    private static let commitBytes = 8 << 20
+
+    let header: SnapshotHeader
+    private(set) var moment: BackupMoment
+    private let backend: LMDBBackend
+    private let state: StateMachine
+
+    var store: Store { state.store }
+
+    /// - Parameter path: The file for the store, which must not exist.
+    init(_ name: BackupName, from reader: AgeReader, at path: String, progress: TransferProgress) throws {
+        var (file, options) = (LMDBOptions(), StoreOptions())
+        file.isSyncOff = true
+        options.tailBytesMax = Self.commitBytes
+        let backend = try LMDBBackend.open(path: path, options: file)
+        let restore = try SnapshotRestore(into: backend)
+        var doneBytes = 0
+        while let chunk = try reader.next() {
+            try restore.append(chunk)
+            doneBytes += chunk.count
+            progress("reading the snapshot", doneBytes, nil)
+        }
+        let header = try restore.finish().header
+        progress("opening the store", 0, nil)
+        let store = try Store.open(backend: backend, options: options)
+        let history = ChainID.history(clusterID: header.clusterID, founding: StateMachine.founding(in: store) ?? 0)
+        let moment = header.moment(at: name.end.seconds)
+        if let chain = name.chain, chain.history != history || moment != name.end {
+            throw TransferError("it is foreign: its content does not match its name")
+        }
+        state = try StateMachine(
+            store: store, lessor: Lessor(configuration: .init()),
+            identity: .init(clusterID: header.clusterID, memberID: header.memberID))
+        (self.backend, self.header, self.moment) = (backend, header, moment)
+    }
+
+    /// Applies the entries of a batch that are new, and compares the state with the one that the member had.
+    ///
+    /// - Parameter isDone: Called after each entry. It returns true to stop there.
+    func apply(_ batch: ChangeBatch, until isDone: () throws -> Bool) throws {
+        for entry in batch.entries where entry.index > moment.index {
+            if entry.kind == .normal {
+                _ = try state.apply(index: entry.index, term: entry.term, payload: entry.payload, now: 0)
+            } else {
+                _ = try state.applyChange(
+                    index: entry.index, term: entry.term, kind: entry.kind, payload: entry.payload, now: 0)
+            }
+            moment = BackupMoment(
+                entry: EntryID(term: entry.term, index: entry.index), revision: store.currentRevision,
+                seconds: batch.seconds)
+            if entry.index == batch.end.index, (batch.revision, batch.stateHash) != (moment.revision, store.stateHash) {
+                throw TransferError("it is foreign: after entry \(entry.index) the hash is not the member's")
+            }
+            if try isDone() { return }
+            if store.isTailFull { try persist() }
+        }
+    }
+
+    /// Persists everything, and closes the store's file once this object is released.
+    func finish() throws {
+        try persist()
+        backend.close()
+    }
+
+    private func persist() throws {
+        while store.sweepStep(maxKeys: 4096) == .more {}
+        while let batch = store.nextBatch(maxBytes: Self.commitBytes) {
+            try backend.commit(batch)
+            store.persisted(batch)
+        }
+    }
+}

@@ -1,0 +1,144 @@
+import COpenSSL
+import DataTransfer
+import Primitives
+import TransportSecurity
+
+/// Backups in a bucket of an S3 server. A backup is uploaded in parts while it is made, so it needs no local disk.
+/// Source: the API reference of Amazon S3.
+struct S3Bucket: BackupPlace {
+    static let scheme = "s3://"
+    /// S3 accepts up to 10,000 parts of at least 5 MiB. Some servers require parts of equal size.
+    private static let partBytes = 8 << 20
+    /// S3 may take minutes to join the parts, and sends only a blank now and then.
+    private static let completionSeconds = 1800
+
+    private let settings: PlaceSettings
+    private let session: HTTPSession
+    private let credentials: S3Credentials
+    private let bucketURL: String
+    /// The prefix of the objects' names. It is empty or ends with a slash.
+    private let folder: String
+
+    init(_ settings: PlaceSettings, pause: @escaping BackupPause) throws {
+        let parts = settings.address.dropFirst(Self.scheme.count).split(separator: "/").map { String($0) }
+        let isPlain = parts.allSatisfy { HTTPSession.escaped($0) == $0 && $0 != "." && $0 != ".." }
+        guard let bucket = parts.first, isPlain else {
+            throw TransferError("the place for backups must be s3://BUCKET/PREFIX with letters, digits and -._~")
+        }
+        var endpoint = settings.s3Endpoint.isEmpty ? settings.amazonURL(of: "s3") : settings.s3Endpoint
+        guard let transport = ["https://", "http://"].first(where: { endpoint.hasPrefix($0) }) else {
+            throw TransferError("--backup-s3-endpoint must begin with https:// or http://")
+        }
+        if endpoint.hasSuffix("/") { endpoint.removeLast() }
+        bucketURL =
+            settings.s3UsesVirtualHost
+            ? "\(transport)\(bucket).\(endpoint.dropFirst(transport.count))" : "\(endpoint)/\(bucket)"
+        folder = parts.dropFirst().map { $0 + "/" }.joined()
+        self.settings = settings
+        credentials = try S3Credentials(settings)
+        session = try HTTPSession(pause: pause)
+    }
+
+    func names() throws -> [String] {
+        let root = bucketURL + (settings.s3UsesVirtualHost ? "/" : "")
+        var names: [String] = []
+        var continuation = ""
+        while true {
+            let query = "\(continuation)list-type=2&prefix=\(HTTPSession.escaped(folder + "martlet-"))"
+            let page = try send("GET", "\(root)?\(query)").checked()
+            names += page.texts(of: "Key").map { String($0.dropFirst(folder.count)) }
+            let token = page.texts(of: "NextContinuationToken").first ?? ""
+            let next = "continuation-token=\(HTTPSession.escaped(token))&"
+            if token.isEmpty, page.texts(of: "IsTruncated") != ["true"] { return names }
+            // A part of the names would pass an old backup off as the newest.
+            guard !token.isEmpty, next != continuation else {
+                throw TransferError("\(root): the server does not continue its list of objects")
+            }
+            continuation = next
+        }
+    }
+
+    func write(_ name: String, chunks next: () throws -> Bytes?) throws {
+        var (unsent, isAtEnd) = ([UInt8](), false)
+        func nextPart() throws -> [UInt8] {
+            while !isAtEnd, unsent.count <= Self.partBytes {
+                if let chunk = try next() { unsent += chunk.array } else { isAtEnd = true }
+            }
+            defer { unsent.removeFirst(min(unsent.count, Self.partBytes)) }
+            return Array(unsent.prefix(Self.partBytes))
+        }
+        var part = try nextPart()
+        if unsent.isEmpty {
+            try send("PUT", url(name), body: part).checked()
+            return
+        }
+        guard let id = try send("POST", url(name) + "?uploads=").checked().texts(of: "UploadId").first else {
+            throw TransferError("\(url(name)): the server has not begun an upload")
+        }
+        let upload = "uploadId=" + HTTPSession.escaped(id)
+        var parts: [String] = []
+        // False when the server may still be joining the parts.
+        var isFailureCertain = true
+        do {
+            while !part.isEmpty {
+                let number = parts.count + 1
+                let answer = try send("PUT", "\(url(name))?partNumber=\(number)&\(upload)", body: part).checked()
+                let tag = answer.headers["etag"] ?? ""
+                parts.append("<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>")
+                part = try nextPart()
+            }
+            let list = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
+            let answer = try send("POST", "\(url(name))?\(upload)", body: list, stallSeconds: Self.completionSeconds)
+            isFailureCertain = answer.status != 0
+            // That is the answer to a repetition, if the first attempt has succeeded. The read-back decides.
+            if answer.code != "NoSuchUpload" { try answer.checked() }
+        } catch {
+            if isFailureCertain { _ = try? send("DELETE", "\(url(name))?\(upload)") }
+            throw error
+        }
+    }
+
+    func read(_ name: String, range: Range<Int>) throws -> Bytes {
+        let answer = try send("GET", url(name), headers: ["range: bytes=\(range.lowerBound)-\(range.upperBound - 1)"])
+        if answer.status == 416 { return Bytes() }
+        // A server may ignore the range, and send the whole object.
+        let start = try answer.checked().status == 200 && answer.headers["content-range"] == nil ? range.lowerBound : 0
+        return Bytes(Array(answer.body.dropFirst(start).prefix(range.count)))
+    }
+
+    func remove(_ name: String) throws {
+        let answer = try send("DELETE", url(name))
+        if answer.code != "NoSuchKey" { try answer.checked() }
+    }
+
+    private func url(_ name: String) -> String { "\(bucketURL)/\(folder)\(name)" }
+
+    /// Sends a signed request. The answer may be a failure.
+    private func send(
+        _ method: String, _ url: String, headers: [String] = [], body: [UInt8] = [], stallSeconds: Int = 30
+    ) throws -> HTTPSession.Answer {
+        var headers = headers + ["x-amz-content-sha256: " + body.withUnsafeBytes(Digest.sha256).hex()]
+        headers.append("content-type: application/octet-stream")
+        // A bucket with Object Lock refuses data without a checksum, and this is the one that all servers know.
+        if method == "PUT", let sum = Self.md5(body) { headers.append("content-md5: " + sum) }
+        func attempt() throws -> HTTPSession.Answer {
+            let key = try credentials.key(using: session)
+            return session.send(
+                HTTPSession.Request(
+                    method: method, url: url,
+                    headers: headers + (key.token.map { ["x-amz-security-token: " + $0] } ?? []),
+                    body: body, caFile: settings.s3CAFile, stallSeconds: stallSeconds, signing: (settings.s3Region, key)
+                ))
+        }
+        let answer = try attempt()
+        let isKeyOver = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"].contains(answer.code ?? "")
+        return isKeyOver && credentials.forgetTemporary() ? try attempt() : answer
+    }
+
+    /// Nil if OpenSSL is configured without MD5.
+    private static func md5(_ bytes: [UInt8]) -> String? {
+        var sum = [UInt8](repeating: 0, count: 16)
+        guard EVP_Digest(bytes, bytes.count, &sum, nil, EVP_md5(), nil) == 1 else { return nil }
+        return String(decoding: Base64.standard.encode(sum), as: UTF8.self)
+    }
+}

@@ -1,0 +1,119 @@
+import Backups
+import DequeModule
+import MVCC
+import MemberCore
+import Primitives
+import Synchronization
+
+/// The newest applied entries, for continuous backups. The apply thread adds them and never waits for the backups.
+///
+/// Every member keeps a journal, so that a new leader has the entries that the old one did not send.
+final class ChangeJournal: Sendable {
+    /// The limit of the backlog. The oldest entries give way, and the next backup then begins a new chain.
+    private static let bytesMax = 64 << 20
+    /// The size of a piece before compression. That much is sent without waiting for the interval.
+    static let pieceBytes = 4 << 20
+
+    private struct Content {
+        /// The entry before the first batch.
+        var base = EntryID.zero
+        var batches = Deque<ChangeBatch>()
+        var bytes = 0
+        var bytesSinceSignal = 0
+        /// The time of the oldest entry that was not forgotten on purpose.
+        var oldestSeconds: Int?
+
+        var last: EntryID { batches.last?.end.entry ?? base }
+
+        mutating func removeFirst() {
+            let batch = batches.removeFirst()
+            base = batch.end.entry
+            bytes -= batch.footprintBytes
+        }
+    }
+
+    /// Raised when there is a new leader or a full piece.
+    let signal = Signal()
+    private let isOn = Atomic<Bool>(false)
+    private let content = Mutex(Content())
+
+    /// Starts the recording. Call this before the apply thread runs.
+    func begin(after store: Store) {
+        content.withLock { $0.base = EntryID(term: store.appliedTerm, index: store.appliedIndex) }
+        isOn.store(true, ordering: .releasing)
+    }
+
+    /// Records the entries that a turn has applied to the store. Apply thread.
+    func record(_ items: [ApplyItem], appliedTo store: Store) {
+        guard isOn.load(ordering: .relaxed) else { return }
+        var entries: [Entry] = []
+        for case .entries(let some) in items { entries += some }
+        if entries.isEmpty { return }
+        let batch = ChangeBatch(
+            entries: entries, seconds: UTCTime.now, revision: store.currentRevision, stateHash: store.stateHash)
+        let bytes = batch.footprintBytes
+        let isUrgent = content.withLock { content in
+            let isNewTerm = content.last.term != batch.end.entry.term
+            content.batches.append(batch)
+            content.bytes += bytes
+            content.oldestSeconds = content.oldestSeconds ?? batch.seconds
+            while content.bytes > Self.bytesMax, content.batches.count > 1 { content.removeFirst() }
+            content.bytesSinceSignal += bytes
+            guard isNewTerm || content.bytesSinceSignal >= Self.pieceBytes else { return false }
+            content.bytesSinceSignal = 0
+            return true
+        }
+        if isUrgent { signal.raise() }
+    }
+
+    var last: EntryID { content.withLock { $0.last } }
+    var oldestSeconds: Int? { content.withLock { $0.oldestSeconds } }
+
+    /// True if the entry is a part of this member's history, and all later ones are still here.
+    func continues(_ entry: EntryID) -> Bool {
+        content.withLock { content in
+            guard entry.index > content.base.index else { return entry == content.base }
+            let batch = content.batches.first { $0.end.entry.index >= entry.index }
+            return batch?.entries.first { $0.index == entry.index }?.term == entry.term
+        }
+    }
+
+    /// Returns the first batches, for one piece. Returns nil if the entries right after `index` are gone.
+    ///
+    /// - Parameter term: Batches that begin in a later term are left to their leader.
+    func piece(after index: LogIndex, through term: Term) -> [ChangeBatch]? {
+        content.withLock { content in
+            guard content.base.index <= index else { return nil }
+            var (piece, bytes) = ([ChangeBatch](), 0)
+            for batch in content.batches {
+                guard bytes < Self.pieceBytes, batch.entries[0].term <= term else { break }
+                piece.append(batch)
+                bytes += batch.footprintBytes
+            }
+            return piece
+        }
+    }
+
+    /// Forgets the first batches, as long as they end with a moment that is not needed.
+    func forget(while isNeedless: (BackupMoment) -> Bool) {
+        // The apply thread must not wait while thousands of batches are freed.
+        var isDone = false
+        while !isDone {
+            isDone = content.withLock { content in
+                for _ in 0..<64 {
+                    guard let first = content.batches.first, isNeedless(first.end) else {
+                        content.oldestSeconds = content.batches.first?.seconds
+                        return true
+                    }
+                    content.removeFirst()
+                }
+                return false
+            }
+        }
+    }
+}
+
+extension ChangeBatch {
+    /// The approximate memory of the batch.
+    fileprivate var footprintBytes: Int { entries.reduce(96) { $0 + $1.payload.count + 80 } }
+}
