@@ -73,6 +73,15 @@ struct ExaminationTests {
         #expect(found.map { $0.command.hasPrefix("martletctl member remove") } == named.map { _ in isReplaced })
     }
 
+    @Test(arguments: [(40, false), (41, true)])
+    func continuousBackupMayLagThreeIntervalsAndTenSeconds(lag: Int, isFound: Bool) {
+        let found = rules {
+            $0.report?.backupChangesIntervalSeconds = 10
+            $0.report?.backupLagSeconds = lag
+        }
+        #expect(found == (isFound ? ["backup-lags"] : []))
+    }
+
     @Test func fullDiskIsNoFullQuota() {
         let found = rules {
             $0.report?.disk.isFull = true

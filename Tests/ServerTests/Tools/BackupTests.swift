@@ -43,7 +43,9 @@ extension ServerTests {
                 try Data().write(to: URL(fileURLWithPath: "\(place)/\(foreign)"))
                 let hash = try await backUp(megabytes: 1, server)
                 let kept = try names()
-                try #require(kept.count == 3 && kept[0] == foreign, "\(kept)")
+                // A stop during the read-back leaves that backup, and the one that it would have replaced.
+                let wasCut = !server.logText.contains(kept[kept.count - 1])
+                try #require(kept.count == (wasCut ? 4 : 3) && kept[0] == foreign, "\(kept)")
                 #expect(try await Tool.succeed(["hashkv", "\(place)/\(kept[2])"]).hasPrefix("\(hash), "))
                 try server.launch(["--backup-interval=1h"])
                 try await server.waitUntilServing()

@@ -1,0 +1,105 @@
+import Backups
+import Primitives
+import Testing
+
+extension ServerTests {
+    @Suite("names, retention and choice of backups") struct ChainTests {
+        /// A file whose revisions and times count like its indexes.
+        private func file(
+            _ first: UInt64, _ last: UInt64? = nil, chain: Int = 1, history: UInt64 = 7, bump: Int64 = 0
+        ) -> BackupName {
+            let index = last ?? first
+            let end = BackupMoment(
+                entry: EntryID(term: Term(2), index: LogIndex(index)), revision: Int64(index) + bump,
+                seconds: Int(index))
+            return BackupName(
+                last == nil ? .snapshot : .changes, of: ChainID(number: chain, history: history),
+                first: LogIndex(first),
+                end: end, isEncrypted: false)
+        }
+
+        private func own(_ member: UInt64, _ seconds: Int) -> BackupName {
+            BackupName(member: MemberID(member), seconds: seconds, isEncrypted: false)
+        }
+
+        private func expired(_ names: [BackupName], interval: Int = 10) -> [BackupName] {
+            BackupRetention(names: names, newest: names[names.count - 1], keptCount: 2)
+                .expired(abandoned: [MemberID(9)], intervalSeconds: interval)
+        }
+
+        private func chosen(_ target: BackupTarget, _ names: [BackupName]) -> String {
+            do { return "\(try target.chain(among: BackupChain.group(names)).id?.number ?? 0)" } catch {
+                return "\(error)"
+            }
+        }
+
+        @Test func namesOfTheReleasesAndOfTheTimerAreRead() {
+            #expect(BackupName("martlet-8e9e05c52164694d-20260131T120000Z.snapshot")?.end.seconds == 1_769_860_800)
+            #expect(BackupName("20260131T120000.123Z.snapshot")?.end.seconds == 1_769_860_800)
+            #expect(BackupName(file(3, 9).text) == file(3, 9))
+            for text in [
+                "martlet-1-20260231T120000Z.snapshot", file(3, 9).text + ".part", "my-1-20260131T120000Z.snapshot",
+            ] {
+                #expect(BackupName(text) == nil)
+            }
+        }
+
+        @Test func timesAreReadWithTheirZone() {
+            for text in [
+                "2026-01-31T12:00:00Z", "2026-01-31t13:30:00.75+01:30", "2026-01-31 07:00:00-05:00", "1h10m ago",
+            ] {
+                #expect(UTCTime.parse(text, now: 1_769_865_000) == 1_769_860_800)
+            }
+            for text in ["2026-01-31T12:00:00", "2026-02-30T12:00:00Z", "10m", "-10m ago", "ago", ""] {
+                #expect(UTCTime.parse(text, now: 0) == nil)
+            }
+        }
+
+        @Test func backupsOfRemovedMembersAgeOutAndThoseOfOthersStay() {
+            let names = [own(9, 5), own(8, 5), own(1, 10), own(1, 20), own(9, 25), own(1, 999), own(1, 30)]
+            #expect(expired(names) == [own(1, 10), own(9, 5)])
+        }
+
+        @Test func keptSnapshotsKeepTheirPieces() {
+            let names = [file(10), file(9, 15), file(16, 22), file(20), file(23, 31), file(30)]
+            #expect(expired(names) == [file(10), file(9, 15)])
+            // Snapshots that follow each other quickly come from crashes.
+            #expect(expired(names, interval: 100).isEmpty)
+        }
+
+        @Test func onlyARestoredClusterRemovesTheChainsOfItsPredecessor() {
+            let old = [file(5), file(6, 9)]
+            #expect(expired(old + [20, 30].map { file($0, chain: 2, history: 8) }).isEmpty)
+            #expect(expired(old + [20, 30].map { file($0, chain: 2, history: 8, bump: 1_000_000_000) }) == old)
+        }
+
+        @Test func momentsBetweenChainsAndInTwoHistoriesAreRefused() {
+            let names = [file(10), file(11, 20), file(30, chain: 2), file(31, 40, chain: 2)]
+            let targets: [BackupTarget] = [.newest, .revision(20), .revision(30), .time(20), .time(35), .time(99)]
+            #expect(targets.map { chosen($0, names) } == ["2", "1", "2", "1", "2", "2"])
+            for target in [BackupTarget.revision(25), .time(25)] {
+                #expect(chosen(target, names).contains("--to-revision 20"))
+            }
+            #expect(chosen(.revision(41), names).contains("--to-revision 40"))
+            #expect(chosen(.time(9), names).contains("the oldest moment is revision 10"))
+            let fork = names + [file(33, chain: 3, history: 8), file(34, 36, chain: 3, history: 8)]
+            for target in [BackupTarget.newest, .revision(35)] { #expect(chosen(target, fork).contains("--chain")) }
+        }
+
+        @Test func everyDamagedByteOfAPieceIsFound() throws {
+            let entries = [
+                Entry(term: Term(2), index: LogIndex(5), payload: "put"), Entry(term: Term(3), index: LogIndex(6)),
+            ]
+            let batch = ChangeBatch(entries: entries, seconds: 9, revision: 4, stateHash: 77)
+            let piece = ChangePiece(chain: ChainID(number: 1, history: 7), batches: [batch])
+            let bytes = piece.encoded().array
+            #expect(try ChangePiece(decoding: bytes) == piece)
+            for place in bytes.indices {
+                var changed = bytes
+                changed[place] ^= 1
+                #expect(throws: (any Error).self) { try ChangePiece(decoding: changed) }
+                #expect(throws: (any Error).self) { try ChangePiece(decoding: Array(bytes[..<place])) }
+            }
+        }
+    }
+}

@@ -1,0 +1,212 @@
+import Backups
+import Client
+import DataTransfer
+import EtcdAPI
+import Foundation
+import MVCC
+import Primitives
+import ServerProcesses
+import StateMachine
+import TestSupport
+import Testing
+
+extension ServerTests {
+    @Suite("continuous backups") struct ContinuousBackupTests {
+        /// What a restore must reproduce.
+        private struct State: Equatable {
+            var hash: UInt32
+            var leaseCount: Int
+            var roleCount: Int
+        }
+
+        private func flags(_ place: String) -> [String] { ["--backup-to", place, "--backup-changes-interval=100ms"] }
+
+        private func restored(_ target: BackupTarget, from folder: String) throws -> State {
+            var settings = PlaceSettings()
+            settings.address = folder
+            let archive = try BackupArchive(
+                try settings.open(createsFolder: false) { _ in false }, address: folder, identities: [])
+            return try archive.withState(at: target, warn: { Issue.record("\($0)") }) { saved, _, _ in
+                try saved.withStore(in: nil) { store in
+                    State(
+                        hash: try store.makeReader().hashKV(revision: 0).hash,
+                        leaseCount: store.metaEntries(prefix: MetaKeys.leasePrefix).count,
+                        roleCount: store.metaEntries(prefix: MetaKeys.authRolePrefix).count)
+                }
+            }
+        }
+
+        /// Makes random changes, and notes the state right after each new revision.
+        private func change(
+            _ client: EtcdClient, _ random: inout PRNG, leases: inout [Int64], _ states: inout [Int64: State]
+        ) async throws {
+            var revision = try await client.hashKV().header.revision
+            for _ in 0..<50 {
+                let key = "/\(random.next(in: 0..<8))"
+                switch random.next(in: 0..<10) {
+                case 0: try await client.delete(key)
+                case 1:
+                    var request = Etcdserverpb_LeaseGrantRequest()
+                    request.ttl = 3600
+                    leases.append(try await client.leaseGrant(request).id)
+                case 2 where !leases.isEmpty:
+                    var request = Etcdserverpb_LeaseRevokeRequest()
+                    request.id = leases.removeFirst()
+                    _ = try await client.leaseRevoke(request)
+                case 3:
+                    var request = Etcdserverpb_AuthRoleAddRequest()
+                    request.name = "\(random.next())"
+                    _ = try await client.roleAdd(request)
+                case 4: try? await client.compact(states.keys.max() ?? 1)
+                case 5: _ = try await client.optimisticDelete(key, expected: Int64(random.next(in: 0..<2)))
+                default: try await client.put(key, Data("\(random.next())".utf8), lease: leases.last ?? 0)
+                }
+                let hash = try await client.hashKV()
+                guard hash.header.revision > revision else { continue }
+                revision = hash.header.revision
+                states[revision] = State(
+                    hash: hash.hash, leaseCount: leases.count, roleCount: try await client.roleList().roles.count)
+            }
+        }
+
+        @Test("random revisions of a random history have the live store's hash, across a restart", arguments: [1, 2])
+        func randomHistory(seed: UInt64) async throws {
+            let folder = try TemporaryFolder("continuous")
+            defer { folder.remove() }
+            var (random, leases, states) = (PRNG(seed: seed), [Int64](), [Int64: State]())
+            try await withServer(.martlet, flags(folder.root) + ["--backup-interval=1s", "--backup-keep=999"]) {
+                server in
+                try await waitForBackup(of: 1, in: folder.root)
+                for round in 0..<2 {
+                    if round > 0 { try await server.start() }
+                    try await server.asRoot { try await change($0, &random, leases: &leases, &states) }
+                    try await eventually("another snapshot is made") {
+                        backupChains(in: folder.root).flatMap(\.snapshots).count > round + 1
+                    }
+                    _ = try await server.asRoot { try await $0.put("/last", "before the stop") }
+                    await server.terminate()
+                }
+            }
+            #expect(backupChains(in: folder.root).map(\.spans.count) == [1])
+            let revisions = states.keys.sorted()
+            for revision in revisions.shuffled(using: &random).prefix(15) {
+                #expect(try restored(.revision(revision), from: folder.root) == states[revision], "\(revision)")
+            }
+            #expect(try await Tool.succeed(["backup", "verify", folder.root]).contains("is sound"))
+        }
+
+        @Test("a killed leader leaves no gap; the log finds a deletion; the restored cluster has a chain of its own")
+        func cluster() async throws {
+            try await withPlanned(count: 3) { members in
+                let (place, keys) = (members.folder.path("place"), try await AgeKeyPair(members.folder.path("key")))
+                let serverFlags = ["--backup-to", place, "--backup-recipient", keys.recipient]
+                for server in members.servers { try server.launch(serverFlags + ["--backup-changes-interval=1s"]) }
+                try await waitForBackup(of: 1, in: place)
+                let leading = members.servers.firstIndex { $0.logText.contains("beginning a chain") } ?? 0
+                let (leader, follower) = (members.servers[leading], members.servers[(leading + 1) % 3])
+                try await follower.waitUntilServing()
+                try await follower.asRoot { client in
+                    for value in ["old", "precious"] { try await client.put("/shop/a", value) }
+                    try await client.put("/other", "")
+                    try await client.delete("/shop/a")
+                }
+                await leader.killHard()
+                try await follower.waitUntilServing()
+                try await waitForBackup(of: try await follower.asRoot { try await $0.put("/later", "") }, in: place)
+                for server in members.servers { await server.killHard() }
+                #expect(backupChains(in: place).map(\.spans.count) == [1])
+                let allEncrypted = fileNames(in: place).allSatisfy { $0.hasSuffix(".age") || $0.hasSuffix(".part") }
+                #expect(allEncrypted)
+
+                let identity = ["--identity", keys.file]
+                let log = try await Tool.succeed(["backup", "log", place, "--prefix=/shop/"] + identity)
+                let lines = log.split(separator: "\n").map { String($0.drop { $0 != " " }) }
+                #expect(lines == [" 2 created /shop/a", " 3 changed /shop/a", " 5 deleted /shop/a"])
+                try await withPlanned(count: 1) { new in
+                    try await Tool.succeed(
+                        ["snapshot", "restore", place, "--to-revision", "4"] + identity + new.restoreFlags(0))
+                    try new.servers[0].launch(serverFlags + ["--backup-changes-interval=1s"])
+                    try await new.servers[0].waitUntilServing()
+                    let found = try await new.servers[0].asRoot { try await $0.list("/") }
+                    #expect(found.kvs.map { String(decoding: $0.value, as: UTF8.self) } == ["", "precious"])
+                    #expect(found.header.revision == 1_000_000_006)
+                    try await waitForBackup(of: 1_000_000_006, in: place)
+                    #expect(Set(backupChains(in: place).map(\.id?.history)).count == 2)
+                }
+            }
+        }
+
+        @Test("a missing, cut or foreign piece is named with the last moment; a time ends with its second")
+        func gaps() async throws {
+            let folder = try TemporaryFolder("gaps")
+            defer { folder.remove() }
+            let place = folder.path("place")
+            try await withServer(.martlet, flags(place)) { server in
+                try await waitForBackup(of: 1, in: place)
+                for _ in 0..<3 {
+                    let second = UTCTime.now
+                    try await eventually("the next second begins") { UTCTime.now > second }
+                    try await waitForBackup(of: try await server.asRoot { try await $0.put("/a", "b") }, in: place)
+                }
+            }
+            func restore(_ more: String...) async throws -> String {
+                let directory = folder.path(UUID().uuidString)
+                let result = try await Tool.run(["snapshot", "restore", place, "--data-dir", directory] + more)
+                #expect((result.exitStatus == 0) == FileManager.default.fileExists(atPath: directory))
+                return result.output + result.errors
+            }
+            // Nothing was sent while nothing changed.
+            let pieces = backupChains(in: place)[0].pieces
+            try #require(pieces.map(\.end.revision) == [2, 3, 4])
+            #expect(try await restore().contains("Restored revision 4"))
+            #expect(try await restore("--to-time", UTCTime.text(pieces[1].end.seconds)).contains("Restored revision 3"))
+            let path = "\(place)/\(pieces[1].text)"
+            let own = try #require(FileManager.default.contents(atPath: path))
+            let foreign = FileManager.default.contents(atPath: "\(place)/\(pieces[0].text)")
+            for (content, word) in [(own.dropLast(), "cut off"), (foreign, "foreign"), (nil, "missing")]
+                as [(Data?, String)]
+            {
+                try FileManager.default.removeItem(atPath: path)
+                try content?.write(to: URL(fileURLWithPath: path))
+                for text in [try await restore(), try await Tool.run(["backup", "verify", place]).errors] {
+                    #expect(text.contains(word) && text.contains("--to-revision 2"), "\(text)")
+                    #expect(content == nil || text.contains(pieces[1].text))
+                }
+            }
+            #expect(try await restore("--to-revision", "2").contains("revision 1000000004"))
+            #expect(try await Tool.run(["backup", "list", place]).errors.contains("is missing"))
+        }
+
+        @Test("without its place a member goes on, shows the lag, and begins a new chain after an overflow")
+        func outage() async throws {
+            let folder = try TemporaryFolder("outage")
+            defer { folder.remove() }
+            let (mount, place) = (folder.path("mount"), folder.path("mount/place"))
+            try FileManager.default.createDirectory(atPath: mount, withIntermediateDirectories: true)
+            try await withServer(.martlet, flags(place)) { server in
+                func lag() async throws -> Double {
+                    try await HTTPProbe.metric(port: server.clientPort, "martlet_backup_lag_seconds")
+                }
+                try await waitForBackup(of: 1, in: place)
+                try FileManager.default.moveItem(atPath: mount, toPath: mount + ".away")
+                let revision = try await server.asRoot { client in
+                    for _ in 0..<66 { try await client.put("/large", Data(count: 1 << 20)) }
+                    return try await client.put("/a", "b")
+                }
+                try await eventually("the lag grows") { try await lag() >= 2 }
+                try FileManager.default.moveItem(atPath: mount + ".away", toPath: mount)
+                try await waitForBackup(of: revision, in: place)
+                try await eventually("the lag ends") { try await lag() == 0 }
+                #expect(backupChains(in: place).map(\.id?.number) == [1, 2])
+            }
+        }
+
+        @Test func slowUploadGivesItsImageUp() throws {
+            let store = try Store.open(backend: MemoryBackend())
+            let patient = try HeldImage(of: store, clusterID: 1, memberID: MemberID(1), secondsMax: 3600)
+            #expect(try patient.nextChunk()?.count == 80)
+            let late = try HeldImage(of: store, clusterID: 1, memberID: MemberID(1), secondsMax: 0)
+            #expect(throws: TransferError.self) { try late.nextChunk() }
+        }
+    }
+}
