@@ -8,6 +8,23 @@ import Testing
 
 /// Tests limits that show only with many processors, long passwords or many users.
 @Suite struct LargeMachineTests {
+    @Test("a member serves on a machine with 384 processors", .besideOthers, .enabled(if: getuid() == 0))
+    func manyProcessors() async throws {
+        let folder = try TemporaryFolder("processors")
+        defer { folder.remove() }
+        try Data("0-383\n".utf8).write(to: URL(filePath: folder.path("online")))
+        let script =
+            #"mount -t tmpfs none /sys/fs/cgroup && mount --bind "$0" /sys/devices/system/cpu/online && exec "$@""#
+        let server = try TestServer(.martlet, wrapper: ["unshare", "-m", "sh", "-c", script, folder.path("online")])
+        try await server.start()
+        let put = try await server.gateway("kv/put", #"{"key":"YQ=="}"#)
+        let snapshot = try await server.gateway("maintenance/snapshot", "{}")
+        let threads = try FileManager.default.contentsOfDirectory(atPath: "/proc/\(server.pid)/task").count
+        await server.discard()
+        #expect(put.status == 200 && snapshot.body.contains("blob") && !snapshot.body.contains(#""error""#))
+        #expect((16...64).contains(threads))
+    }
+
     @Test("a file of the kernel is read to its end")
     func longFile() throws {
         let folder = try TemporaryFolder("proc")

@@ -96,7 +96,7 @@ package final class MartletServer: Sendable {
     ) async throws -> MartletServer {
         let held = try lock ?? StoreDirectory.lock(configuration)
         let ownLock = lock == nil ? held : nil
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, System.coreCount))
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: EventLoops.count)
         do {
             return try await launch(held, ownLock, configuration, logger, logQueue, group, onServing, onLifeEnd)
         } catch {
