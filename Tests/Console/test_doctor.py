@@ -55,6 +55,13 @@ class BrokenClusters(DoctorCase):
         self.says(m1, "CRITICAL: m*, m* do not answer; 1 of 3 voting members is left.", "systemctl start martlet",
                   f"--endpoints=127.0.0.1:{m1.metrics_port}", "--command-timeout=2s")
 
+    def test_endpoint_unreachable(self):
+        [member] = self.start(1)
+        self.assertNotIn("endpoint-unreachable", self.rules(member, f"--endpoints=127.0.0.1:{member.metrics_port}"))
+        nobody = f"127.0.0.1:{self.free_port()}"
+        self.says(member, f"WARNING: The endpoint {nobody} cannot be reached: *connection refused.",
+                  "martletctl member list -w table", f"--endpoints={nobody}")
+
     def test_clocks_apart(self):
         members = self.plan(3)
         members[1].environment = {"LD_PRELOAD": glob.glob("/usr/lib/*/faketime/libfaketime.so.1")[0],

@@ -20,6 +20,14 @@ struct ClusterVisit {
     let global: GlobalOptions
 
     func run() async throws -> Verdict {
+        async let endpoints = EndpointVisit.findings(global)
+        var verdict = try await examine()
+        let critical = verdict.findings.prefix { $0.severity == .critical }.count
+        verdict.findings.insert(contentsOf: try await endpoints, at: critical)
+        return verdict
+    }
+
+    private func examine() async throws -> Verdict {
         let configuration = try global.clientConfiguration()
         let clients = configuration.endpoints.map { endpoint in
             var single = configuration

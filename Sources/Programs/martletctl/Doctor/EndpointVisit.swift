@@ -1,0 +1,44 @@
+import Client
+import Diagnosis
+import NIOCore
+import ToolSupport
+import Transport
+
+/// Checks that each given endpoint can be reached. The members' reports cannot show that: a member that its peers reach
+/// may still be closed to this host, or the endpoint may be mistyped.
+enum EndpointVisit {
+    /// A finding for each endpoint that takes no connection, in the given order.
+    static func findings(_ global: GlobalOptions) async throws(CommandError) -> [Finding] {
+        let configuration = try global.clientConfiguration()
+        let checks = configuration.endpoints.map { endpoint in
+            Task { await failure(of: endpoint, configuration, on: global.eventLoops) }
+        }
+        var findings: [Finding] = []
+        for (endpoint, check) in zip(configuration.endpoints, checks) {
+            guard let reason = await check.value else { continue }
+            findings.append(
+                Finding(
+                    .warning, "endpoint-unreachable", "The endpoint \(endpoint) cannot be reached: \(reason).",
+                    why: "Clients that use it fail, or wait before they try another.",
+                    remedy: "Check that its member runs, and that this host has access and the right TLS files. "
+                        + "Compare it with the members' client URLs:",
+                    command: "martletctl member list -w table"))
+        }
+        return findings
+    }
+
+    private static func failure(
+        of endpoint: Endpoint, _ configuration: EtcdClient.Configuration, on group: any EventLoopGroup
+    ) async -> String? {
+        let (tls, timeout) = (configuration.tls, max(configuration.dialTimeout, configuration.requestTimeout))
+        do throws(ClientError) {
+            await (try await Dialer(endpoint, tls: tls, timeout: timeout).connect(on: group)).close()
+            return nil
+        } catch {
+            if error.isLasting || error.message.hasSuffix(": timed out") { return error.message }
+            // A metrics URL serves only HTTP/1.1.
+            let answer = try? await HTTPClient.send(.init("/version"), to: endpoint, tls: tls, timeout: timeout)
+            return answer == nil ? error.message : nil
+        }
+    }
+}
