@@ -15,7 +15,8 @@ struct DirectoryFixture {
 
     /// - Parameter entries: `PATH/` for a folder, `PATH>TARGET` for a link, `PATH=WORD` for a file.
     init(_ entries: [String]) throws {
-        root = try TemporaryDirectory()
+        // Thousands of syncs take long on a disk.
+        root = try (try? TemporaryDirectory(in: "/dev/shm")) ?? TemporaryDirectory()
         for entry in entries { try add(entry) }
     }
 

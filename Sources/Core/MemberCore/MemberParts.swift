@@ -84,7 +84,16 @@ package struct MemberOptions: Sendable {
 /// Why a member cannot start: one line that names the file.
 package struct StartError: Error, CustomStringConvertible, Sendable {
     package let description: String
+    /// True if the store is damaged or gone, so that another member's could take its place.
+    package var isLossOfStore = false
+
     package init(_ description: String) { self.description = description }
+
+    /// - Parameter context: goes before the error's text.
+    package init(_ error: any Error, context: String = "") {
+        description = context + "\(error)"
+        if case .corrupted = error as? StoreError { isLossOfStore = true }
+    }
 }
 
 /// The parts of one member; see the head of this file.

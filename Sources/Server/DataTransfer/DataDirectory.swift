@@ -85,10 +85,12 @@ package struct DataDirectory {
 
     /// Throws if Martlet's log has lost its store. Opening would create an empty store in the place of the right one.
     package func refuseLogWithoutStore() throws {
-        guard try !files.isReachable(layout.store), try holdsLog(log) else { return }
-        throw TransferError(
-            "\(log) holds a member's log, but its store \(layout.store) is missing: put the store back. To start "
-                + "without this member's data, empty \(log) too")
+        guard try !files.isReachable(layout.store) || files.size(layout.store) == 0, try holdsLog(log) else { return }
+        var error = StartError(
+            "\(log) holds a member's log, but its store \(layout.store) is missing or empty: put the store back. To "
+                + "start without this member's data, empty \(log) too")
+        error.isLossOfStore = true
+        throw error
     }
 
     static func isStore(_ file: any File) throws -> Bool {

@@ -115,7 +115,7 @@ struct DirectorySwitch {
     }
 
     private static func isBesideStore(_ name: String) -> Bool {
-        [".snap", ".snap.db", "-lock", ".mdb"].contains(where: name.hasSuffix) && name != "data.mdb"
+        [".snap", ".snap.db", "-lock", ".mdb", ".damaged"].contains(where: name.hasSuffix) && name != "data.mdb"
             || name == "damaged"
     }
 

@@ -33,7 +33,7 @@ struct LayoutMove {
     static func marker(in member: String) -> String { member + "/moving" }
 
     static func isFileOfLog(_ name: String) -> Bool {
-        name.hasSuffix(".wal") || name == spareName || name == "synced.mark"
+        name.hasSuffix(".wal") || [spareName, "synced.mark", DataLayout.repairNoteName].contains(name)
     }
 
     private var movesLog: Bool { directory.logFlag.isEmpty && !directory.hasLinkToLog }

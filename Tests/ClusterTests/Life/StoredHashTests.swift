@@ -9,7 +9,7 @@ extension ClusterTests {
     @Suite("records that change with valid checksums") struct StoredHashTests {
         @Test("--corrupt-check-time names the member, and InitialCorruptCheck refuses its start")
         func changedValue() async throws {
-            try await withCluster(3, ["--corrupt-check-time=200ms"]) { cluster in
+            try await withCluster(3, ["--corrupt-check-time=200ms", "--auto-repair=false"]) { cluster in
                 try await surely { try await cluster[0].client.put("the key", "right value") }
                 try await cluster.waitUntilEqual()
                 let (server, id) = (cluster[2].server, try await cluster[2].hexID())
@@ -20,7 +20,7 @@ extension ClusterTests {
                 await server.terminate()
                 #expect(!cluster.members.contains { $0.server.logText.contains("hash mismatch") })
 
-                try changeValue(in: URL(filePath: server.folder.path("data/store/data.mdb")))
+                try Self.changeValue(in: URL(filePath: server.folder.path("data/member/snap/db")))
                 try server.launch()
                 try await eventually("the alarm names only that member") {
                     try await cluster[0].client.alarm(.init()).alarms.map { String($0.memberID, radix: 16) } == [id]
@@ -34,7 +34,7 @@ extension ClusterTests {
 
         /// A record is a checksum, a flag byte and a `KeyValue` that ends with the value. A CRC is linear, so the
         /// checksum changes by the difference of the values' checksums.
-        private func changeValue(in file: URL) throws {
+        static func changeValue(in file: URL) throws {
             var bytes = try Data(contentsOf: file)
             let (old, new) = (Data("right value".utf8), Data("wrong value".utf8))
             let difference = [old, new].map { $0.withUnsafeBytes { CRC32C.checksum($0) } }.reduce(0, ^)

@@ -1,5 +1,8 @@
 /// The paths in a data directory. They are etcd's, because runbooks and supervisors work on `member` and its folders.
 package struct DataLayout: Sendable {
+    /// A file beside the log, with what a member must know to repair its store.
+    package static let repairNoteName = "repair.note"
+
     package let directory: String
 
     package init(_ directory: String) { self.directory = directory }
@@ -12,6 +15,8 @@ package struct DataLayout: Sendable {
     package var snap: String { member + "/snap" }
     package var store: String { snap + "/" + SnapshotInstall.storeFileName }
     package var damageMarker: String { snap + "/damaged" }
+    /// The store that the last repair has replaced.
+    package var damagedStore: String { store + ".damaged" }
     /// The store while a restore writes it.
     package var restorePart: String { snap + "/restore.part" }
     /// The log's folder without `--wal-dir`.

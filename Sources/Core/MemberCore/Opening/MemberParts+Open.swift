@@ -25,7 +25,7 @@ extension MemberParts {
 
 /// Converts any error of a lower layer into a `StartError`.
 func orStop<T, E: Error>(_ body: () throws(E) -> T) throws(StartError) -> T {
-    do throws(E) { return try body() } catch { throw StartError("\(error)") }
+    do throws(E) { return try body() } catch { throw StartError(error) }
 }
 
 /// The steps of opening a member.

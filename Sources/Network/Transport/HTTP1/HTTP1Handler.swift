@@ -463,4 +463,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
         producer?.shuttingDown()
         if !isBusy, case .idle = phase { transport.closeNow() }
     }
+
+    /// Asks a long-running answer to finish. The connection stays open.
+    func endAnswer() { producer?.shuttingDown() }
 }

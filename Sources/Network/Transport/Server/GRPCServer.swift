@@ -238,6 +238,16 @@ package final class GRPCServer: Sendable {
         try channel.pipeline.syncOperations.addHandler(HTTPConnectionHandler(loop: loop.value, listener: listener))
     }
 
+    /// Gives the further calls of an event loop to a dispatcher with the same methods. Call this on that loop.
+    package func replaceDispatcher(on eventLoop: any EventLoop, by dispatcher: any RPCDispatcher) {
+        loops[ObjectIdentifier(eventLoop)]?.value.dispatcher = dispatcher
+    }
+
+    /// Ends the calls and the long HTTP answers of an event loop, but not its connections. Call this on that loop.
+    package func endCalls(on eventLoop: any EventLoop, with status: RPCStatus) {
+        loops[ObjectIdentifier(eventLoop)]?.value.endCalls(with: status)
+    }
+
     /// Stops listening, refuses new streams, and gives open calls `gracePeriod` to finish. Then fails the remaining
     /// calls and closes their connections. Returns when every connection is closed. Further calls have no effect.
     package func shutdown(gracePeriod: TimeAmount) async {

@@ -330,6 +330,12 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         }
     }
 
+    /// Asks a long-running answer outside HTTP/2 to finish.
+    func endAnswer() {
+        if case .http1(let handler) = state { handler.endAnswer() }
+        if case .webSocket(let socket) = state { socket.beginShutdown() }
+    }
+
     /// Called when the grace period is over.
     func endShutdown() {
         if case .http2(let connection) = state { connection.failAll() }

@@ -3,7 +3,7 @@ import NIOCore
 /// The state that the connections of one event loop share. Owner: that loop.
 final class ServerLoop {
     let eventLoop: any EventLoop
-    let dispatcher: any RPCDispatcher
+    var dispatcher: any RPCDispatcher
     let configuration: ServerConfiguration
     let wheel: DeadlineWheel
     let work: LongWork

@@ -281,6 +281,7 @@ enum FlagTable {
         .boolean(
             "force-new-cluster", "start as the only member of a new cluster, with the data of the old one",
             \.forceNewCluster),
+        .boolean("auto-repair", "replace a damaged or differing store by that of another member", \.repairsStore),
         .boolean("unsafe-no-fsync", "do not sync the log: a crash loses data", \.unsafeNoFsync),
     ]
 }

@@ -45,6 +45,7 @@ package struct ServerConfiguration: Sendable {
     package var learnersMax = 1
     /// Start as the only member of the cluster, with the existing data.
     package var forceNewCluster = false
+    package var repairsStore = true
 
     // Limits.
     /// The quota of live bytes. A negative value means no limit. 0 on the command line means 2 GiB.

@@ -18,6 +18,7 @@ protocol MetricsSection: Sendable {
 final class MetricsCollector: Sendable {
     private let sections: [any MetricsSection]
     private let transport: TransportMetrics
+    private let carry: CounterCarry
     private let sources = Mutex<Sources?>(nil)
     private let requests = Mutex(Requests())
 
@@ -37,8 +38,9 @@ final class MetricsCollector: Sendable {
 
     init(
         configuration: ServerConfiguration, stateMachine: StateMachine, peers: PeerNetwork, status: MemberStatus,
-        metrics: ServerMetrics, logQueue: LogQueue
+        metrics: ServerMetrics, logQueue: LogQueue, carry: CounterCarry
     ) {
+        self.carry = carry
         let member = stateMachine.identity.memberID
         sections = [
             MemberMetrics(
@@ -75,8 +77,15 @@ final class MetricsCollector: Sendable {
         }
     }
 
+    /// Makes a page that nobody has asked for, so that `CounterCarry` has the counts of this moment.
+    func refresh() async { await withCheckedContinuation { done in collect { _ in done.resume() } } }
+
     /// Waits for the page that is being made. There must be no new requests meanwhile.
-    func finish() async { await requests.withLock { $0.collecting }?.value }
+    func finish() async {
+        await requests.withLock { $0.collecting }?.value
+        // The sources refer to the event loops' services, which refer to this object.
+        sources.withLock { $0 = nil }
+    }
 
     /// Takes the requests for the next page. Returns nil and ends the collection if there are none.
     private func takeWaiting() -> [@Sendable (ByteBuffer) -> Void]? {
@@ -107,7 +116,7 @@ final class MetricsCollector: Sendable {
         addWatch(watch, to: &page)
         transport.add(counters, clientBytes: clientBytes, to: &page)
         ProcessNumbers.current().add(to: &page)
-        return page.text
+        return carry.continuing(page.text)
     }
 
     private func addWatch(_ watch: WatchCounters, to page: inout MetricsPage) {

@@ -11,11 +11,13 @@ final class ConsistencyCheck: Sendable {
     private let stateMachine: StateMachine
     private let raft: RaftStatus
     private let alarms: AlarmProposals
+    private let repair: RepairWatch
     private let logger: Logger
     private let clock = SystemClock()
     private let comparison = Mutex(StateComparison())
 
-    init(stateMachine: StateMachine, raft: RaftStatus, alarms: AlarmProposals, logger: Logger) {
+    init(stateMachine: StateMachine, raft: RaftStatus, alarms: AlarmProposals, repair: RepairWatch, logger: Logger) {
+        self.repair = repair
         self.stateMachine = stateMachine
         self.raft = raft
         self.alarms = alarms
@@ -35,6 +37,7 @@ final class ConsistencyCheck: Sendable {
         }
         for suspect in findings.news { log(suspect) }
         for alarm in findings.alarms { alarms.propose(alarm) }
+        if findings.news.contains(where: { $0.member == own && $0.isProven }) { repair.noteDifference() }
     }
 
     private func log(_ suspect: StateSuspect) {
@@ -43,7 +46,7 @@ final class ConsistencyCheck: Sendable {
             suspect.member == stateMachine.identity.memberID ? "the state of this member" : "the state of a member"
         let verdict =
             suspect.isProven
-            ? "\(subject) differs from the others': it refuses its clients until it is replaced"
+            ? "\(subject) differs from the others': it refuses its clients until it has repaired itself or is replaced"
             : "\(subject) differs from another's and no majority tells which is right: all that differ refuse their clients "
                 + "until the wrong ones are replaced"
         let remedy =

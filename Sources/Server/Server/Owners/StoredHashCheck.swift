@@ -52,21 +52,29 @@ final class StoredHashCheck: Sendable {
     private var own: MemberID { stateMachine.identity.memberID }
     private var isStopping: Bool { inboxes.isStopping.load(ordering: .relaxed) }
 
-    /// Repeats the check while this member leads, and raises the alarm CORRUPT for members that differ.
+    /// Repeats the check while this object exists and this member leads, and raises the alarm CORRUPT for members that differ.
     func start(intervalSeconds: Double, raft: RaftStatus, alarms: AlarmProposals) {
         let interval = TimeAmount.milliseconds(max(1, Int64(intervalSeconds * 1000)))
-        loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { [self] _ in
+        loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { [weak self, loop] task in
+            // The event loop outlives a member that restarts.
+            guard let self else {
+                task.cancel()
+                return loop.makeSucceededVoidFuture()
+            }
             let isLeader = raft.leader.load(ordering: .relaxed) == own.rawValue
             guard isLeader, !isStopping else { return loop.makeSucceededVoidFuture() }
             return gather().map { self.report($0, to: alarms) }
         }
     }
 
-    /// Carries out `StartComparison`: ends the process, or calls `then`.
-    func checkStart(_ failStop: FailStop, since start: NIODeadline = .now(), then: @escaping @Sendable () -> Void) {
+    /// Carries out `StartComparison`: begins a repair, ends the process, or calls `then`.
+    func checkStart(
+        _ failStop: FailStop, _ repair: RepairWatch, since start: NIODeadline = .now(),
+        then: @escaping @Sendable () -> Void
+    ) {
         let isConnecting = peers.statuses().contains { !$0.isConnected && $0.failures == 0 }
         if isConnecting, .now() < start + Self.connectTime, !isStopping {
-            loop.scheduleTask(in: .milliseconds(5)) { self.checkStart(failStop, since: start, then: then) }
+            loop.scheduleTask(in: .milliseconds(5)) { self.checkStart(failStop, repair, since: start, then: then) }
             return
         }
         gather().whenSuccess { [self] marks in
@@ -76,10 +84,18 @@ final class StoredHashCheck: Sendable {
             case .undecided(let suspect):
                 logger.error("\(finding) \(suspect.first.rawValue): no majority tells which member is right")
             case .differs(let suspect):
+                if repair.noteDifference() { return }
                 failStop("\(finding) \(suspect.first.rawValue): remove this member, and add it again without its data")
             }
             logger.info("finished initial corruption check", metadata: Self.count(marks))
             if !isStopping { then() }
+        }
+    }
+
+    /// Compares once with the members that answer. `then` runs on an event loop.
+    func compare(then: @escaping @Sendable (StartComparison) -> Void) {
+        gather().whenSuccess { [self] marks in
+            then(StartComparison(of: own, among: marks, voters: stateMachine.published.withLock { $0.table.voters }))
         }
     }
 

@@ -23,7 +23,8 @@ struct Front {
         static let metrics = "metrics"
     }
 
-    let server: GRPCServer
+    let ports: ClientPorts
+    private let inboxes: Inboxes
     private let metrics: MetricsCollector
     /// Nil without the console.
     let monitor: Monitor?
@@ -35,14 +36,14 @@ struct Front {
     ///
     /// - Throws: `StartError`, `StoreError`.
     static func open(
-        configuration: ServerConfiguration, group: MultiThreadedEventLoopGroup, security: PipelineSecurity?,
-        tokens: TokenKind, stateMachine: StateMachine, inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus,
-        metrics: ServerMetrics, rejections: RejectionLog, logger: Logger, logQueue: LogQueue, failStop: FailStop,
-        random: inout PRNG
+        configuration: ServerConfiguration, ports: ClientPorts, tokens: TokenKind, stateMachine: StateMachine,
+        inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus, logger: Logger, logQueue: LogQueue,
+        failStop: FailStop, random: inout PRNG
     ) async throws -> Front {
+        let (server, metrics) = (ports.server, ports.metrics)
         let collector = MetricsCollector(
             configuration: configuration, stateMachine: stateMachine, peers: peers, status: status, metrics: metrics,
-            logQueue: logQueue)
+            logQueue: logQueue, carry: ports.carry)
         let firstRequest = RequestID.firstNumber(wallClockMilliseconds: WallClock.nanoseconds() / 1_000_000)
         let signal = configuration.servesConsole ? ActivitySignal() : nil
         var loops: [NIOLoopBound<ClientLoop>] = []
@@ -66,45 +67,37 @@ struct Front {
                 peers: peers, inboxes: inboxes, loops: loops)
             return Monitor(source, signal: signal, on: loops[0].eventLoop)
         }
-        let server = try await makeServer(configuration, group, loops, monitor, rejections, logger)
         collector.adopt(
             servers: [server],
             watches: loops.map { loop in { loop.eventLoop.submit { loop.value.watches.counters } } })
-        do {
-            let addresses = try await listen(server, security, configuration, logger)
-            monitor?.start()
-            return Front(server: server, metrics: collector, monitor: monitor, loops: loops, addresses: addresses)
-        } catch {
-            await server.shutdown(gracePeriod: .zero)
-            throw error
+        // The first page after a restart tells which counts have begun again.
+        if ports.carry.beginAnew() { await collector.refresh() }
+        for (slot, loop) in zip(ports.slots, loops) {
+            try await loop.eventLoop.submit {
+                let loop = loop.value
+                slot.value.fill(server, dispatcher: loop.dispatcher) { responder(configuration, loop, monitor, $0) }
+            }.get()
         }
+        let addresses = try await ports.listen()
+        monitor?.start()
+        return Front(
+            ports: ports, inboxes: inboxes, metrics: collector, monitor: monitor, loops: loops, addresses: addresses)
     }
 
-    private static func makeServer(
-        _ configuration: ServerConfiguration, _ group: MultiThreadedEventLoopGroup,
-        _ loops: [NIOLoopBound<ClientLoop>], _ monitor: Monitor?, _ rejections: RejectionLog, _ logger: Logger
-    ) async throws -> GRPCServer {
-        let loops = Dictionary(uniqueKeysWithValues: loops.map { (ObjectIdentifier($0.eventLoop), $0) })
-        return try await GRPCServer.make(
-            group: group, configuration: transportConfiguration(configuration, rejections, logger),
-            dispatcher: { eventLoop in loops[ObjectIdentifier(eventLoop)]!.value.dispatcher },
-            responder: { eventLoop, listener in
-                // If `--listen-client-http-urls` is given, the gRPC addresses do not serve plain HTTP.
-                if listener == ListenerName.client, !configuration.listenClientHTTPURLs.isEmpty { return nil }
-                let loop = loops[ObjectIdentifier(eventLoop)]!.value
-                let endpoints: any HTTPResponder =
-                    listener == ListenerName.metrics
-                    ? loop.endpoints
-                    : ClientEndpoints(
-                        configuration: configuration, dispatcher: loop.dispatcher, endpoints: loop.endpoints)
-                guard let monitor else { return endpoints }
-                // The console shows keys only where gRPC or the gateway would show them too.
-                let servesKeys =
-                    listener == ListenerName.client || (listener == ListenerName.clientHTTP && configuration.servesJSON)
-                return ConsoleEndpoints(
-                    monitor: monitor, policy: BrowserPolicy(configuration), keys: servesKeys ? loop.consoleKeys : nil,
-                    others: endpoints)
-            })
+    private static func responder(
+        _ configuration: ServerConfiguration, _ loop: ClientLoop, _ monitor: Monitor?, _ listener: String
+    ) -> any HTTPResponder {
+        let endpoints: any HTTPResponder =
+            listener == ListenerName.metrics
+            ? loop.endpoints
+            : ClientEndpoints(configuration: configuration, dispatcher: loop.dispatcher, endpoints: loop.endpoints)
+        guard let monitor else { return endpoints }
+        // The console shows keys only where gRPC or the gateway would show them too.
+        let servesKeys =
+            listener == ListenerName.client || (listener == ListenerName.clientHTTP && configuration.servesJSON)
+        return ConsoleEndpoints(
+            monitor: monitor, policy: BrowserPolicy(configuration), keys: servesKeys ? loop.consoleKeys : nil,
+            others: endpoints)
     }
 
     /// Publishes the member in its cluster, and then serves clients.
@@ -112,7 +105,7 @@ struct Front {
         _ configuration: ServerConfiguration, _ stateMachine: StateMachine, _ logger: Logger,
         _ onServing: @escaping @Sendable () -> Void
     ) {
-        let (server, first) = (server, loops[0])
+        let (server, first) = (ports.server, loops[0])
         let clientURLs = configuration.advertiseClientURLs.map(\.description)
         first.eventLoop.execute {
             let publication = Publication(stateMachine: stateMachine, name: configuration.name, clientURLs: clientURLs)
@@ -128,15 +121,30 @@ struct Front {
         }
     }
 
-    /// Fails all waiting requests. Called after the end of the connections and of the owners' threads, and before the
-    /// end of the event loops.
+    /// Takes the services away from the connections, which stay open for the member's next services.
+    func withdraw() async {
+        await metrics.refresh()
+        for slot in ports.slots {
+            try? await slot.eventLoop.submit { [server = ports.server] in slot.value.empty(server) }.get()
+        }
+        await metrics.finish()
+    }
+
+    /// Fails all waiting requests, and lets go of the services. Called when they get no more calls, after the end of
+    /// the owners' threads.
     func finish() async {
         await metrics.finish()
         try? await monitor?.stop().get()
-        for loop in loops { try? await loop.eventLoop.submit { loop.value.stop() }.get() }
+        for (loop, inbox) in zip(loops, inboxes.loops) {
+            try? await loop.eventLoop.submit {
+                loop.value.stop()
+                loop.value.requests.ticker.stop()
+                inbox.whenFilled { [weak inbox] in _ = inbox?.take() }
+            }.get()
+        }
     }
 
-    private static func listen(
+    static func listen(
         _ server: GRPCServer, _ security: PipelineSecurity?, _ configuration: ServerConfiguration, _ logger: Logger
     ) async throws -> [SocketAddress] {
         var addresses: [SocketAddress] = []
@@ -215,7 +223,7 @@ struct Front {
         } catch { throw StartError("--auto-tls: \(error)") }
     }
 
-    private static func transportConfiguration(
+    static func transportConfiguration(
         _ configuration: ServerConfiguration, _ rejections: RejectionLog, _ logger: Logger
     ) -> Transport.ServerConfiguration {
         var transport = Transport.ServerConfiguration()

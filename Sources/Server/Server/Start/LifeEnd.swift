@@ -7,6 +7,8 @@ package enum LifeEnd: Sendable {
     /// A complete snapshot of another member's store is on disk. The member restarts with it. `index` is the snapshot's
     /// applied index.
     case snapshotReceived(index: LogIndex)
+    /// The store differs from the majority's. The member restarts, and repairs it.
+    case storeDiffers
     /// The member was removed from the cluster.
     case removed
 }

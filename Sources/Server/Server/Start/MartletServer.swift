@@ -4,7 +4,8 @@
 // health and metrics at once, and clients when the member has joined its cluster (`Publication`). Stop: refuse new
 // calls, let calls finish, hand leadership over, stop the owners in the order of the write path, persist, close.
 //
-// A member that was added to a cluster has no store at first. It restarts when it has received a snapshot.
+// A member that was added to a cluster has no store at first. It restarts when it has received a snapshot. A restart
+// keeps the listeners, the clients' connections and the metrics (`ClientPorts`).
 
 import Auth
 package import DataTransfer
@@ -16,7 +17,7 @@ import MemberCore
 package import NIOCore
 import NIOPosix
 import Peers
-package import Primitives
+import Primitives
 package import StateMachine
 import Synchronization
 import Transport
@@ -26,8 +27,6 @@ import Wire
 package final class MartletServer: Sendable {
     /// The time that calls get to finish when the server stops.
     private static let gracePeriod = TimeAmount.seconds(5)
-    /// The grace period for a restart with a snapshot. It is shorter, because the clients can use another member.
-    private static let restartGracePeriod = TimeAmount.milliseconds(500)
     /// The interval in which a stopping leader checks whether another member leads.
     private static let handOverPollMilliseconds: UInt64 = 10
 
@@ -42,7 +41,9 @@ package final class MartletServer: Sendable {
     private let raft: RaftStatus
     private let peers: PeerNetwork
     private let logger: Logger
-    private let group: MultiThreadedEventLoopGroup
+    private let remains: Remains
+    /// The periodic checks run as long as they are held.
+    private let hashChecks: [StoredHashCheck]
     private let front: Front
     private let threads: OwnerThreads
     private let backups: BackupThread?
@@ -51,7 +52,8 @@ package final class MartletServer: Sendable {
 
     private init(
         configuration: ServerConfiguration, stateMachine: StateMachine, inboxes: Inboxes, raft: RaftStatus,
-        peers: PeerNetwork, front: Front, peerAddresses: [SocketAddress], group: MultiThreadedEventLoopGroup,
+        peers: PeerNetwork, front: Front, peerAddresses: [SocketAddress], remains: Remains,
+        hashChecks: [StoredHashCheck],
         threads: OwnerThreads, backups: BackupThread?, lock: DirectoryLock?, logger: Logger
     ) {
         self.configuration = configuration
@@ -62,7 +64,8 @@ package final class MartletServer: Sendable {
         self.logger = logger
         self.front = front
         self.peerAddresses = peerAddresses
-        self.group = group
+        self.remains = remains
+        self.hashChecks = hashChecks
         self.threads = threads
         self.backups = backups
         self.lock = lock
@@ -86,49 +89,74 @@ package final class MartletServer: Sendable {
     ///
     /// - Parameters:
     ///   - lock: the data directory's lock, if the caller holds it and keeps it longer than this member lives.
+    ///   - earlier: what the member has left that ran before in this process.
     ///   - onServing: called once, when the member has joined its cluster and serves clients; on an event loop, perhaps
     ///     before this function returns. Never called on a member that stops before.
     ///   - onLifeEnd: called, perhaps more than once, when the member is to be stopped; on any thread.
     /// - Throws: `StartError` or `ConfigurationError`, one line that names what is wrong.
     package static func launch(
-        _ configuration: ServerConfiguration, lock: DirectoryLock? = nil, logger: Logger, logQueue: LogQueue,
+        _ configuration: ServerConfiguration, lock: DirectoryLock? = nil, after earlier: Remains? = nil, logger: Logger,
+        logQueue: LogQueue,
         onServing: @escaping @Sendable () -> Void, onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
     ) async throws -> MartletServer {
         let held = try lock ?? StoreDirectory.lock(configuration)
         let ownLock = lock == nil ? held : nil
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: EventLoops.count)
+        let group = earlier?.ports.group ?? MultiThreadedEventLoopGroup(numberOfThreads: EventLoops.count)
+        var lasting = earlier
         do {
-            return try await launch(held, ownLock, configuration, logger, logQueue, group, onServing, onLifeEnd)
+            let remains = try await begin(&lasting, configuration, group, logger)
+            let backups =
+                earlier == nil ? remains.flags.backups : try BackupThread(configuration.backup, logger: logger)
+            return try await launch(
+                held, ownLock, configuration, logger, logQueue, remains, backups, onServing, onLifeEnd)
         } catch {
+            await lasting?.ports.server.shutdown(gracePeriod: .zero)
             try? await group.shutdownGracefully()
             ownLock?.release()
             throw error
         }
     }
 
+    /// Checks the flags and prepares the ports, unless an earlier member has done so.
+    private static func begin(
+        _ lasting: inout Remains?, _ configuration: ServerConfiguration, _ group: MultiThreadedEventLoopGroup,
+        _ logger: Logger
+    ) async throws -> Remains {
+        if let lasting { return lasting }
+        let flags = try CheckedFlags(configuration, logger: logger)
+        let ports = try await ClientPorts(configuration, flags: flags, group: group, logger: logger)
+        let remains = Remains(flags: flags, ports: ports)
+        lasting = remains
+        return remains
+    }
+
     private static func launch(
         _ held: DirectoryLock, _ lock: DirectoryLock?, _ configuration: ServerConfiguration, _ logger: Logger,
-        _ logQueue: LogQueue,
-        _ group: MultiThreadedEventLoopGroup, _ onServing: @escaping @Sendable () -> Void,
+        _ logQueue: LogQueue, _ earlier: Remains, _ backups: BackupThread?, _ onServing: @escaping @Sendable () -> Void,
         _ onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
     ) async throws -> MartletServer {
         var random = PRNG(seed: WallClock.nanoseconds() ^ UInt64(getpid()) << 32)
-        let flags = try CheckedFlags(configuration, logger: logger)
-        let (core, backend, options) = try await openParts(configuration, held, flags.peerTLS, group, logger, &random)
+        let (flags, ports, group) = (earlier.flags, earlier.ports, earlier.ports.group)
+        let opened = try await OpenedMember(configuration, lock: held, after: earlier, logger: logger, random: &random)
+        let (core, backend, options) = (opened.core, opened.backend, opened.options)
+        report(core, configuration, logger)
         let stateMachine = core.stateMachine
         stateMachine.auth.tokens.timeToLive.store(
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
         let status = MemberStatus(applied: AppliedStatus(AppliedView(stateMachine)))
         let inboxes = Inboxes(loops: group.makeIterator().map { LoopInbox(eventLoop: $0) })
-        flags.backups?.prepare(stateMachine, inboxes)
-        let metrics = ServerMetrics()
+        backups?.prepare(stateMachine, inboxes)
+        let metrics = ports.metrics
         let failStop = FailStop(configuration, log: logQueue)
         let alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
+        let repair = RepairWatch(
+            configuration, attempt: opened.repairAttempt, stateMachine: stateMachine, inboxes: inboxes, alarms: alarms,
+            endLife: onLifeEnd)
         let consistency = ConsistencyCheck(
-            stateMachine: stateMachine, raft: status.raft, alarms: alarms, logger: logger)
+            stateMachine: stateMachine, raft: status.raft, alarms: alarms, repair: repair, logger: logger)
         let side = PeerSide(
             configuration: configuration, stateMachine: stateMachine, backend: backend,
-            raft: status.raft, inboxes: inboxes, consistency: consistency, options: options,
+            raft: status.raft, inboxes: inboxes, consistency: consistency, repair: repair, options: options,
             committed: core.replica.committed, timers: group.next(), logger: logger, endLife: onLifeEnd)
         let peers = try side.makeNetwork(tls: flags.peerTLS, group: group, seed: random.next())
         let threads = OwnerThreads(
@@ -140,64 +168,44 @@ package final class MartletServer: Sendable {
                 of: subject, stateMachine: stateMachine, inboxes: inboxes, peers: peers, loop: group.next(),
                 logger: logger)
         }
+        repair.adopt(peers: peers, records: hashCheck(of: .records))
         do {
             let peerAddresses = try await PeerSide.start(peers)
             let front = try await Front.open(
-                configuration: configuration, group: group, security: flags.clientSecurity, tokens: flags.tokens,
-                stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status, metrics: metrics,
-                rejections: flags.rejections, logger: logger, logQueue: logQueue, failStop: failStop, random: &random)
+                configuration: configuration, ports: ports, tokens: flags.tokens, stateMachine: stateMachine,
+                inboxes: inboxes, peers: peers, status: status, logger: logger, logQueue: logQueue, failStop: failStop,
+                random: &random)
             side.adopt(monitor: front.monitor)
             if status.applied.isJoining {
                 logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
             } else {
                 side.adopt(loop: front.loops[0])
-                let join: @Sendable () -> Void = { [backups = flags.backups] in
+                let join: @Sendable () -> Void = {
                     front.join(configuration, stateMachine, logger) {
                         backups?.start(stateMachine, inboxes, status.raft, metrics.backups)
+                        repair.noteServing()
                         onServing()
                     }
                 }
                 let isChecked =
-                    configuration.featureGates[.initialCorruptCheck] && StartComparison.isDue(after: core.recovery)
-                if isChecked { hashCheck(of: .records).checkStart(failStop, then: join) } else { join() }
+                    repair.isRepaired
+                    || configuration.featureGates[.initialCorruptCheck] && StartComparison.isDue(after: core.recovery)
+                if isChecked { hashCheck(of: .records).checkStart(failStop, repair, then: join) } else { join() }
             }
-            for (subject, seconds) in configuration.hashChecks {
-                hashCheck(of: subject).start(intervalSeconds: seconds, raft: status.raft, alarms: alarms)
+            let checks = configuration.hashChecks.map { subject, seconds in
+                let check = hashCheck(of: subject)
+                check.start(intervalSeconds: seconds, raft: status.raft, alarms: alarms)
+                return check
             }
             return MartletServer(
                 configuration: configuration, stateMachine: stateMachine, inboxes: inboxes, raft: status.raft,
-                peers: peers, front: front, peerAddresses: peerAddresses, group: group, threads: threads,
-                backups: flags.backups, lock: lock, logger: logger)
+                peers: peers, front: front, peerAddresses: peerAddresses,
+                remains: Remains(flags: flags, ports: ports, backend: backend), hashChecks: checks, threads: threads,
+                backups: backups, lock: lock, logger: logger)
         } catch {
             await end(inboxes, peers, threads)
             throw error
         }
-    }
-
-    /// Opens the data directory, after converting it if it is etcd's.
-    private static func openParts(
-        _ configuration: ServerConfiguration, _ lock: DirectoryLock, _ peerTLS: PeerTLS,
-        _ group: MultiThreadedEventLoopGroup,
-        _ logger: Logger, _ random: inout PRNG
-    ) async throws -> (MemberParts, any Backend, MemberOptions) {
-        try await EtcdTakeover.run(configuration, logger: logger)
-        let marker = DamageMarker(configuration)
-        let wasDamaged = marker.isSet
-        if wasDamaged {
-            logger.warning("verifying the whole store, because an earlier run found damage in it")
-            configuration.directory.linkEarlierPaths()
-        }
-        let directory = try StoreDirectory.open(configuration, lock: lock, checksAllPages: wasDamaged)
-        var options = try await Bootstrap.options(
-            configuration, isEmpty: directory.isEmpty, tls: peerTLS, group: group, logger: logger)
-        if wasDamaged { options.store.verifiedAtOpeningBytesMax = .max }
-        for note in directory.notes { logger.warning("\(note)") }
-        let core = try MemberParts.open(
-            options, fileSystem: SystemFileSystem(), backend: directory.backend, random: &random)
-        if wasDamaged { marker.clear() }
-        configuration.directory.linkEarlierPaths()
-        report(core, configuration, logger)
-        return (core, directory.backend, options)
     }
 
     /// Stops the peer network and the owners' threads. They use the event loops, so they must stop before the loops do.
@@ -254,23 +262,34 @@ package final class MartletServer: Sendable {
     }
 
     /// Stops in order. Returns when all acknowledged writes are on disk and all threads have ended.
-    ///
-    /// - Parameter isRestart: the member starts again at once, in this process.
-    /// - Returns: the last entry applied.
-    @discardableResult
-    package func stop(isRestart: Bool = false) async -> LogIndex {
+    package func stop() async {
+        await beginStop()
+        await front.ports.server.shutdown(gracePeriod: Self.gracePeriod)
+        await Self.end(inboxes, peers, threads)
+        backups?.stop()
+        await front.finish()
+        try? await front.ports.group.shutdownGracefully()
+        lock?.release()
+        logger.info("stopped")
+    }
+
+    /// Stops like `stop`, but leaves the ports open for the member that starts next in this process.
+    package func suspend() async -> Remains {
+        await beginStop()
+        await front.withdraw()
+        await Self.end(inboxes, peers, threads)
+        backups?.stop()
+        await front.finish()
+        var remains = remains
+        remains.applied = stateMachine.store.appliedIndex
+        return remains
+    }
+
+    private func beginStop() async {
         logger.info("stopping")
         inboxes.isStopping.store(true, ordering: .releasing)
         inboxes.replica.wake()
         await handOver()
-        await front.server.shutdown(gracePeriod: isRestart ? Self.restartGracePeriod : Self.gracePeriod)
-        await Self.end(inboxes, peers, threads)
-        backups?.stop()
-        await front.finish()
-        try? await group.shutdownGracefully()
-        lock?.release()
-        logger.info("stopped")
-        return stateMachine.store.appliedIndex
     }
 
     /// Waits until another member leads, if this one leads and there are others. The replica thread transfers the

@@ -30,6 +30,7 @@ final class PeerSide: PeerDelegate {
     private let logger: Logger
     private let endLife: @Sendable (LifeEnd) -> Void
     private let consistency: ConsistencyCheck
+    private let repair: RepairWatch
     /// Runs delayed actions. Any event loop.
     private let timers: any EventLoop
     /// The event loop that answers forwarded requests; nil before clients are served.
@@ -46,7 +47,8 @@ final class PeerSide: PeerDelegate {
     ///   - endLife: called when the member must stop or restart.
     init(
         configuration: ServerConfiguration, stateMachine: StateMachine, backend: any Backend, raft: RaftStatus,
-        inboxes: Inboxes, consistency: ConsistencyCheck, options: MemberOptions, committed: EntryID,
+        inboxes: Inboxes, consistency: ConsistencyCheck, repair: RepairWatch, options: MemberOptions,
+        committed: EntryID,
         timers: any EventLoop,
         logger: Logger, endLife: @escaping @Sendable (LifeEnd) -> Void
     ) {
@@ -56,6 +58,7 @@ final class PeerSide: PeerDelegate {
         self.raft = raft
         self.inboxes = inboxes
         self.consistency = consistency
+        self.repair = repair
         founders = options.founding.members
         nonce = options.replica.nonce
         raft.committed.withLock { $0 = committed }
@@ -70,6 +73,16 @@ final class PeerSide: PeerDelegate {
     ///
     /// - Throws: `StartError`.
     func makeNetwork(tls: PeerTLS?, group: any EventLoopGroup, seed: UInt64) throws(StartError) -> PeerNetwork {
+        let network = try Self.makeNetwork(
+            configuration, identity, tls: tls, group: group, seed: seed, delegate: self, logger)
+        publishMembers(to: network)
+        return network
+    }
+
+    static func makeNetwork(
+        _ configuration: ServerConfiguration, _ identity: StateMachine.Identity, tls: PeerTLS?,
+        group: any EventLoopGroup, seed: UInt64, delegate: any PeerDelegate, _ logger: Logger
+    ) throws(StartError) -> PeerNetwork {
         do {
             var peers = PeerConfiguration(
                 clusterID: identity.clusterID, memberID: identity.memberID,
@@ -77,9 +90,7 @@ final class PeerSide: PeerDelegate {
                 encode: { MessageCodec.encode($0) }, decode: { try MessageCodec.decode($0) })
             peers.reusesPort = configuration.reusesPort
             peers.localAddress = configuration.memberLocalAddress
-            let network = try PeerNetwork(configuration: peers, group: group, delegate: self, logger: logger)
-            publishMembers(to: network)
-            return network
+            return try PeerNetwork(configuration: peers, group: group, delegate: delegate, logger: logger)
         } catch { throw StartError("\(error)") }
     }
 
@@ -165,7 +176,7 @@ final class PeerSide: PeerDelegate {
     func snapshotSent(to member: MemberID, succeeded: Bool) {
         guard !succeeded else { return inboxes.tellReplica(.snapshotSent(to: member, succeeded: true)) }
         // Each attempt can send the whole store, so the next one waits for an election timeout.
-        timers.scheduleTask(in: .milliseconds(Int64(configuration.electionMilliseconds))) { [self] in
+        timers.scheduleTask(in: .milliseconds(Int64(configuration.electionMilliseconds))) { [inboxes] in
             inboxes.tellReplica(.snapshotSent(to: member, succeeded: false))
         }
     }
@@ -215,7 +226,10 @@ final class PeerSide: PeerDelegate {
 
     func probeBytes(for member: MemberID) -> Bytes { consistency.ownMarks() }
 
-    func probed(by member: MemberID, bytes: Bytes) { consistency.compare(with: member, bytes) }
+    func probed(by member: MemberID, bytes: Bytes) {
+        consistency.compare(with: member, bytes)
+        repair.look()
+    }
 
     // MARK: Forwarded requests
 
@@ -226,6 +240,7 @@ final class PeerSide: PeerDelegate {
         if let subject = StoredHashCheck.Subject(rawValue: method) {
             return StoredHashCheck.answer(subject, body, stateMachine.store, inboxes) { reply(.success($0)) }
         }
+        if method == StoreRepair.method { return reply(repair.offerStore(to: member, body)) }
         if method == ConsoleSource.method, let monitor = monitor.withLock({ $0 }) {
             let showsWriters = configuration.showsWritersToPeers(
                 isAuthEnabled: stateMachine.auth.isEnabled.load(ordering: .relaxed))

@@ -1,4 +1,5 @@
 import CPlatform
+import DataTransfer
 import Glibc
 import Logging
 import MVCC
@@ -87,23 +88,37 @@ package enum ServerMain {
         // member restarts.
         let lock = try await StoreDirectory.waitForLock(configuration, logger: logger)
         var iterator = ends.makeAsyncIterator()
-        while true {
+        var remains: Remains?
+        let lives = LifeCount()
+        /// Runs the member until it must restart. Returns the snapshot to install, and holds on to nothing else.
+        func live() async throws -> LogIndex? {
+            let number = lives.value.load(ordering: .acquiring)
             let server = try await MartletServer.launch(
-                configuration, lock: lock, logger: logger, logQueue: queue,
+                configuration, lock: lock, after: remains, logger: logger, logQueue: queue,
                 onServing: {
                     logger.info("ready to serve client requests")
                     ProcessControl.notifyReady()
-                }, onLifeEnd: { life.yield($0) })
+                },
+                onLifeEnd: { end in
+                    // Only the first reason for a restart counts. Another would end the next member.
+                    if case .removed = end {
+                        life.yield(end)
+                    } else if lives.value.compareExchange(
+                        expected: number, desired: number + 1, ordering: .acquiringAndReleasing
+                    ).exchanged {
+                        life.yield(end)
+                    }
+                })
             isRunning.value.store(true, ordering: .releasing)
             switch await iterator.next() {
             case .snapshotReceived(let index):
-                // A snapshot is installed by a restart, so that a store is always opened in the same way.
-                let fields: Logger.Metadata = ["incoming-leader-snapshot-index": .stringConvertible(index.rawValue)]
-                logger.info("applying snapshot", metadata: fields)
-                let applied = await server.stop(isRestart: true)
-                isRunning.value.store(false, ordering: .releasing)
-                try StoreDirectory.install(snapshotAt: index, over: applied, configuration)
-                if index > applied { logger.info("applied snapshot", metadata: fields) }
+                logger.info("applying snapshot", metadata: fields(ofSnapshotAt: index))
+                remains = await server.suspend()
+                return index
+            case .storeDiffers:
+                remains = await server.suspend()
+                remains?.needsRepair = true
+                return nil
             case .signal(let received):
                 logger.info(
                     "received signal; shutting down",
@@ -124,6 +139,21 @@ package enum ServerMain {
                 exit(0)
             }
         }
+        while true {
+            // A snapshot is installed by a restart, so that a store is always opened in the same way.
+            let snapshot = try await live()
+            isRunning.value.store(false, ordering: .releasing)
+            await remains?.waitUntilStoreIsClosed(logger)
+            guard let index = snapshot, let applied = remains?.applied else { continue }
+            try StoreDirectory.install(snapshotAt: index, over: applied, configuration)
+            if index > applied { logger.info("applied snapshot", metadata: fields(ofSnapshotAt: index)) }
+        }
+    }
+
+    private final class LifeCount: Sendable { let value = Atomic<Int>(0) }
+
+    private static func fields(ofSnapshotAt index: LogIndex) -> Logger.Metadata {
+        ["incoming-leader-snapshot-index": .stringConvertible(index.rawValue)]
     }
 
     /// Writes the remaining log lines, unless the output is blocked.

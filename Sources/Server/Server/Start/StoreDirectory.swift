@@ -84,7 +84,9 @@ struct StoreDirectory {
                 backend: backend, isEmpty: try image.summary().appliedIndex == .zero,
                 notes: notes(on: configuration.effectiveDataDirectory) + networkNotes(on: directory))
         } catch let error as StoreError {
-            throw StartError("\(store): \(error)")
+            throw StartError(error, context: "\(store): ")
+        } catch let error as StartError {
+            throw error
         } catch { throw StartError("\(error)") }
     }
 

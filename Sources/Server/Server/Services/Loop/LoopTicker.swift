@@ -7,6 +7,7 @@ final class LoopTicker {
     private var hadWork = false
     /// The long timer of an idle loop; nil while ticks come at their usual interval.
     private var rest: Scheduled<Void>?
+    private var timer: Scheduled<Void>?
     private weak var loop: ClientLoop?
 
     init(eventLoop: any EventLoop, interval: TimeAmount) {
@@ -14,10 +15,16 @@ final class LoopTicker {
         self.interval = interval
     }
 
-    /// Begins to call `ClientLoop.tick`. The pending timer keeps the loop's services alive until the event loop ends.
+    /// Begins to call `ClientLoop.tick`. The pending timer keeps the loop's services alive until `stop`.
     func start(_ loop: ClientLoop) {
         self.loop = loop
         schedule(loop, in: interval)
+    }
+
+    /// Ends the ticks for good.
+    func stop() {
+        timer.take()?.cancel()
+        (rest, loop) = (nil, nil)
     }
 
     /// Notes work that may need a timer. An idle loop returns to the usual tick interval.
@@ -30,11 +37,13 @@ final class LoopTicker {
 
     @discardableResult
     private func schedule(_ loop: ClientLoop, in time: TimeAmount) -> Scheduled<Void> {
-        eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
+        let next = eventLoop.assumeIsolated().scheduleTask(in: time) { [self] in
             rest = nil
             let time = loop.tick()
             if hadWork || time <= interval { schedule(loop, in: interval) } else { rest = schedule(loop, in: time) }
             hadWork = false
         }
+        timer = next
+        return next
     }
 }

@@ -1,0 +1,74 @@
+package import IOInterfaces
+package import MVCC
+package import Primitives
+import StateMachine
+package import WriteAheadLog
+
+/// Decides whether another member's image may take the place of a store that is damaged or differs.
+///
+/// The member keeps its log and its vote, so it forgets no promise. Any image of the same history will do if the log
+/// continues it: the member applies the rest again. To the other members a repair is a restart.
+package struct RepairRules: Sendable {
+    package enum Refusal: Error, Equatable, CustomStringConvertible {
+        /// The log begins after the image. A later image may do.
+        case tooOld
+        case otherFounding
+        case otherHistory(LogIndex)
+
+        package var description: String {
+            switch self {
+            case .tooOld: "the snapshot ends before this member's log begins"
+            case .otherFounding: "the other members belong to another founding of the cluster"
+            case .otherHistory(let index):
+                "the other members have another entry \(index.rawValue) than the one committed here"
+            }
+        }
+    }
+
+    /// A disk that needs more repairs within `periodSeconds` is failing.
+    package static let repairsMax = 3
+    package static let periodSeconds: Int64 = 24 * 3600
+
+    package let metadata: WALMetadata
+    /// The entry before the log's first one.
+    package let indexMin: LogIndex
+    private let committed: LogIndex
+    private let terms: [EntryID]
+
+    /// Reads the log.
+    ///
+    /// - Throws: if the log is damaged too.
+    package init(logDirectory: String, _ fileSystem: any FileSystem) throws(WALError) {
+        // No entry is needed.
+        let (log, recovered) = try WriteAheadLog.open(in: logDirectory, fileSystem, after: LogIndex(1 << 62))
+        metadata = log.metadata
+        indexMin = LogIndex(log.firstIndex.rawValue - 1)
+        committed = max(recovered.hardState.commit, indexMin)
+        terms = log.termRuns
+        try log.close()
+    }
+
+    /// - Parameter earlier: the times of earlier repairs, in seconds like `now`.
+    package static func allowsRepair(after earlier: [Int64], now: Int64) -> Bool {
+        earlier.count { abs(now - $0) < periodSeconds } < repairsMax
+    }
+
+    /// Checks the meta entries of a complete image whose last entry is `last`, and marks the image as installed.
+    ///
+    /// - Parameter founding: this member's (`StateMachine.founding`); 0 if it is unknown.
+    package func accept(_ meta: inout [MetaChange], last: EntryID, founding: UInt64) -> Refusal? {
+        func value(_ key: Bytes) -> Bytes? { meta.first { $0.key == key }?.value }
+        let theirs = value(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian) ?? 0
+        if founding != 0, theirs != 0, theirs != founding { return .otherFounding }
+        // An image from before the first request does not show its founding yet.
+        if last.index < indexMin || founding != 0 && theirs == 0 { return .tooOld }
+        let shared = min(last.index, committed)
+        let term = shared == last.index ? last.term : value(MetaKeys.terms).flatMap(TermHistory.init)?.term(at: shared)
+        if let term, let own = terms.last(where: { $0.index <= shared })?.term, own != term {
+            return .otherHistory(shared)
+        }
+        meta.removeAll { $0.key == MetaKeys.installed }
+        meta.append(MetaChange(key: MetaKeys.installed, value: Bytes(MetaKeys.bigEndian(last.index.rawValue))))
+        return nil
+    }
+}

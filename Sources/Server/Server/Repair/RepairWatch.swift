@@ -1,0 +1,136 @@
+import MVCC
+import MemberCore
+import NIOCore
+import Peers
+import Primitives
+import RaftCore
+import StateMachine
+import Synchronization
+import Transport
+
+/// A running member's part in repairs. It keeps the `RepairNote` up to date, sends its store to a member that asks, asks
+/// for its own repair when a majority has other data, and clears its alarm afterwards. Any thread.
+///
+/// An alarm alone causes no repair: an operator may have raised it, or no majority may tell who is right.
+final class RepairWatch: Sendable {
+    /// How often, and at which distance, an alarm makes the member compare its records with the others'.
+    private static let comparisonsMax = 3
+    private static let comparisonInterval = TimeAmount.seconds(10)
+    /// An alarm that comes within this time after a repair is about the old store.
+    private static let lateAlarmTime = TimeAmount.seconds(10)
+
+    private struct State {
+        var note: RepairNote
+        var peers: PeerNetwork?
+        var records: StoredHashCheck?
+        var comparisons = 0
+        var nextComparison = NIODeadline.distantPast
+        /// After a repair: alarms are cleared until this time. Nil until the member has passed its check.
+        var clearsUntil: NIODeadline?
+    }
+
+    /// True if the store has just been repaired.
+    let isRepaired: Bool
+    private let mayRepair: Bool
+    private let configuration: ServerConfiguration
+    private let stateMachine: StateMachine
+    private let inboxes: Inboxes
+    private let alarms: AlarmProposals
+    private let endLife: @Sendable (LifeEnd) -> Void
+    private let state: Mutex<State>
+
+    /// - Parameter attempt: the result of the repair before this start; nil if there was none.
+    init(
+        _ configuration: ServerConfiguration, attempt: Bool?, stateMachine: StateMachine, inboxes: Inboxes,
+        alarms: AlarmProposals, endLife: @escaping @Sendable (LifeEnd) -> Void
+    ) {
+        let identity = stateMachine.identity
+        let stored = RepairNote(reading: configuration).flatMap {
+            $0.clusterID == identity.clusterID && $0.memberID == identity.memberID ? $0 : nil
+        }
+        let note = stored ?? RepairNote(clusterID: identity.clusterID, memberID: identity.memberID)
+        isRepaired = attempt == true
+        mayRepair = configuration.repairsStore && !configuration.forceNewCluster && attempt != false
+        state = Mutex(State(note: note))
+        self.configuration = configuration
+        self.stateMachine = stateMachine
+        self.inboxes = inboxes
+        self.alarms = alarms
+        self.endLife = endLife
+    }
+
+    func adopt(peers: PeerNetwork, records: StoredHashCheck) {
+        state.withLock { ($0.peers, $0.records) = (peers, records) }
+    }
+
+    /// Call this when the member has caught up and serves clients.
+    func noteServing() {
+        if isRepaired { state.withLock { $0.clearsUntil = .now() + Self.lateAlarmTime } }
+        look()
+    }
+
+    /// Call this when a majority is known to have other data. Returns whether the member restarts for a repair.
+    @discardableResult
+    func noteDifference() -> Bool {
+        updateNote()
+        guard mayRepair, state.withLock({ $0.note.allowsRepair }) else { return false }
+        endLife(.storeDiffers)
+        return true
+    }
+
+    /// Called with each probe of another member.
+    func look() {
+        updateNote()
+        let alarm = Alarm(member: stateMachine.identity.memberID, kind: .corrupt)
+        let isAccused = stateMachine.published.withLock { $0.alarms.contains(alarm) }
+        let now = NIODeadline.now()
+        let (clears, records): (Bool, StoredHashCheck?) = state.withLock { state in
+            guard isAccused else {
+                state.comparisons = 0
+                return (false, nil)
+            }
+            if isRepaired, now < state.clearsUntil ?? .distantFuture { return (state.clearsUntil != nil, nil) }
+            guard mayRepair, state.comparisons < Self.comparisonsMax, now >= state.nextComparison else {
+                return (false, nil)
+            }
+            (state.comparisons, state.nextComparison) = (state.comparisons + 1, now + Self.comparisonInterval)
+            return (false, state.records)
+        }
+        if clears { alarms.propose(AlarmProposal(.clear, alarm)) }
+        records?.compare { [self] in if case .differs = $0 { noteDifference() } }
+    }
+
+    private func updateNote() {
+        let members = stateMachine.published.withLock { $0.members }
+        let founding = stateMachine.founding.load(ordering: .acquiring)
+        state.withLock { state in
+            // A member without peers needs no note, and one that waits for its first snapshot knows no members.
+            guard members.count > 1 || !state.note.others.isEmpty, !members.isEmpty else { return }
+            var note = state.note
+            // While the log is applied again, the founding may not be known yet.
+            (note.members, note.founding) = (members, founding == 0 ? note.founding : founding)
+            guard note != state.note else { return }
+            // If the disk refuses the note, the next start writes it.
+            let job = MaintenanceJob { [note, configuration] _ in try? note.write(configuration) }
+            if inboxes.maintenance.push(job) { state.note = note }
+        }
+    }
+
+    /// Answers `StoreRepair.method`, and begins to send the snapshot.
+    func offerStore(to member: MemberID, _ body: Bytes) -> Result<Bytes, RPCStatus> {
+        let own = stateMachine.identity.memberID
+        guard let indexMin = LeaderRequest.unpack(body)?.first, let peers = state.withLock({ $0.peers }) else {
+            return .failure(RPCStatus(.unavailable, "the member cannot answer"))
+        }
+        if stateMachine.published.withLock({ $0.isCorrupt(own) }) { return .failure(RPCStatus(.corrupt)) }
+        // A snapshot has only what the store has committed. If that is too little, the next request gets more.
+        inboxes.wantsCommit.store(true, ordering: .releasing)
+        inboxes.backendSignal.raise()
+        guard stateMachine.store.numbers().persistedIndex.rawValue >= UInt64(clamping: indexMin) else {
+            return .failure(RPCStatus(.unavailable, "the member's store is behind"))
+        }
+        let image = SnapshotMetadata(configurationState: ConfigurationState(), index: .zero, term: .zero)
+        peers.send([Message(type: .snapshot, to: member, from: own, snapshot: image)])
+        return .success(Bytes())
+    }
+}

@@ -1,0 +1,226 @@
+import DataTransfer
+import IOInterfaces
+import Logging
+import MVCC
+import MemberCore
+import NIOCore
+import Peers
+import Primitives
+import RaftCore
+import Snapshots
+import StateMachine
+import Synchronization
+import Transport
+import WriteAheadLog
+
+/// Replaces the store of a stopped member by another member's image. `RepairRules` makes the decisions.
+///
+/// The member connects to its peers, takes no part in Raft, and asks one after the other for a snapshot. The old store
+/// stays in place until the image is verified and durable, and is then kept as `db.damaged`. After a crash the next start
+/// finds the old store or none, and begins again. Any thread.
+final class StoreRepair: PeerDelegate {
+    /// The call that asks for a snapshot. Its body is the lowest index that will do (`LeaderRequest.pack`).
+    static let method: UInt32 = 110
+    private static let pollMilliseconds: UInt64 = 50
+    private static let askInterval = TimeAmount.milliseconds(500)
+    private static let reportInterval = TimeAmount.seconds(10)
+    /// The number of images that may fail on this member's disk.
+    private static let diskFailuresMax = 3
+
+    private struct State {
+        /// Nil while no image arrives.
+        var receivedBytes: Int?
+        var diskFailures = 0
+        var outcome: Result<LogIndex, StartError>?
+    }
+
+    private let configuration: ServerConfiguration
+    private let rules: RepairRules
+    private let note: RepairNote
+    private let logger: Logger
+    private let state = Mutex(State())
+
+    /// - Throws: `StartError` with the reason why this member cannot be repaired; empty if that needs no words.
+    init(_ configuration: ServerConfiguration, logger: Logger) throws(StartError) {
+        guard let note = RepairNote(reading: configuration), !note.others.isEmpty, !configuration.forceNewCluster else {
+            let place = configuration.backup.destination
+            throw StartError(place.isEmpty ? "" : "This member's backups are in \(place): restore the newest")
+        }
+        guard configuration.repairsStore else { throw StartError("It is not repaired, because of --auto-repair=false") }
+        guard note.allowsRepair else {
+            throw StartError(
+                "It is not repaired: this member was repaired \(RepairRules.repairsMax) times within a day, so its disk "
+                    + "or memory is failing")
+        }
+        do { rules = try RepairRules(logDirectory: configuration.directory.log, SystemFileSystem()) } catch {
+            throw StartError("It is not repaired, because the log cannot be used either: \(error)")
+        }
+        guard rules.metadata == WALMetadata(clusterID: note.clusterID, memberID: note.memberID) else {
+            throw StartError("")
+        }
+        self.configuration = configuration
+        self.note = note
+        self.logger = logger
+    }
+
+    /// Fetches an image and puts it in the place of the store.
+    ///
+    /// - Parameter patience: the longest wait for a transfer to begin; nil to wait for ever.
+    /// - Returns: false, without a change, if the patience has run out.
+    func run(reason: String, patience: TimeAmount?, tls: PeerTLS, group: any EventLoopGroup) async throws -> Bool {
+        logger.error("repairing the store from another member", metadata: ["reason": "\(reason)"])
+        let (files, layout) = (SystemFileSystem(), configuration.layout)
+        try files.createDirectoryAndParents(layout.snap)
+        // The store of this repair is going to replace that of the last one.
+        if let size = try? files.size(layout.store), try files.freeBytes(layout.snap) < 2 * size {
+            try? files.remove(layout.damagedStore)
+        }
+        let identity = StateMachine.Identity(clusterID: note.clusterID, memberID: note.memberID)
+        let peers = try PeerSide.makeNetwork(
+            configuration, identity, tls: tls, group: group, seed: .random(in: 0...UInt64.max), delegate: self, logger)
+        peers.setMembers(note.members.map { ($0.id, $0.peerURLs) })
+        let outcome: Result<LogIndex, StartError>?
+        do {
+            _ = try await PeerSide.start(peers)
+            outcome = await fetch(from: peers, patience: patience)
+        } catch { outcome = .failure(error) }
+        await peers.stop()
+        guard let index = try outcome?.get() else { return false }
+        try install()
+        logger.warning(
+            "repaired the store; check this machine's disk", metadata: ["snapshot-index": "\(index.rawValue)"])
+        return true
+    }
+
+    private func fetch(from peers: PeerNetwork, patience: TimeAmount?) async -> Result<LogIndex, StartError>? {
+        let (start, others) = (NIODeadline.now(), note.others)
+        var (nextAsk, nextReport, turn) = (start + .milliseconds(100), start + Self.reportInterval, 0)
+        var answers: [String: Logger.MetadataValue] = [:]
+        while true {
+            try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
+            let (current, now) = (state.withLock { $0 }, NIODeadline.now())
+            if let outcome = current.outcome { return outcome }
+            if now >= nextReport {
+                nextReport = now + Self.reportInterval
+                if let bytes = current.receivedBytes {
+                    logger.info("repairing the store", metadata: ["received-bytes": "\(bytes)"])
+                } else {
+                    logger.warning("the repair waits for a healthy member to send its store", metadata: answers)
+                }
+            }
+            guard current.receivedBytes == nil, now >= nextAsk else { continue }
+            if let patience, now > start + patience { return nil }
+            let member = others[turn % others.count].id
+            turn += 1
+            do {
+                let body = LeaderRequest.pack([Int64(rules.indexMin.rawValue)])
+                _ = try await peers.call(to: member, method: Self.method, body: body, timeout: .seconds(5))
+                answers["\(member)"] = "has agreed"
+            } catch { answers["\(member)"] = "\(error.message)" }
+            nextAsk = .now() + Self.askInterval
+        }
+    }
+
+    private func install() throws {
+        let (files, layout) = (SystemFileSystem(), configuration.layout)
+        var note = note
+        note.countRepair()
+        try note.write(configuration)
+        if try files.exists(layout.store) { try files.rename(layout.store, to: layout.damagedStore) }
+        try SnapshotInstall.publish(in: layout.snap, files)
+        DamageMarker(configuration).clear()
+        // The new store needs room to grow.
+        if try files.freeBytes(layout.snap) < files.size(layout.store) { try? files.remove(layout.damagedStore) }
+    }
+
+    private func end(_ outcome: Result<LogIndex, StartError>) { state.withLock { $0.outcome = $0.outcome ?? outcome } }
+
+    /// Ends the repair if this member's disk fails again and again.
+    private func noting<R>(_ body: () throws -> R) throws -> R {
+        do { return try body() } catch {
+            if case SnapshotError.store = error,
+                state.withLock({
+                    $0.diskFailures += 1
+                    return $0.diskFailures >= Self.diskFailuresMax
+                })
+            {
+                end(.failure(StartError("the repair cannot write to \(configuration.layout.snap): \(error)")))
+            }
+            throw error
+        }
+    }
+
+    // MARK: PeerDelegate
+
+    func needsSnapshot(_ message: Message, from member: MemberID) -> Bool { state.withLock { $0.outcome == nil } }
+
+    func beginSnapshot(_ message: Message, from member: MemberID) throws -> any SnapshotSink {
+        let path = configuration.layout.snap + "/" + SnapshotInstall.incomingFileName
+        let image = try noting { Image(into: try IncomingSnapshot(path: path), repair: self) }
+        state.withLock { $0.receivedBytes = 0 }
+        return image
+    }
+
+    func wasRemoved() {
+        end(.failure(StartError("this member was removed from the cluster: its data directory can be deleted")))
+    }
+
+    func membersBytes() -> Bytes { MemberList.encode(note.members) }
+    func isRemoved(_ member: MemberID) -> Bool { false }
+    func probeBytes(for member: MemberID) -> Bytes { StateHashMark.encode([]) }
+    func openSnapshot(for request: Message) throws -> OutgoingSnapshot { throw Self.busy }
+
+    func answer(
+        method: UInt32, body: Bytes, from member: MemberID,
+        reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
+    ) { reply(.failure(Self.busy)) }
+
+    private static var busy: RPCStatus { RPCStatus(.unavailable, "the member is repairing its own store") }
+
+    // To Raft, the member is down.
+    func received(_ messages: [Message], from member: MemberID) {}
+    func unreachable(_ member: MemberID) {}
+    func connected(_ member: MemberID) {}
+    func disconnected(_ member: MemberID) {}
+    func snapshotSent(to member: MemberID, succeeded: Bool) {}
+    func probed(by member: MemberID, bytes: Bytes) {}
+
+    /// Writes an image into a file beside the store. Used by the thread that receives snapshots.
+    private final class Image: SnapshotSink {
+        private let incoming: IncomingSnapshot
+        private let repair: StoreRepair
+
+        init(into incoming: IncomingSnapshot, repair: StoreRepair) {
+            self.incoming = incoming
+            self.repair = repair
+        }
+
+        func append(_ bytes: Bytes) throws {
+            try repair.noting { try incoming.append(bytes) }
+            repair.state.withLock { $0.receivedBytes? += bytes.count }
+        }
+
+        func finish() throws {
+            guard let header = incoming.header, header.clusterID == repair.note.clusterID else {
+                throw SnapshotReceiver.Refusal.otherCluster
+            }
+            let last = EntryID(term: header.appliedTerm, index: header.appliedIndex)
+            var refusal: RepairRules.Refusal?
+            _ = try repair.noting {
+                try incoming.finish { refusal = repair.rules.accept(&$0, last: last, founding: repair.note.founding) }
+            }
+            guard let refusal else { return repair.end(.success(last.index)) }
+            incoming.discard()
+            if refusal != .tooOld {
+                let place = repair.configuration.layout.member
+                repair.end(.failure(StartError("the store is not repaired, and \(place) is unchanged: \(refusal)")))
+            }
+            throw refusal
+        }
+
+        func abort() {
+            incoming.abort()
+            repair.state.withLock { $0.receivedBytes = nil }
+        }
+    }
+}

@@ -1,0 +1,64 @@
+import Logging
+import MemberCore
+import NIOCore
+import NIOPosix
+import Synchronization
+import Transport
+
+/// The listeners for clients and probes, their connections, and the event loops and metrics behind them. They last as
+/// long as the process, while the member restarts to replace its store. A kubelet would kill a member whose probes fail.
+///
+/// Any thread.
+final class ClientPorts: Sendable {
+    let group: MultiThreadedEventLoopGroup
+    let server: GRPCServer
+    let metrics = ServerMetrics()
+    let carry: CounterCarry
+    /// In order of loop index.
+    let slots: [NIOLoopBound<LoopSlot>]
+
+    private let configuration: ServerConfiguration
+    private let security: PipelineSecurity?
+    private let logger: Logger
+    /// Nil before `listen`.
+    private let addresses = Mutex<[SocketAddress]?>(nil)
+
+    init(
+        _ configuration: ServerConfiguration, flags: CheckedFlags, group: MultiThreadedEventLoopGroup, logger: Logger
+    ) async throws {
+        let carry = CounterCarry()
+        var slots: [NIOLoopBound<LoopSlot>] = []
+        for loop in group.makeIterator() {
+            let slot = loop.submit {
+                NIOLoopBound(LoopSlot(eventLoop: loop, configuration: configuration, carry: carry), eventLoop: loop)
+            }
+            slots.append(try await slot.get())
+        }
+        let byLoop = Dictionary(uniqueKeysWithValues: slots.map { (ObjectIdentifier($0.eventLoop), $0) })
+        server = try await GRPCServer.make(
+            group: group, configuration: Front.transportConfiguration(configuration, flags.rejections, logger),
+            dispatcher: { byLoop[ObjectIdentifier($0)]!.value },
+            responder: { eventLoop, listener in
+                // If `--listen-client-http-urls` is given, the gRPC addresses do not serve plain HTTP.
+                if listener == Front.ListenerName.client, !configuration.listenClientHTTPURLs.isEmpty { return nil }
+                return byLoop[ObjectIdentifier(eventLoop)]!.value.responder(listener: listener)
+            })
+        self.group = group
+        self.carry = carry
+        self.slots = slots
+        self.configuration = configuration
+        self.logger = logger
+        security = flags.clientSecurity
+    }
+
+    /// Opens the listeners, unless they are open. Returns their addresses: client, then metrics.
+    ///
+    /// - Throws: `StartError`.
+    @discardableResult
+    func listen() async throws -> [SocketAddress] {
+        if let bound = addresses.withLock({ $0 }) { return bound }
+        let bound = try await Front.listen(server, security, configuration, logger)
+        addresses.withLock { $0 = bound }
+        return bound
+    }
+}

@@ -1,0 +1,172 @@
+import NIOCore
+import Primitives
+import StateMachine
+import Transport
+import Wire
+
+/// The place of the member's services on one event loop. It outlives them, as the clients' connections do.
+///
+/// While the member has no services, because it replaces its store, the slot answers probes and scrapes itself. It
+/// holds all other requests for the next services. Owner: the event loop.
+final class LoopSlot: RPCDispatcher {
+    /// Makes the responder of a listener.
+    typealias Responders = (_ listener: String) -> any HTTPResponder
+
+    private static let heldRequestsMax = 4096
+    private static let heldBytesMax = 16 << 20
+    private static let reason = "this member is replacing its store"
+
+    private struct Held {
+        let bytes: Int
+        let timer: Scheduled<Void>
+        let resume: (any RPCDispatcher) -> Void
+    }
+
+    private let eventLoop: any EventLoop
+    private let access: HTTPAccess
+    private let carry: CounterCarry
+    /// The time for which a request is held. It equals the timeout of clients' requests.
+    private let patience: TimeAmount
+    private var makeResponder: Responders?
+    private var responders: [String: any HTTPResponder] = [:]
+    /// By the order of arrival.
+    private var held: [Int: Held] = [:]
+    private var arrivals = 0
+    private var heldBytes = 0
+
+    init(eventLoop: any EventLoop, configuration: ServerConfiguration, carry: CounterCarry) {
+        self.eventLoop = eventLoop
+        self.carry = carry
+        access = HTTPAccess(configuration)
+        patience = .milliseconds(5000 + 2 * Int64(configuration.electionMilliseconds))
+    }
+
+    /// Passes all requests to these services, beginning with those that are held.
+    func fill(_ server: GRPCServer, dispatcher: any RPCDispatcher, responders: @escaping Responders) {
+        server.replaceDispatcher(on: eventLoop, by: dispatcher)
+        makeResponder = responders
+        for number in held.keys.sorted() { take(number)?.resume(dispatcher) }
+    }
+
+    /// Lets go of the services, and ends the calls that they work on. Clients repeat these on the same connections.
+    func empty(_ server: GRPCServer) {
+        (makeResponder, responders) = (nil, [:])
+        server.endCalls(on: eventLoop, with: RPCStatus(.stopped))
+        server.replaceDispatcher(on: eventLoop, by: self)
+    }
+
+    // MARK: Holding requests
+
+    private func hold(bytes: Int, refuse: @escaping () -> Void, resume: @escaping (any RPCDispatcher) -> Void) {
+        guard held.count < Self.heldRequestsMax, heldBytes + bytes <= Self.heldBytesMax else { return refuse() }
+        let number = arrivals
+        let timer = eventLoop.assumeIsolated().scheduleTask(in: patience) { [self] in
+            if take(number) != nil { refuse() }
+        }
+        held[number] = Held(bytes: bytes, timer: timer, resume: resume)
+        arrivals += 1
+        heldBytes += bytes
+    }
+
+    private func take(_ number: Int) -> Held? {
+        guard let request = held.removeValue(forKey: number) else { return nil }
+        request.timer.cancel()
+        heldBytes -= request.bytes
+        return request
+    }
+
+    // MARK: gRPC
+
+    private static let table = RPCMethodTable(
+        Wire.RPCMethod.table.map { description in
+            let kind: RPCKind =
+                description.streaming == .unary
+                ? .unary : description.streaming == .serverStreaming ? .serverStreaming : .bidirectional
+            return (String(decoding: description.path.array, as: UTF8.self), kind)
+        })
+
+    var methodCount: Int { Self.table.count }
+    func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { Self.table.find(path) }
+    func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
+
+    func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
+        let copy = Bytes(copying: message)
+        hold(bytes: copy.count, refuse: { call.fail(RPCStatus(.stopped)) }) { dispatcher in
+            if call.isLive { copy.withUnsafeBytes { dispatcher.unary(call, message: $0) } }
+        }
+    }
+
+    func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? {
+        var next: (any RPCDispatcher)?
+        let stream = DeferredStream(call) { next.take()?.callStarted(call) }
+        call.pauseReceiving()
+        hold(bytes: 0, refuse: { call.fail(RPCStatus(.stopped)) }) { dispatcher in
+            next = dispatcher
+            stream.begin()
+            if call.isLive { call.resumeReceiving() }
+        }
+        return stream
+    }
+
+    // MARK: Plain HTTP
+
+    /// The responder for the connections of a listener.
+    func responder(listener: String) -> any HTTPResponder { Entrance(slot: self, listener: listener) }
+
+    private final class Entrance: HTTPResponder {
+        private let slot: LoopSlot
+        private let listener: String
+
+        init(slot: LoopSlot, listener: String) {
+            self.slot = slot
+            self.listener = listener
+        }
+
+        func respond(to request: HTTPRequest, reply: HTTPReply) { slot.respond(to: request, at: listener, reply) }
+
+        func readsAsItArrives(_ request: HTTPRequest) -> Bool {
+            slot.current(listener)?.readsAsItArrives(request)
+                ?? (Gateway.path(request.path).map(Gateway.takesStream) == true)
+        }
+    }
+
+    /// The services' responder; nil while there are no services.
+    private func current(_ listener: String) -> (any HTTPResponder)? {
+        if let known = responders[listener] { return known }
+        responders[listener] = makeResponder?(listener)
+        return responders[listener]
+    }
+
+    private func respond(to request: HTTPRequest, at listener: String, _ reply: HTTPReply) {
+        if let responder = current(listener) { return responder.respond(to: request, reply: reply) }
+        if let answer = answerWithoutServices(request) {
+            if listener == Front.ListenerName.metrics || access.admits(request, reply) { reply.send(answer) }
+            return
+        }
+        let refuse = { reply.send(HTTPResponse(status: 503, text: Self.reason + "\n")) }
+        hold(bytes: request.body.readableBytes, refuse: refuse) { [self] _ in
+            if reply.isLive { respond(to: request, at: listener, reply) }
+        }
+    }
+
+    /// The member is alive but not ready. Returns nil for a request that is no probe or scrape.
+    private func answerWithoutServices(_ request: HTTPRequest) -> HTTPResponse? {
+        let query = HTTPQuery(request.query)
+        switch request.path.split(separator: "/").first {
+        case "metrics":
+            return HTTPResponse(
+                status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", text: carry.lastPage)
+        case "livez":
+            return HTTPResponse(status: 200, text: query.has("verbose") ? "[+]serializable_read ok\nok\n" : "ok\n")
+        case "readyz":
+            return HTTPResponse(status: 503, text: "[-]store failed: \(Self.reason)\nreadyz check failed\n")
+        case "health":
+            // Older manifests of kubeadm use this query as their liveness probe.
+            let isGood = query.isTrue("serializable")
+            return HTTPResponse(
+                status: isGood ? 200 : 503, contentType: "application/json",
+                text: HTTPEndpoints.healthText(isGood ? nil : Self.reason))
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,33 @@
+import Logging
+import MVCC
+import NIOCore
+import Primitives
+import Transport
+
+/// What a member that has stopped for a restart leaves to the next one in the same process.
+package struct Remains {
+    /// The longest wait for answers that slow clients are still reading from the old store.
+    private static let closingTimeMax = TimeAmount.seconds(5)
+    private static let closingPollMilliseconds: UInt64 = 5
+
+    let flags: CheckedFlags
+    let ports: ClientPorts
+    /// The last entry applied.
+    var applied = LogIndex.zero
+    /// True if the store differs from the majority's, and must be replaced although it opens.
+    var needsRepair = false
+    /// The store closes when its last reader has gone.
+    weak var backend: LMDBBackend?
+
+    /// Waits until the old store is closed, so that its disk space and memory are free before the new one opens. The
+    /// caller must have let go of the member.
+    func waitUntilStoreIsClosed(_ logger: Logger) async {
+        let deadline = NIODeadline.now() + Self.closingTimeMax
+        while backend != nil {
+            guard NIODeadline.now() < deadline else {
+                return logger.warning("the old store stays open until its last answer is sent")
+            }
+            try? await Task.pause(for: .milliseconds(Self.closingPollMilliseconds))
+        }
+    }
+}
