@@ -1,5 +1,6 @@
 import CLMDB
 import CPlatform
+import IOInterfaces
 
 #if canImport(Musl)
 import Musl
@@ -7,54 +8,87 @@ import Musl
 import Glibc
 #endif
 
-/// Opens LMDB's files so that its lock file is in memory.
+/// The files of an open LMDB environment, whose lock file is in memory.
 ///
 /// Every read writes to the mapped lock file. On a full disk that copies on write, such a write raises SIGBUS. LMDB puts
-/// the lock file beside the path that it is given, so it is given a link in `/dev/shm`. Both names are removed at once:
-/// only this process uses the lock. Without `/dev/shm` the lock file is beside the store, with the suffix `-lock`.
-enum LMDBFiles {
-    private static let memoryFolder = "/dev/shm"
+/// the lock file beside the path that it is given, so it is given a link in a folder in `/dev/shm`. Without `/dev/shm`
+/// the lock file is beside the store, with the suffix `-lock`.
+///
+/// The folder is locked while it is in use. A later opening removes the folders of processes that have ended.
+final class LMDBFiles {
+    private static let memory = "/dev/shm"
+    private static let folderName = "martlet-readers"
     private static let freeBytesMin: UInt64 = 1 << 20
+    /// A younger folder may not be locked yet.
+    private static let staleSecondsMin = 10
+
+    private let path: String
+    private let folder: TemporaryDirectory?
+    private let descriptor: Int32
+
+    private init(path: String, hasLockFile: Bool) {
+        let made = hasLockFile ? Self.makeFolder() : nil
+        self.path = path
+        folder = made
+        descriptor = made.map { Self.lock($0.path) } ?? -1
+    }
+
+    deinit { if descriptor >= 0 { _ = martlet_close(descriptor) } }
 
     /// Like `mdb_env_open`.
     static func open(_ environment: OpaquePointer, path: String, flags: UInt32) -> Int32 {
-        mdb_env_set_userctx(environment, strdup(path))
-        guard flags & UInt32(MDB_NOLOCK) == 0, let folder = makeFolder() else {
+        let files = LMDBFiles(path: path, hasLockFile: flags & UInt32(MDB_NOLOCK) == 0)
+        mdb_env_set_userctx(environment, Unmanaged.passRetained(files).toOpaque())
+        guard let link = files.folder?.path("db"), let target = absolute(path), symlink(target, link) == 0 else {
             return mdb_env_open(environment, path, flags, 0o600)
         }
-        let link = folder + "/db"
-        defer {
-            for name in [link, link + "-lock"] { unlink(name) }
-            rmdir(folder)
-        }
-        let isLinked = absolute(path).map { symlink($0, link) == 0 } ?? false
-        return mdb_env_open(environment, isLinked ? link : path, flags, 0o600)
+        defer { unlink(link) }
+        return mdb_env_open(environment, link, flags, 0o600)
     }
 
     /// Like `mdb_env_close`.
     static func close(_ environment: OpaquePointer) {
-        free(mdb_env_get_userctx(environment))
+        let context = mdb_env_get_userctx(environment)
         mdb_env_close(environment)
+        if let context { Unmanaged<LMDBFiles>.fromOpaque(context).release() }
     }
 
     /// The path that was given to `open`.
     static func path(of environment: OpaquePointer?) -> String? {
-        mdb_env_get_userctx(environment).map { String(cString: $0.assumingMemoryBound(to: CChar.self)) }
+        guard let context = mdb_env_get_userctx(environment) else { return nil }
+        return Unmanaged<LMDBFiles>.fromOpaque(context).takeUnretainedValue().path
     }
 
-    private static func makeFolder() -> String? {
-        var room: UInt64 = 0
-        guard martlet_free_bytes(memoryFolder, &room) == 0, room >= freeBytesMin else { return nil }
-        var template = Array("\(memoryFolder)/martlet-XXXXXX".utf8CString)
-        return template.withUnsafeMutableBufferPointer { name in
-            name.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
+    private static func makeFolder() -> TemporaryDirectory? {
+        let files = SystemFileSystem()
+        for name in (try? files.list(memory)) ?? [] where name.hasPrefix(folderName + "-") {
+            let place = memory + "/" + name
+            var about = stat()
+            guard lstat(place, &about) == 0, about.st_uid == geteuid(),
+                time(nil) - about.st_mtim.tv_sec >= staleSecondsMin
+            else { continue }
+            let held = lock(place)
+            guard held >= 0 else { continue }
+            files.removeTree(place)
+            _ = martlet_close(held)
         }
+        guard let room = try? files.freeBytes(memory), room >= freeBytesMin else { return nil }
+        return try? TemporaryDirectory(folderName, in: memory)
+    }
+
+    /// Returns the descriptor that holds the lock of a folder; -1 if it cannot be locked.
+    private static func lock(_ place: String) -> Int32 {
+        let descriptor = martlet_open(place, Int32(MARTLET_OPEN_DIRECTORY))
+        guard descriptor >= 0 else { return -1 }
+        if martlet_lock(descriptor) == 0 { return descriptor }
+        _ = martlet_close(descriptor)
+        return -1
     }
 
     private static func absolute(_ path: String) -> String? {
         if path.hasPrefix("/") { return path }
-        guard let folder = getcwd(nil, 0) else { return nil }
-        defer { free(folder) }
-        return String(cString: folder) + "/" + path
+        guard let current = getcwd(nil, 0) else { return nil }
+        defer { free(current) }
+        return String(cString: current) + "/" + path
     }
 }
