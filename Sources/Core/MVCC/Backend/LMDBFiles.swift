@@ -1,6 +1,5 @@
 import CLMDB
 import CPlatform
-import IOInterfaces
 
 #if canImport(Musl)
 import Musl
@@ -19,29 +18,31 @@ final class LMDBFiles {
     private static let memory = "/dev/shm"
     private static let folderName = "martlet-readers"
     private static let freeBytesMin: UInt64 = 1 << 20
-    /// A younger folder may not be locked yet.
-    private static let staleSecondsMin = 10
 
     private let path: String
-    private let folder: TemporaryDirectory?
+    private let folder: String?
     private let descriptor: Int32
 
     private init(path: String, hasLockFile: Bool) {
         let made = hasLockFile ? Self.makeFolder() : nil
         self.path = path
         folder = made
-        descriptor = made.map { Self.lock($0.path) } ?? -1
+        descriptor = made.map { Self.lock($0) } ?? -1
     }
 
-    deinit { if descriptor >= 0 { _ = martlet_close(descriptor) } }
+    deinit {
+        if let folder { Self.remove(folder) }
+        if descriptor >= 0 { _ = martlet_close(descriptor) }
+    }
 
     /// Like `mdb_env_open`.
     static func open(_ environment: OpaquePointer, path: String, flags: UInt32) -> Int32 {
         let files = LMDBFiles(path: path, hasLockFile: flags & UInt32(MDB_NOLOCK) == 0)
         mdb_env_set_userctx(environment, Unmanaged.passRetained(files).toOpaque())
-        guard let link = files.folder?.path("db"), let target = absolute(path), symlink(target, link) == 0 else {
+        guard let folder = files.folder, let target = absolute(path), symlink(target, folder + "/db") == 0 else {
             return mdb_env_open(environment, path, flags, 0o600)
         }
+        let link = folder + "/db"
         defer { unlink(link) }
         return mdb_env_open(environment, link, flags, 0o600)
     }
@@ -59,21 +60,43 @@ final class LMDBFiles {
         return Unmanaged<LMDBFiles>.fromOpaque(context).takeUnretainedValue().path
     }
 
-    private static func makeFolder() -> TemporaryDirectory? {
-        let files = SystemFileSystem()
-        for name in (try? files.list(memory)) ?? [] where name.hasPrefix(folderName + "-") {
+    private static func makeFolder() -> String? {
+        removeStaleFolders()
+        var room: UInt64 = 0
+        guard martlet_free_bytes(memory, &room) == 0, room >= freeBytesMin else { return nil }
+        var template = Array("\(memory)/\(folderName)-XXXXXX".utf8CString)
+        return template.withUnsafeMutableBufferPointer { name in
+            name.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
+        }
+    }
+
+    private static func removeStaleFolders() {
+        var names: [String] = []
+        _ = withUnsafeMutablePointer(to: &names) { pointer in
+            martlet_list(
+                memory,
+                { context, name in
+                    guard let context, let name else { return }
+                    context.assumingMemoryBound(to: [String].self).pointee.append(String(cString: name))
+                }, pointer)
+        }
+        for name in names where name.hasPrefix(folderName + "-") {
             let place = memory + "/" + name
             var about = stat()
-            guard lstat(place, &about) == 0, about.st_uid == geteuid(),
-                time(nil) - about.st_mtim.tv_sec >= staleSecondsMin
-            else { continue }
+            // A folder that has no lock file yet may be about to be locked.
+            guard lstat(place, &about) == 0, about.st_uid == geteuid(), access(place + "/db-lock", F_OK) == 0 else {
+                continue
+            }
             let held = lock(place)
             guard held >= 0 else { continue }
-            files.removeTree(place)
+            remove(place)
             _ = martlet_close(held)
         }
-        guard let room = try? files.freeBytes(memory), room >= freeBytesMin else { return nil }
-        return try? TemporaryDirectory(folderName, in: memory)
+    }
+
+    private static func remove(_ place: String) {
+        for name in ["/db", "/db-lock"] { unlink(place + name) }
+        rmdir(place)
     }
 
     /// Returns the descriptor that holds the lock of a folder; -1 if it cannot be locked.

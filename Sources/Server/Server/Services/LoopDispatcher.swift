@@ -10,7 +10,7 @@ import Wire
 /// Sends each call to its service. One for each event loop; owner: that loop.
 package final class LoopDispatcher: RPCDispatcher {
     /// The methods of `Wire` as the transport's table. A method's index is its raw value.
-    private static let table = RPCMethodTable(
+    static let table = RPCMethodTable(
         Wire.RPCMethod.table.map { description in
             let kind: RPCKind =
                 switch description.streaming {

@@ -2,7 +2,6 @@ import NIOCore
 import Primitives
 import StateMachine
 import Transport
-import Wire
 
 /// The place of the member's services on one event loop. It outlives them, as the clients' connections do.
 ///
@@ -77,17 +76,9 @@ final class LoopSlot: RPCDispatcher {
 
     // MARK: gRPC
 
-    private static let table = RPCMethodTable(
-        Wire.RPCMethod.table.map { description in
-            let kind: RPCKind =
-                description.streaming == .unary
-                ? .unary : description.streaming == .serverStreaming ? .serverStreaming : .bidirectional
-            return (String(decoding: description.path.array, as: UTF8.self), kind)
-        })
-
-    var methodCount: Int { Self.table.count }
-    func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { Self.table.find(path) }
-    func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
+    var methodCount: Int { LoopDispatcher.table.count }
+    func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { LoopDispatcher.table.find(path) }
+    func hasService(_ service: String) -> Bool { LoopDispatcher.table.hasService(service) }
 
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
         let copy = Bytes(copying: message)
