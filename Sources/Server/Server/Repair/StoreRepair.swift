@@ -43,7 +43,7 @@ final class StoreRepair: PeerDelegate {
     /// - Throws: `StartError` with the reason why this member cannot be repaired; empty if that needs no words.
     init(_ configuration: ServerConfiguration, logger: Logger) throws(StartError) {
         guard let note = RepairNote(reading: configuration), !note.others.isEmpty, !configuration.forceNewCluster else {
-            let place = configuration.backup.destination
+            let place = configuration.backup.place.address
             throw StartError(place.isEmpty ? "" : "This member's backups are in \(place): restore the newest")
         }
         guard configuration.repairsStore else { throw StartError("It is not repaired, because of --auto-repair=false") }
