@@ -1,3 +1,4 @@
+import Backups
 import DataTransfer
 import IOInterfaces
 import Logging
