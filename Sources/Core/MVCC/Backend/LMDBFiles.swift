@@ -27,7 +27,7 @@ final class LMDBFiles {
         let made = hasLockFile ? Self.makeFolder() : nil
         self.path = path
         folder = made
-        descriptor = made.map { Self.lock($0) } ?? -1
+        descriptor = made.map(LMDBFiles.lock) ?? -1
     }
 
     deinit {
