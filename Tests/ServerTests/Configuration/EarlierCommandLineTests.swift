@@ -1,3 +1,4 @@
+import Backups
 import Testing
 import Transport
 
@@ -65,7 +66,7 @@ import Transport
         var shown = ""
         do {
             let configuration = try FlagTests.parse(arguments)
-            shown = "\(configuration.notes) \(configuration.startFields) \(configuration.backup.s3Endpoint)"
+            shown = "\(configuration.notes) \(configuration.startFields) \(configuration.backup.place.s3Endpoint)"
             try configuration.validateFirstStart()
             _ = try TokenKind(configuration.authToken)
         } catch { shown += "\(error)" }

@@ -1,3 +1,4 @@
+import Backups
 import Diagnosis
 import NIOCore
 import Transport
@@ -61,8 +62,8 @@ extension ServerConfiguration {
             [
                 "backup-interval": backup.intervalSeconds != BackupSettings().intervalSeconds,
                 "backup-keep": backup.keptCount != BackupSettings().keptCount,
-                "backup-s3-endpoint": !backup.s3Endpoint.isEmpty,
-            ], if: backup.destination.isEmpty, ": without --backup-to, no backups are made")
+                "backup-s3-endpoint": !backup.place.s3Endpoint.isEmpty,
+            ], if: backup.place.address.isEmpty, ": without --backup-to, no backups are made")
         return texts
     }
 }
