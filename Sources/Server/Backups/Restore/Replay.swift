@@ -36,7 +36,8 @@ final class Replay {
         let store = try Store.open(backend: backend, options: options)
         let history = ChainID.history(clusterID: header.clusterID, founding: StateMachine.founding(in: store) ?? 0)
         let moment = header.moment(at: name.end.seconds)
-        if let chain = name.chain, chain.history != history || moment != name.end {
+        // A chain that began before the cluster's first request does not have the founding in its name.
+        if let chain = name.chain, ![history, header.clusterID].contains(chain.history) || moment != name.end {
             throw TransferError("it is foreign: its content does not match its name")
         }
         state = try StateMachine(

@@ -109,7 +109,8 @@ struct Front {
         let clientURLs = configuration.advertiseClientURLs.map(\.description)
         first.eventLoop.execute {
             let publication = Publication(stateMachine: stateMachine, name: configuration.name, clientURLs: clientURLs)
-            Publisher(publication: publication, requests: first.value.requests) {
+            let stateToFound: StateMachine? = configuration.backup.isContinuous ? stateMachine : nil
+            Publisher(publication: publication, requests: first.value.requests, stateToFound: stateToFound) {
                 server.beginAccepting()
                 onServing()
                 for url in configuration.listenClientURLs + configuration.listenClientHTTPURLs {

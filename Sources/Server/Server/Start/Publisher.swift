@@ -2,11 +2,15 @@ import MemberCore
 import NIOCore
 import Primitives
 import StateMachine
+import Synchronization
+import Wire
 
 /// Carries out the steps of `Publication`. Owner: the event loop.
 struct Publisher {
     let publication: Publication
     let requests: LoopRequests
+    /// Set if the cluster's founding must be known before the member serves. Chains of backups are named after it.
+    let stateToFound: StateMachine?
     /// Called once, when the member may serve clients.
     let onPublished: () -> Void
 
@@ -23,7 +27,20 @@ struct Publisher {
             guard !requests.isStopping else { return }
             let pause = TimeAmount.nanoseconds(Int64(Publication.retryNanoseconds))
             requests.eventLoop.assumeIsolated().scheduleTask(in: pause) { begin() }
-        case .serve: onPublished()
+        case .serve: foundAndServe()
+        }
+    }
+
+    /// The first request settles the founding. A single member has made none, so it publishes its attributes again.
+    private func foundAndServe() {
+        guard let state = stateToFound, state.founding.load(ordering: .acquiring) == 0 else { return onPublished() }
+        let members = state.published.withLock { $0.members }
+        guard let own = members.first(where: { $0.id == state.identity.memberID }) else { return onPublished() }
+        requests.propose(
+            fieldNumber: InternalRaftRequest.FieldNumber.clusterMemberAttrSet,
+            body: MemberCodec.encodeAttributesRequest(own)
+        ) { _ in
+            if !requests.isStopping { onPublished() }
         }
     }
 }
