@@ -57,8 +57,6 @@ package struct MemberOptions: Sendable {
     package var electionTicks = 10
     package var heartbeatTicks = 1
     package var preVote = true
-    /// See `RaftConfiguration.sendsCommitNotices`. False only for the older seeds of the simulator.
-    package var sendsCommitNotices = true
     /// `--initial-election-tick-advance`: shortens the wait for the first election by the election timeout minus one
     /// heartbeat interval.
     package var advancesFirstElection = true

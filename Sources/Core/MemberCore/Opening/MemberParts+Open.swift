@@ -258,7 +258,7 @@ struct Opening {
         var configuration = RaftConfiguration(
             id: identity.memberID, electionTicks: options.electionTicks, heartbeatTicks: options.heartbeatTicks,
             preVote: options.preVote, firstTermStep: isFirstStart ? 1 : termStep(&random))
-        configuration.sendsCommitNotices = options.sendsCommitNotices
+        configuration.sendsCommitNotices = true
         var terms = log.termRuns
         if terms.isEmpty || terms[0].index > store.appliedIndex {
             terms.insert(EntryID(term: store.appliedTerm, index: store.appliedIndex), at: 0)

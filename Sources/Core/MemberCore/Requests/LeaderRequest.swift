@@ -1,18 +1,18 @@
 package import Primitives
 
 /// A request that only the leader can answer: the deadlines of leases, and changes of the membership that depend on the
-/// progress of the other members. A follower forwards it over its connection to the leader. Raw values go over the wire.
-package enum LeaderRequest: UInt32, Sendable {
+/// progress of the other members. A follower forwards it over its connection to the leader.
+package enum LeaderRequest: Sendable {
     /// The body lists lease IDs, and the answer lists their TTLs in seconds, each as 8 bytes little-endian. The TTL is
     /// 0 for an unknown lease, and `LeaderRequest.pendingRenewal` for a lease that cannot be renewed yet.
-    case leaseRenew = 1
+    case leaseRenew
     // This and the following requests use the API's messages as body and answer.
-    case leaseTimeToLive = 2
-    case leaseLeases = 3
-    case memberAdd = 4
-    case memberRemove = 5
-    case memberUpdate = 6
-    case memberPromote = 7
+    case leaseTimeToLive
+    case leaseLeases
+    case memberAdd
+    case memberRemove
+    case memberUpdate
+    case memberPromote
 
     /// The TTL in the answer for a lease whose renewal waits for the log. The caller must ask again.
     package static let pendingRenewal: Int64 = -2

@@ -13,8 +13,6 @@ import Watch
 
 /// Gives the console the figures of this member. Any thread.
 final class ConsoleSource: MonitoredMember {
-    /// The number of the peer call that returns a member's report. It differs from all `LeaderRequest` numbers.
-    static let method: UInt32 = 101
     private static let timeout = TimeAmount.milliseconds(1500)
 
     private let stateMachine: StateMachine
@@ -128,7 +126,7 @@ final class ConsoleSource: MonitoredMember {
     func ask(_ id: String, on loop: any EventLoop) -> EventLoopFuture<Bytes?> {
         let promise = loop.makePromise(of: Bytes?.self)
         let member = MemberID(UInt64(id, radix: 16) ?? 0)
-        peers.call(to: member, method: Self.method, body: Bytes(), timeout: Self.timeout) { result in
+        peers.call(to: member, method: PeerCallKind.report.number, body: Bytes(), timeout: Self.timeout) { result in
             switch result {
             case .success(let bytes): promise.succeed(bytes)
             case .failure(let failure): promise.succeed(failure.status.code == .unimplemented ? Bytes() : nil)

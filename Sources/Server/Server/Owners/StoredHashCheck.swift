@@ -11,12 +11,11 @@ import Transport
 /// Compares the members' hashes of their stored records. `ConsistencyCheck` covers records as they were applied, so it
 /// misses a later change that leaves the checksums valid. Any thread.
 final class StoredHashCheck: Sendable {
-    /// The raw values are the numbers of peer calls. They differ from all `LeaderRequest` numbers.
-    enum Subject: UInt32 {
+    enum Subject {
         /// The hashes that were taken at the last compactions.
-        case compactions = 100
+        case compactions
         /// A new hash of all records. The call names the revision and the compact revision.
-        case records = 102
+        case records
     }
 
     private typealias Marks = [MemberID: [StateHashMark]]
@@ -131,7 +130,10 @@ final class StoredHashCheck: Sendable {
     private func ask(_ body: Bytes, _ ownMarks: [StateHashMark], took: TimeAmount = .zero) -> EventLoopFuture<Marks> {
         let answers = peers.statuses().filter(\.isConnected).map(\.member).map { member in
             let promise = loop.makePromise(of: (MemberID, [StateHashMark]).self)
-            peers.call(to: member, method: subject.rawValue, body: body, timeout: Self.timeout + took * 2) { result in
+            peers.call(
+                to: member, method: PeerCallKind.storedHash(subject).number, body: body,
+                timeout: Self.timeout + took * 2
+            ) { result in
                 promise.succeed((member, (try? result.get()).flatMap(StateHashMark.decode) ?? []))
             }
             return promise.futureResult

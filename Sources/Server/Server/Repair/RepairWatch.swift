@@ -116,7 +116,7 @@ final class RepairWatch: Sendable {
         }
     }
 
-    /// Answers `StoreRepair.method`, and begins to send the snapshot.
+    /// Answers `PeerCallKind.repair`, and begins to send the snapshot.
     func offerStore(to member: MemberID, _ body: Bytes) -> Result<Bytes, RPCStatus> {
         let own = stateMachine.identity.memberID
         guard let indexMin = LeaderRequest.unpack(body)?.first, let peers = state.withLock({ $0.peers }) else {

@@ -20,8 +20,6 @@ import WriteAheadLog
 /// stays in place until the image is verified and durable, and is then kept as `db.damaged`. After a crash the next start
 /// finds the old store or none, and begins again. Any thread.
 final class StoreRepair: PeerDelegate {
-    /// The call that asks for a snapshot. Its body is the lowest index that will do (`LeaderRequest.pack`).
-    static let method: UInt32 = 110
     private static let pollMilliseconds: UInt64 = 50
     private static let askInterval = TimeAmount.milliseconds(500)
     private static let reportInterval = TimeAmount.seconds(10)
@@ -115,7 +113,8 @@ final class StoreRepair: PeerDelegate {
             turn += 1
             do {
                 let body = LeaderRequest.pack([Int64(rules.indexMin.rawValue)])
-                _ = try await peers.call(to: member, method: Self.method, body: body, timeout: .seconds(5))
+                _ = try await peers.call(
+                    to: member, method: PeerCallKind.repair.number, body: body, timeout: .seconds(5))
                 answers["\(member)"] = "has agreed"
             } catch { answers["\(member)"] = "\(error.message)" }
             nextAsk = .now() + Self.askInterval

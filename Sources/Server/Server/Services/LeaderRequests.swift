@@ -85,7 +85,8 @@ final class LeaderRequests {
         let attempt = Attempt(settle)
         let (loop, bound) = (eventLoop, NIOLoopBound(attempt, eventLoop: eventLoop))
         let timeout = max(.uptimeNanoseconds(call.deadline) - .now(), .milliseconds(1))
-        peers.call(to: member, method: call.request.rawValue, body: body, timeout: timeout) { result in
+        peers.call(to: member, method: PeerCallKind.leader(call.request).number, body: body, timeout: timeout) {
+            result in
             loop.execute { bound.value.end(result) }
         }
         watch(attempt, of: call, asked: member)

@@ -237,11 +237,12 @@ final class PeerSide: PeerDelegate {
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) {
-        if let subject = StoredHashCheck.Subject(rawValue: method) {
+        let kind = PeerCallKind(number: method)
+        if case .storedHash(let subject) = kind {
             return StoredHashCheck.answer(subject, body, stateMachine.store, inboxes) { reply(.success($0)) }
         }
-        if method == StoreRepair.method { return reply(repair.offerStore(to: member, body)) }
-        if method == ConsoleSource.method, let monitor = monitor.withLock({ $0 }) {
+        if kind == .repair { return reply(repair.offerStore(to: member, body)) }
+        if kind == .report, let monitor = monitor.withLock({ $0 }) {
             let showsWriters = configuration.showsWritersToPeers(
                 isAuthEnabled: stateMachine.auth.isEnabled.load(ordering: .relaxed))
             return monitor.member().whenSuccess { report in
@@ -250,7 +251,7 @@ final class PeerSide: PeerDelegate {
                 reply(.success(Bytes(report.json)))
             }
         }
-        guard let request = LeaderRequest(rawValue: method) else {
+        guard case .leader(let request) = kind else {
             return reply(.failure(RPCStatus(.unimplemented, "peer call \(method) is not known")))
         }
         guard let loop = loop.withLock({ $0 }) else { return reply(.failure(RPCStatus(.notLeader))) }

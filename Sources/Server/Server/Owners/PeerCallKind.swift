@@ -1,0 +1,32 @@
+import MemberCore
+import Primitives
+
+/// The calls that one member makes at another (`PeerNetwork.call`).
+enum PeerCallKind: Equatable {
+    case leader(LeaderRequest)
+    case storedHash(StoredHashCheck.Subject)
+    /// A member's report for the console.
+    case report
+    /// Asks for a snapshot that repairs the caller's store. The body is the lowest index that will do
+    /// (`LeaderRequest.pack`).
+    case repair
+
+    /// The numbers go over the wire, so none of them changes or is used again.
+    private static let table: [(number: UInt32, kind: PeerCallKind)] = [
+        (1, .leader(.leaseRenew)), (2, .leader(.leaseTimeToLive)), (3, .leader(.leaseLeases)),
+        (4, .leader(.memberAdd)), (5, .leader(.memberRemove)), (6, .leader(.memberUpdate)),
+        (7, .leader(.memberPromote)), (100, .storedHash(.compactions)), (101, .report), (102, .storedHash(.records)),
+        (110, .repair),
+    ]
+
+    /// Returns nil for a call of a later release.
+    init?(number: UInt32) {
+        guard let row = Self.table.first(where: { $0.number == number }) else { return nil }
+        self = row.kind
+    }
+
+    var number: UInt32 {
+        guard let row = Self.table.first(where: { $0.kind == self }) else { invariantFailed("\(self) has no number") }
+        return row.number
+    }
+}
