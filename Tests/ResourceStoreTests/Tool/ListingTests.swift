@@ -30,7 +30,7 @@ extension ResourceStoreTests {
                 #expect(try await tool.output("get", "cm") == "", "a key of this name")
                 let noKey = try await tool.run("get", "cm", "a")
                 #expect(noKey.exitStatus == 0 && noKey.output == "")
-                #expect(noKey.errors == "")
+                #expect(noKey.errors.contains("martletctl resource get cm a"))
                 let asJSON = try await tool.output("get", "cm", "-w", "json")
                 #expect(asJSON.hasPrefix(#"{"header":"#), "etcdctl's, of a key of this name")
                 #expect(try await tool.output("res", "get", "cm", "-A", "-o", "json").contains(#""kind": "List""#))
