@@ -7,7 +7,7 @@ import Snapshots
 import TransportSecurity
 
 /// A file that a member can be restored from: a snapshot in Martlet's format or in etcd's, or the store file of a
-/// stopped Martlet or etcd member. A store has no SHA-256, and may lack the writes of the last seconds.
+/// stopped Martlet or etcd member. A store has no SHA-256, and may lack the writes of the last minute.
 package struct SavedSnapshot {
     private enum Content {
         case martlet
