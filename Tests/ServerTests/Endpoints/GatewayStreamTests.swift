@@ -98,6 +98,8 @@ extension ServerTests {
                     try watch.send(#"{"cancel_request":{"watch_id":0}}"#, first: 0x82)
                     #expect(try watch.text().hasSuffix(#""canceled":true}}"#))
 
+                    // etcd waits for the end of the request before it answers a method with one message.
+                    guard kind == .martlet else { return }
                     let range = try WebSocket(port, "/v3/kv/range")
                     try range.send(#"{"key":"YQ=="}"#)
                     let answer = try JSONSerialization.jsonObject(with: Data(try range.receive().payload))
