@@ -6,8 +6,8 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from members import ETCD, Case, martletctl
-from waiting import until
+from members import ETCD, ROOT, Case, Member, martletctl
+from waiting import eventually, until
 
 
 class DoctorCase(Case):
@@ -61,6 +61,29 @@ class BrokenClusters(DoctorCase):
         nobody = f"127.0.0.1:{self.free_port()}"
         self.says(member, f"WARNING: The endpoint {nobody} cannot be reached: *connection refused.",
                   "martletctl member list -w table", f"--endpoints={nobody}")
+
+    def test_peers_refuse_certificates(self):
+        members = [Member(self, f"m{number}") for number in (1, 2, 3)]
+        urls = [member.peer_url.replace("http:", "https:") for member in members]
+        cluster = ",".join(f"{member.name}={url}" for member, url in zip(members, urls))
+        for member, url, authority in zip(members, urls, "aab"):
+            pki = self.folder / authority
+            subprocess.run([ROOT / "scripts/certificates", pki, "127.0.0.1"], check=True)
+            member.flags = [f"--initial-cluster={cluster}", f"--listen-peer-urls={url}",
+                            f"--initial-advertise-peer-urls={url}", f"--peer-cert-file={pki}/peer.crt",
+                            f"--peer-key-file={pki}/peer.key", f"--peer-trusted-ca-file={pki}/ca.crt",
+                            "--peer-client-cert-auth"]
+        members[2].launch()
+        self.launch(members[:2])
+        self.says(members[0], "CRITICAL: m3 does not answer; 2 of 3 voting members are left.", "journalctl *")
+        self.assertRegex(self.findings(members[0])[0]["consequence"], "m[12] cannot connect to m3: .*certificate")
+
+        def alone():
+            done = martletctl("doctor", f"--endpoints=127.0.0.1:{members[2].metrics_port}")
+            self.assertRegex(done.stdout, "m3 cannot connect to m1: .*certificate")
+            self.assertNotIn("systemctl start", done.stdout)
+
+        eventually(alone)
 
     def test_clocks_apart(self):
         members = self.plan(3)

@@ -34,6 +34,8 @@ package struct MemberReport: Report {
     package var flags: [FlagReport] = []
     /// The clients that wrote the most bytes to this member in the last five minutes. Only administrators see them.
     package var writers: [WriterReport] = []
+    /// The peers to which this member has no connection.
+    package var peerFailures: [PeerFailure] = []
 
     package init() {}
 
@@ -62,6 +64,7 @@ package struct MemberReport: Report {
         field("peerPortGap", &peerPortGap)
         field("flags", &flags)
         field("writers", &writers)
+        field("peerFailures", &peerFailures)
     }
 }
 

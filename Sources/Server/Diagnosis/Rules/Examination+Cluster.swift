@@ -8,13 +8,17 @@ extension Examination {
         let problem =
             silent.map { $0.title }.joined(separator: ", ") + (silent.count == 1 ? " does" : " do")
             + " not answer; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
+        let links = silent.compactMap { member in brokenLinks.first { $0.to.id == member.id } }
+        let reasons = links.map { " " + $0.text }.joined()
+        let refusal = links.first(where: \.isRefusal).map(advice)
         guard answering >= needed else {
             return add(
                 .critical, "quorum-lost", problem,
-                why: "Writes and linearizable reads fail until \(needed) members reach each other.",
-                remedy: "Check the network first: they may have a quorum without this side. If their data is lost, "
+                why: "Writes and linearizable reads fail until \(needed) members reach each other." + reasons,
+                remedy: refusal?.remedy
+                    ?? "Check the network first: they may have a quorum without this side. If their data is lost, "
                     + "restore a backup. If they are stopped, run on their hosts:",
-                command: "systemctl start \(service)")
+                command: refusal?.command ?? "systemctl start \(service)")
         }
         if cluster.newest?.leader == "" {
             add(
@@ -25,13 +29,15 @@ extension Examination {
         if let first = silent.first {
             let isAtRisk = answering == needed && answering < voters
             let isUnstarted = first.name.isEmpty
+            let why = isAtRisk ? "One more failure stops all writes." : "The cluster has fewer copies of new writes."
+            let remedy =
+                isUnstarted
+                ? "\(first.id) has never started. Start it, or remove it:"
+                : "Replace the member if its disk is lost. Otherwise run on its host:"
+            let command = isUnstarted ? "martletctl member remove \(first.id)" : "systemctl restart \(service)"
             add(
                 isAtRisk ? .critical : .warning, isAtRisk ? "quorum-at-risk" : "member-down", problem,
-                why: isAtRisk ? "One more failure stops all writes." : "The cluster has fewer copies of new writes.",
-                remedy: isUnstarted
-                    ? "\(first.id) has never started. Start it, or remove it:"
-                    : "Replace the member if its disk is lost. Otherwise run on its host:",
-                command: isUnstarted ? "martletctl member remove \(first.id)" : "systemctl restart \(service)")
+                why: why + reasons, remedy: refusal?.remedy ?? remedy, command: refusal?.command ?? command)
         } else if voters == 2 {
             add(
                 .warning, "quorum-at-risk", "The cluster has two voting members.",

@@ -30,6 +30,7 @@ package struct Examination {
     /// Applies all rules for a running cluster.
     package mutating func checkCluster() {
         checkQuorum()
+        checkLinks()
         checkData()
         checkElections()
         checkClocks()

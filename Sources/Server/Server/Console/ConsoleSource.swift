@@ -84,6 +84,9 @@ final class ConsoleSource: MonitoredMember {
         report.backupChangesIntervalSeconds = metrics.backups.changesIntervalSeconds
         report.backupLagSeconds = metrics.backups.lagSeconds
         (report.certificates, report.disk.freeBytes) = files.latest
+        report.peerFailures = peers.statuses().filter { !$0.isConnected }.compactMap { peer in
+            peer.lastError.map { PeerFailure(member: peer.member.description, reason: $0) }
+        }
         return report
     }
 
