@@ -20,7 +20,9 @@ struct RecipientOptions: ParsableArguments {
 
 /// The private keys for encrypted files.
 struct IdentityOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("A file with private keys of age, for encrypted backups.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp("A file with private keys of age, for encrypted backups.", valueName: "file"),
+        completion: .file())
     var identity: [String] = []
 
     func read() throws(CommandError) -> [AgeIdentity] {
@@ -49,10 +51,14 @@ struct PlaceOptions: ParsableArguments {
     @Option(name: .customLong("backup-s3-region"), help: "The region of the bucket; us-east-1 unless given.")
     var region: String?
 
-    @Option(name: .customLong("backup-s3-ca-file"), help: "The CA of the S3 server; the system's unless given.")
+    @Option(
+        name: .customLong("backup-s3-ca-file"), help: "The CA of the S3 server; the system's unless given.",
+        completion: .file())
     var caFile: String?
 
-    @Option(name: .customLong("backup-s3-credentials-file"), help: "The keys for S3; the environment's unless given.")
+    @Option(
+        name: .customLong("backup-s3-credentials-file"), help: "The keys for S3; the environment's unless given.",
+        completion: .file())
     var credentialsFile: String?
 
     @Flag(name: .customLong("backup-s3-virtual-host"), help: "Put the bucket into the host's name.")

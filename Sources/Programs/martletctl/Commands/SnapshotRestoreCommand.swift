@@ -34,13 +34,13 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Argument(
         help: ArgumentHelp(
             "A snapshot in Martlet's format or in etcd's, a place with backups, or the data file of a stopped member.",
-            valueName: "file"))
+            valueName: "file"), completion: .file())
     var words: [String] = []
 
-    @Option(help: "Path to the output data directory.")
+    @Option(help: "Path to the output data directory.", completion: .directory)
     var dataDir = ""
 
-    @Option(help: "Path to the WAL directory (use --data-dir if none given).")
+    @Option(help: "Path to the WAL directory (use --data-dir if none given).", completion: .directory)
     var walDir = ""
 
     @Option(help: "Human-readable name for this member.")
