@@ -23,12 +23,14 @@ def variables(number):
 
 
 def local(commands):
-    return commands.replace("/mnt/backups", "backups").replace("/var/lib/martlet", "$ETCD_DATA_DIR").replace("10s", "1s")
+    commands = commands.replace("/mnt/backups", "backups").replace("/var/lib/martlet", "$ETCD_DATA_DIR")
+    return commands.replace("10s", "1s")
 
 
 class Backups(Case):
     def start_members(self, command):
-        return [self.start(variables(number) + "exec " + command, ready="opened the data directory") for number in MEMBERS]
+        return [self.start(variables(number) + "exec " + command, ready="opened the data directory")
+                for number in MEMBERS]
 
     def kubectl(self, arguments):
         return self.run_here(KUBECTL + arguments)
@@ -54,7 +56,8 @@ class Backups(Case):
         self.kubectl("delete configmap prices")
         self.stop(members[eventually(self.leader)])
         eventually(self.run_here, f"martletctl --endpoints {ENDPOINTS} put /after the-leader")
-        eventually(self.run_here, "martletctl backup log backups --identity identity.txt --prefix /after | grep created")
+        eventually(self.run_here,
+                   "martletctl backup log backups --identity identity.txt --prefix /after | grep created")
         for process in [api_server, *members]:
             self.stop(process)
         self.run_here("rm -r m1 m2 m3")
