@@ -20,8 +20,8 @@ class Manuals(Case):
         make, write = blocks("README.md", "Try it")
         [deploy] = blocks("README.md", "Deploy it")
         first, *others = [line.split("#")[0].strip() for line in (make + deploy).splitlines()]
-        # `make test` runs this test, after `make package` and `make image`.
-        self.assertEqual(others, ["make test", "make package", "make image"])
+        # `make test` runs this test, after the other commands.
+        self.assertEqual(others, ["make kubernetes", "make test", "make package", "make image"])
         self.start(f"ETCD_DATA_DIR={self.folder}/data {first}", ready="Try in another terminal", cwd=ROOT)
         self.assertEqual(run(write).split(), ["OK", "/registry/hello", "world"])
 
