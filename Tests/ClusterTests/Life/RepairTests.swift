@@ -2,6 +2,7 @@ import Client
 import EtcdAPI
 import Foundation
 import ServerProcesses
+import SwiftProtobuf
 import TestSupport
 import Testing
 
