@@ -39,7 +39,8 @@ struct WatchArgumentTests {
     @Test func everyCommandCanBeParsed() throws {
         let arguments = [
             "snapshot convert": ["a", "b"], "hashkv": ["a"], "migrate to-etcd": ["--data-dir", "a"],
-            "completion": ["bash"],
+            "completion": ["bash"], "backup list": ["a"], "backup log": ["a"], "backup verify": ["a"],
+            "migrate from-kine": ["a", "--data-dir", "b"],
         ]
         func visit(_ command: any ParsableCommand.Type, _ path: [String]) throws {
             let subcommands = command.configuration.subcommands
