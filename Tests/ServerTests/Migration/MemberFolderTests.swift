@@ -93,6 +93,16 @@ extension ServerTests {
             #expect(try await swap(member, "4", on: .etcd) == "3")
         }
 
+        /// On a full disk that copies on write, a write to a mapped file raises SIGBUS.
+        @Test("no file of the data directory is mapped for writing")
+        func mappings() async throws {
+            let member = try MovingMember()
+            try await member.start(.martlet)
+            let lines = Shell.read("/proc/\(member.server.pid)/maps").split(separator: "\n")
+            let own = lines.filter { $0.contains("/data/member/") }
+            #expect(!own.isEmpty && own.allSatisfy { $0.contains(" r--s ") }, "\(own)")
+        }
+
         @Test("--wal-dir may name the default place")
         func logInside() async throws {
             let member = try MovingMember()
