@@ -67,10 +67,12 @@ import Testing
 
     /// Every file and function that a document names in backticks exists.
     @Test func namedCodeExists() throws {
-        let sources = Self.root.appending(path: "Sources").path
-        let paths = try #require(FileManager.default.subpaths(atPath: sources)).filter { $0.hasSuffix(".swift") }
+        let paths = try ["/Sources/", "/Tests/"].map { Self.root.path + $0 }.flatMap { folder in
+            try FileManager.default.subpathsOfDirectory(atPath: folder).filter { $0.hasSuffix(".swift") }
+                .map { folder + $0 }
+        }
         let names = Set(paths.map { URL(fileURLWithPath: $0).lastPathComponent })
-        let code = try paths.map { try String(contentsOfFile: sources + "/" + $0, encoding: .utf8) }.joined()
+        let code = try paths.map { try String(contentsOfFile: $0, encoding: .utf8) }.joined()
         var count = 0
         for (path, text) in try Self.documents() where path.hasPrefix("docs/") {
             for match in text.matches(of: /`([A-Za-z0-9+\/]+\.swift)`/) {
