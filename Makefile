@@ -19,9 +19,9 @@ SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 .PHONY: libraries screenshots run build install package image cluster kubernetes check test upgrade test-programs downloads format lint bench bench-program bench-cluster conformance soak fuzz reference clean
 
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
-# SMALL lets the linker drop unused functions and symbols. Line tables suffice for backtraces and profiles.
+# SMALL lets the linker drop unused functions and symbols, and merge equal functions. Line tables suffice for backtraces.
 SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables-only -function-sections -internalize-at-link)) \
-    $(addprefix -Xlinker ,--no-export-dynamic --build-id=sha1 -z pack-relative-relocs)
+    $(addprefix -Xlinker ,--no-export-dynamic --icf=all -O2 --build-id=sha1 -z pack-relative-relocs)
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
 BUILD := $(SWIFT_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) --product
 
