@@ -80,7 +80,7 @@ extension ServerTests {
         }
 
         /// Removes the fields of etcdctl 3.7, and the columns of a table that follow those of `old`.
-        private static func withoutAdditions(_ output: String, to old: String) -> String {
+        static func withoutAdditions(_ output: String, to old: String) -> String {
             let field = /"(StorageVersion|DBSizeInUse|DBSizeQuota|Downgrade\w+|HashRevision)" : .*\n/
             let text = output.replacing(field, with: "").replacing(/("clientURLS":\[[^\]]*\]),[^}]*/) { $0.1 }
             guard old.hasPrefix("+-") else { return text }

@@ -133,7 +133,10 @@ private struct Comparison {
         for isLast in [false, false, false, false, true] {
             let expected = try await Shell.run(
                 [reference] + arguments, environment: ["ETCDCTL_API": "3"], atMost: .seconds(90))
-            let actual = try await Tool.run(arguments, atMost: .seconds(90))
+            var actual = try await Tool.run(arguments, atMost: .seconds(90))
+            if arguments.contains(where: ["status", "hashkv", "--hex"].contains) {
+                actual.output = ServerTests.ToolParity.withoutAdditions(actual.output, to: expected.output)
+            }
             let (theirs, ours) = (words(of: expected), words(of: actual))
             if theirs != ours, !isLast {
                 try await Task.sleep(for: .seconds(1))
