@@ -60,7 +60,7 @@ struct Recovery {
         try checkResult(last)
         return WALExamination(
             metadata: last.header.metadata, lastIndex: map.last, term: map.term(at: after),
-            entryCount: entries.count, tornBytes: tail.tornBytes)
+            hardState: hardState, entries: entries, tornBytes: tail.tornBytes)
     }
 
     mutating func run(

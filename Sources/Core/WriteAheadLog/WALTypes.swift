@@ -46,10 +46,13 @@ package struct WALExamination {
     package let lastIndex: LogIndex
     /// The term of the entry at the given index, if the log knows it.
     package let term: Term?
-    /// The number of entries after the given index.
-    package let entryCount: Int
+    package let hardState: HardState
+    /// The entries after the given index.
+    package let entries: [Entry]
     /// The size of the torn tail that opening the log would remove.
     package let tornBytes: Int
+
+    package var entryCount: Int { entries.count }
 }
 
 /// The result of `WriteAheadLog.open`.

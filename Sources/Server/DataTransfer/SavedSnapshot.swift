@@ -7,7 +7,7 @@ import Snapshots
 import TransportSecurity
 
 /// A file that a member can be restored from: a snapshot in Martlet's format or in etcd's, or the store file of a
-/// stopped Martlet or etcd member. A store has no SHA-256, and may lack the writes of the last minute.
+/// stopped Martlet or etcd member. A store has no SHA-256.
 package struct SavedSnapshot {
     private enum Content {
         case martlet
@@ -25,6 +25,8 @@ package struct SavedSnapshot {
     private let progress: TransferProgress
 
     package var hasEtcdFormat: Bool { if case .etcd = content { true } else { false } }
+    /// The reason why a member's store may lack the last writes; nil for a complete store, and for a snapshot.
+    package var reasonForGap: String? { if case .store(let store) = content { store.reasonForGap } else { nil } }
 
     /// Describes the data of another store, which `fill` reads from `file`. See `DataDirectoryRestore.run`.
     package init(

@@ -9,7 +9,9 @@ import Snapshots
 struct StoreFile {
     private static let earlierEnd = "store/data.mdb"
 
-    private let backend: LMDBBackend
+    var backend: LMDBBackend
+    /// See `applyLog`.
+    private(set) var reasonForGap: String?
     private let lock: AnyObject?
 
     /// - Throws: also while a member runs on the file.
@@ -32,6 +34,7 @@ struct StoreFile {
         var options = LMDBOptions()
         options.isReadOnly = true
         backend = try LMDBBackend.open(path: path, options: options)
+        reasonForGap = applyLog(besideStoreAt: path)
     }
 
     /// Finds a member's store under the path of the other layout. Returns any other path unchanged.

@@ -47,6 +47,24 @@ extension ServerTests {
             try await shell(member, "cmp data/store/data.mdb data/member/snap/db; test -f data/wal/synced.mark")
         }
 
+        @Test("a restore from the store of a killed member has the writes in its log, or warns without the log")
+        func restoreFromStore() async throws {
+            let member = try MovingMember()
+            try await swap(member, "1")
+            try await member.start(.martlet)
+            for value in 2...6 { _ = try await member.server.asRoot { try await $0.put("k", "\(value)") } }
+            try await member.crash()
+            let restore = "$ctl snapshot restore --skip-hash-check " + member.identityFlags.joined(separator: " ")
+            try await shell(
+                member,
+                """
+                cp data/member/snap/db copy; \(restore) copy --data-dir old 2>errors; grep -q 'may lack' errors
+                \(restore) data/member/snap/db --data-dir new 2>errors; test ! -s errors
+                cmp copy data/member/snap/db; rm -r data; mv new data
+                """)
+            #expect(try await swap(member, "7") == "6")
+        }
+
         @Test("a restored member takes the place of the old one")
         func restore() async throws {
             let member = try MovingMember()

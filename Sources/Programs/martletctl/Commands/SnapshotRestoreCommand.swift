@@ -28,7 +28,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
             Without a snapshot, use the data file of a stopped member: \
             DATA-DIR/member/snap/db, of Martlet or of etcd, with --skip-hash-check. \
-            After a crash it may lack the writes of the last minute.
+            Keep member/wal in its place: it has the writes of the last minute.
             """)
 
     @Argument(
@@ -123,7 +123,13 @@ struct SnapshotRestoreCommand: ParsableCommand {
                 throw CommandError.badArguments("--to-revision, --to-time and --chain need a folder or a bucket")
             }
             return try place.keys.withContent(of: source, in: scratch) {
-                try SavedSnapshot(path: $0, checksHash: !skipHashCheck, progress: progress.transfer).restore(plan)
+                let saved = try SavedSnapshot(path: $0, checksHash: !skipHashCheck, progress: progress.transfer)
+                if let reason = saved.reasonForGap {
+                    Output.error(
+                        "Warning: the store \(source) ends at revision \(saved.image.currentRevision), and may lack "
+                            + "up to a minute of writes: \(reason)")
+                }
+                return try saved.restore(plan)
             }
         }
         let archive = try place.open(source)

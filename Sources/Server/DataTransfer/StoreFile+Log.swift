@@ -1,0 +1,56 @@
+import IOInterfaces
+import MVCC
+import MemberCore
+import Primitives
+import Snapshots
+import StateMachine
+import WriteAheadLog
+
+extension StoreFile {
+    /// Adds the writes that are only in the member's log, because a store commits up to a minute after it. They go into
+    /// a temporary copy, so the member's files stay as they are.
+    ///
+    /// - Returns: The reason why the store may lack writes; nil if it lacks none that the log knows to be committed.
+    mutating func applyLog(besideStoreAt path: String) -> String? {
+        let files: SystemFileSystem = SystemFileSystem()
+        // In both layouts the folder `wal` lies beside the store's folder.
+        let folders: [String] = [path, files.resolved(path)].map { parentDirectory(of: $0) }
+            .flatMap { [parentDirectory(of: $0) + "/wal", $0 + "/../wal"] }
+        guard let folder = folders.first(where: { (try? WriteAheadLog.exists(in: $0, files)) == true }) else {
+            return "its log is not beside it"
+        }
+        do {
+            let header: SnapshotHeader = try makeWriter().header
+            let log: WALExamination = try WriteAheadLog.examine(in: folder, files, after: header.appliedIndex)
+            guard log.lastIndex >= header.appliedIndex, log.term ?? header.appliedTerm == header.appliedTerm else {
+                return "\(folder) does not continue it"
+            }
+            if log.entries.allSatisfy(\.payload.isEmpty) { return nil }
+            return try apply(log)
+        } catch { return "its log cannot be applied: \(error)" }
+    }
+
+    private mutating func apply(_ log: WALExamination) throws -> String? {
+        // The open copy outlives its name.
+        let directory: TemporaryDirectory = try TemporaryDirectory("store")
+        defer { directory.remove() }
+        var options: LMDBOptions = LMDBOptions()
+        options.isSyncOff = true
+        let copy: LMDBBackend = try LMDBBackend.open(
+            path: directory.path(SnapshotInstall.storeFileName), options: options)
+        let (writer, restore): (SnapshotWriter, SnapshotRestore) = (try makeWriter(), try SnapshotRestore(into: copy))
+        while let chunk = try writer.nextChunk(compressing: false) { try restore.append(chunk) }
+        _ = try restore.finish()
+        let store: Store = try Store.open(backend: copy)
+        guard store.meta(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian) == log.metadata.clusterID else {
+            return "the log beside it belongs to another cluster"
+        }
+        let member: StoppedMember = try StoppedMember(
+            store: store, backend: copy,
+            identity: StateMachine.Identity(clusterID: log.metadata.clusterID, memberID: log.metadata.memberID),
+            hardState: log.hardState, entries: log.entries)
+        backend = copy
+        return member.undecided.allSatisfy(\.payload.isEmpty)
+            ? nil : "only the cluster can tell whether the last \(member.undecided.count) entries of its log count"
+    }
+}
