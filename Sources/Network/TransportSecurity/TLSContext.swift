@@ -78,6 +78,8 @@ package final class TLSContext: @unchecked Sendable {
         if let parameters = SSL_CTX_get0_param(context) {
             // As in Go, the CA file may have an intermediate CA. Its own issuer is then not needed.
             X509_VERIFY_PARAM_set_flags(parameters, UInt(X509_V_FLAG_PARTIAL_CHAIN))
+            // As in Go, a CA's name constraints do not apply to a common name that looks like a host name.
+            X509_VERIFY_PARAM_set_hostflags(parameters, UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT))
         }
     }
 

@@ -51,6 +51,7 @@ extension ServerTests {
             Row(name: "unknown usage only", extensions: "extendedKeyUsage=1.2.3.4", isAccepted: false),
             Row(name: "CA for any usage", signer: "any", chain: ["any"], isAccepted: true),
             Row(name: "CA for servers only", signer: "servers", chain: ["servers"], isAccepted: false),
+            Row(name: "CA for one domain", signer: "domain", subject: "/CN=a.b", chain: ["domain"], isAccepted: true),
             Row(name: "expired", days: -1, isAccepted: false),
         ]
 
@@ -113,6 +114,9 @@ private struct ClientCertificateFiles: Sendable {
             let extensions = Self.authority + "extendedKeyUsage=\(usage)"
             try await issue(name, signer: "ca", subject: "/CN=\(name)", extensions: extensions)
         }
+        try await issue(
+            "domain", signer: "ca", subject: "/CN=domain",
+            extensions: Self.authority + "nameConstraints=critical,permitted;DNS:example.com")
         try await issue("leaf", signer: "ca", subject: "/CN=leaf", extensions: "basicConstraints=CA:FALSE")
         try await issue("server", signer: "ca", subject: "/CN=server", extensions: "subjectAltName=IP:127.0.0.1")
         try write("trusted.pem", of: ["new", "old", "ca", "twice-old", "twice", "expired", "root"])
