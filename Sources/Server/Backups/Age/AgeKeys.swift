@@ -31,6 +31,10 @@ package struct AgeIdentity: Sendable {
 
     /// Reads a file of `age-keygen`: a key in each line, and comments.
     package static func read(_ path: String) throws -> [AgeIdentity] {
+        // The error for a missing file would repeat the key.
+        guard !path.uppercased().split(whereSeparator: \.isWhitespace).contains(where: { $0.hasPrefix(prefix) }) else {
+            throw TransferError("--identity takes the name of a file, not the private key")
+        }
         var identities: [AgeIdentity] = []
         let lines = try readText(path).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         for (place, line) in lines.map(\.trimmed).enumerated() where !line.isEmpty && !line.hasPrefix("#") {

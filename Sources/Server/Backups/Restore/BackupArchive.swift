@@ -52,6 +52,15 @@ package final class BackupArchive {
             throw TransferError("the backups are encrypted: name the private key with --identity")
         }
         let chain = try target.chain(among: chains)
+        // A member that lost its disk starts empty, and begins the newest chain at the same place.
+        if let id = chain.id {
+            let others = chains.filter { other in other.id.map { $0 < id && $0.history != id.history } ?? false }
+            if let other = others.last(where: { $0.end.revision > chain.end.revision }) {
+                warn(
+                    "\(chain.title) does not continue \(other.title), which reaches \(other.end). "
+                        + "If the cluster lost its data and began empty, choose that one with --chain")
+            }
+        }
         var problem = "\(chain.title) has no snapshot"
         let snapshots = target.snapshots(of: chain)
         for (place, snapshot) in snapshots.enumerated() {

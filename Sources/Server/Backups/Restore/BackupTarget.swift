@@ -33,6 +33,12 @@ package enum BackupTarget: Equatable, Sendable {
             throw Self.gap("no backup has revision \(revision)", last: before)
         }
         let chain = try Self.newest(among: begun)
+        // Pieces from before the first snapshot of a later chain show that `chain` was no longer the newest state.
+        for later in chains where compare(later.start) > 0 {
+            if later.pieces.contains(where: { $0.end.seconds > chain.end.seconds && compare($0.end) <= 0 }) {
+                throw Self.gap("\(later.title) has changes of that time, but no snapshot before them", last: chain.end)
+            }
+        }
         if let id = chain.id, let next = chains.first(where: { $0.id?.history == id.history && ($0.id ?? id) > id }),
             next.start.revision != chain.end.revision
         {
