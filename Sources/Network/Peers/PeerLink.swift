@@ -256,7 +256,8 @@ final class PeerLink: @unchecked Sendable {
                 "prober detected unhealthy status",
                 metadata: ["remote-peer-id": "\(name)", "url": "\(url)", "error": "\(reason)"])
             // Start scripts wait for this field of etcd, with no other words in it.
-            if reason.contains("cluster ID mismatch") {
+            // `String.contains` would link the regular expressions, which have 1.5 MB.
+            if reason.indices.contains(where: { reason[$0...].hasPrefix("cluster ID mismatch") }) {
                 core.logger.warning(
                     "request sent was ignored by remote peer due to cluster ID mismatch",
                     metadata: ["remote-peer-id": "\(name)", "error": "cluster ID mismatch"])
