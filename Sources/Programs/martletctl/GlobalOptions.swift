@@ -102,13 +102,20 @@ struct GlobalOptions: ParsableArguments {
         throw .failure("trying to send message larger than max (\(bytes) vs. \(maxRequestBytes))")
     }
 
+    /// Clients ignore a password in a URL, and the output must not repeat it.
+    private static func withoutPassword(_ url: String) -> String {
+        guard url.hasPrefix("http"), let at = url.lastIndex(of: "@") else { return url }
+        let colons: [String.Index] = url[..<at].indices.filter { url[$0] == ":" }
+        return colons.count < 2 ? url : "\(url[...colons[1]])xxxxx\(url[at...])"
+    }
+
     /// The endpoints in the given order, or those of the SRV records.
     func endpointList() throws(CommandError) -> [String] {
         if discoverySRV.isEmpty {
             let list = endpoints.split(separator: ",").map(\.trimmed).filter { !$0.isEmpty }
             // A check of no endpoint would pass.
             if list.isEmpty { throw CommandError(.badConnection, "etcdclient: no available endpoints") }
-            return list
+            return list.map(Self.withoutPassword)
         }
         let records: [ServiceRecord]
         do throws(NameLookup.Failure) {

@@ -92,14 +92,12 @@ extension FlagTable {
         if text != "zap" { configuration.notes.append("--logger has no effect: the log has the format of zap") }
     }
 
-    // The notes end with etcd's texts, because monitoring searches for them.
     private static let maxSnapshots = Flag.custom("max-snapshots", "N", "no snapshot files are kept") {
         (configuration, _) throws(ConfigurationError) in
-        configuration.notes.append(
-            "--max-snapshots has no effect: no snapshot files are kept "
-                + "(etcd says: --max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.)")
+        configuration.notes.append("--max-snapshots has no effect: no snapshot files are kept")
     }
 
+    // The note ends with etcd's text, because monitoring searches for it.
     private static let v2Deprecation = Flag.custom("v2-deprecation", "PHASE", "there is no v2 store") {
         (configuration, _) throws(ConfigurationError) in
         configuration.settingsWithoutEffect["v2-deprecation"] = "write-only"
