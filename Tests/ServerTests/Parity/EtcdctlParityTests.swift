@@ -227,7 +227,7 @@ struct ScriptRun {
     }
 
     func run(_ step: EtcdctlStep, program: String? = nil) async throws -> Shell.Result {
-        let own = folder.root + "/" + server.kind.rawValue
+        let own = folder.root + "/\(server.kind.rawValue)-\(server.peerPort)"
         try? FileManager.default.createDirectory(atPath: own, withIntermediateDirectories: true)
         let arguments = step.arguments.map {
             $0.replacingOccurrences(of: "FOLDER", with: own).replacingOccurrences(of: "MEMBER", with: memberID)

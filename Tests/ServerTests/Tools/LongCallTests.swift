@@ -54,13 +54,17 @@ extension ServerTests {
             try await withServer(.martlet, ["--bcrypt-cost=4"]) { server in
                 let client = try await Self.enableAuth(server)
                 try await client.put("e/1", "leader")
-                let stream = try await client.observe(.with { $0.name = Data("e".utf8) })
+                _ = try await client.userAdd(.with { ($0.name, $0.password) = ("ann", "pw") })
+                _ = try await client.userGrantRole(.with { ($0.user, $0.role) = ("ann", "root") })
+                let ann = try server.client(user: "ann", password: "pw")
+                let stream = try await ann.observe(.with { $0.name = Data("e".utf8) })
                 try await Self.waitForWatchers(1, server)
-                try await Self.revokeTokens(client)
+                _ = try await client.userRevokeRole(.with { ($0.name, $0.role) = ("ann", "root") })
                 try await client.delete("e/1")
                 let error = await failure { for try await _ in stream {} }
-                #expect(error?.message == "etcdserver: invalid auth token")
+                #expect(error?.message == "etcdserver: permission denied")
                 try await Self.waitForWatchers(0, server)
+                await ann.close()
                 await client.close()
             }
         }
