@@ -59,7 +59,7 @@ class Manuals(Case):
                                "--key client.key get --keys-only --prefix /registry/statefulsets/")
         self.assertEqual(stored, "/registry/statefulsets/martlet/martlet")
         [samples] = blocks("manifests/README.md", "Objects of an API server")
-        (self.folder / "samples").symlink_to(ROOT / "manifests/samples")
+        self.run_here(f"cp -r {ROOT}/manifests/samples .")
         applied = self.run_here(kubectl + "exec 2>&1\n" + samples)
         self.assertIn("widget.example.com/bolt created", applied)
         self.assertNotIn("PodSecurity", applied)
