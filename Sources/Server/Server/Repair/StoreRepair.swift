@@ -212,8 +212,8 @@ final class StoreRepair: PeerDelegate {
             guard let refusal else { return repair.end(.success(last.index)) }
             incoming.discard()
             if refusal != .tooOld {
-                let place = repair.configuration.layout.member
-                repair.end(.failure(StartError("the store is not repaired, and \(place) is unchanged: \(refusal)")))
+                let directory: String = repair.configuration.effectiveDataDirectory
+                repair.end(.failure(StartError(refusal.stopReason(dataDirectory: directory))))
             }
             throw refusal
         }
