@@ -151,6 +151,7 @@ struct ArgumentFormTests {
         #expect(unset.token == nil && unset.receivedMessageBytesMax == Int(Int32.max))
         #expect(
             #expect(throws: CommandError.self) { try options("--endpoints=").endpointList() }?.code == .badConnection)
+        #expect(try options("--endpoints=http://a:secret@b:1").endpointList() == ["http://a:xxxxx@b:1"])
     }
 
     @Test("an unknown command or flag gives an error with advice, and without the flag's value")

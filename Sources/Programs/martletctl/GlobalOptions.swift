@@ -102,7 +102,7 @@ struct GlobalOptions: ParsableArguments {
         throw .failure("trying to send message larger than max (\(bytes) vs. \(maxRequestBytes))")
     }
 
-    /// Clients ignore a password in a URL, and the output must not repeat it.
+    /// Clients ignore a password in a URL, and only etcdctl's output repeats it.
     private static func withoutPassword(_ url: String) -> String {
         guard url.hasPrefix("http"), let at = url.lastIndex(of: "@") else { return url }
         let colons: [String.Index] = url[..<at].indices.filter { url[$0] == ":" }
@@ -115,7 +115,7 @@ struct GlobalOptions: ParsableArguments {
             let list = endpoints.split(separator: ",").map(\.trimmed).filter { !$0.isEmpty }
             // A check of no endpoint would pass.
             if list.isEmpty { throw CommandError(.badConnection, "etcdclient: no available endpoints") }
-            return list.map(Self.withoutPassword)
+            return standsInForEtcd ? list : list.map(Self.withoutPassword)
         }
         let records: [ServiceRecord]
         do throws(NameLookup.Failure) {
