@@ -101,6 +101,10 @@ extension ClusterTests {
                 for name in series { before.append(try await HTTPProbe.metric(port: port, name)) }
                 let probes = try RawSocket(port: port)
                 let watch = try RawCall(port: port, path: "/etcdserverpb.Watch/Watch", message: Data([0x0a, 0]))
+                // The alarm travels on another connection, and must not overtake the watch.
+                try await eventually("the watch exists") {
+                    try await HTTPProbe.metric(port: port, "etcd_debugging_mvcc_watcher_total") == 1
+                }
                 _ = try await cluster[0].client.alarm(
                     .with { ($0.action, $0.alarm, $0.memberID) = (.activate, .corrupt, id) })
                 try await eventually("the member has the right value again") {
