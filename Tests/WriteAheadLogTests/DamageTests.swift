@@ -205,7 +205,9 @@ import WriteAheadLog
             return walError { _ = try openLog(damaged) }?.code
         }
         #expect(try code { $0.flipBit(in: path, atByte: 0, bit: 0) } == .wrongMagic)
-        #expect(try code { $0.flipBit(in: path, atByte: 8, bit: 5) } == .wrongVersion)
+        #expect(try code { $0.flipBit(in: path, atByte: 8, bit: 5) } == .corrupt)
+        // Another format has another checksum too.
+        #expect(try code { for byte in [8, 508] { $0.flipBit(in: path, atByte: byte, bit: 5) } } == .wrongVersion)
         #expect(try code { $0.flipBit(in: path, atByte: 100, bit: 5) } == .corrupt)
         #expect(try code { $0.replaceContents(of: path, with: Array(bytes[..<100])) } == .corrupt)
         #expect(try code { try $0.rename(path, to: "wal/0000000000000002-0000000000000001.wal") } == .corrupt)

@@ -62,6 +62,11 @@ package struct MemberOptions: Sendable {
     package var advancesFirstElection = true
     /// `--force-new-cluster`: the other members are removed, and this one continues with its own data.
     package var forceNewCluster = false
+    /// True if a member with other voters replaces a log that is damaged or gone, and recovers. Else it does not start.
+    package var recoversLog = false
+    /// Tell who this member is if its log does not: its ID, or else its name in the store.
+    package var knownMemberID: MemberID?
+    package var name = ""
     /// The first campaign of a process that starts on an existing log raises the term by a random number from 1 to this
     /// value (`RaftConfiguration.firstTermStep`).
     package var firstTermStepMax = 1 << 16
@@ -84,6 +89,8 @@ package struct StartError: Error, CustomStringConvertible, Sendable {
     package let description: String
     /// True if the store is damaged or gone, so that another member's could take its place.
     package var isLossOfStore = false
+    /// True if the log lacks entries that it had synced.
+    package var isLossOfLog = false
 
     package init(_ description: String) { self.description = description }
 
@@ -91,6 +98,7 @@ package struct StartError: Error, CustomStringConvertible, Sendable {
     package init(_ error: any Error, context: String = "") {
         description = context + "\(error)"
         if case .corrupted = error as? StoreError { isLossOfStore = true }
+        if let error = error as? WALError { isLossOfLog = RepairRules.isLoss(error) }
     }
 }
 
@@ -118,5 +126,7 @@ package struct MemberParts {
         package var hasInstalledImage: Bool
         /// Members that `forceNewCluster` removes with entries of the log.
         package var membersForcedOut: [MemberID]
+        /// What was wrong with the log that this opening has replaced; nil if it was kept.
+        package var lossOfLog: String?
     }
 }

@@ -11,7 +11,9 @@ extension Raft {
             (progress.recentlyActive ? 1 : 0, progress.state == .replicate ? 1 : 0, progress.match)
         }
         let voters = progress.filter { member, progress in
-            member != id && tracker.configuration.voters.incoming.contains(member) && isEligible(member, progress)
+            member != id && tracker.configuration.voters.incoming.contains(member)
+                && progress.counts(commit: log.commit)
+                && isEligible(member, progress)
         }
         return voters.max { rank($0.progress) < rank($1.progress) }?.member ?? .none
     }

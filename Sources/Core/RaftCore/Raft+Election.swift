@@ -10,10 +10,10 @@ extension Raft {
         case transfer
     }
 
-    /// True if this member may become leader: it is a voter.
+    /// True if this member may become leader: it is a voter, and does not recover.
     var isPromotable: Bool {
         guard let own = tracker.progress[id] else { return false }
-        return !own.isLearner
+        return !own.isLearner && !isRecovering
     }
 
     /// Campaigns now, as if the election timeout had passed. Does nothing on a leader, on a member that is no voter,
@@ -164,6 +164,7 @@ extension Raft {
     /// Grants or refuses a vote. Source: the paper, sections 5.2 and 5.4.1. Learners vote too: a learner may have been
     /// promoted and not know it yet.
     mutating func handleVoteRequest(_ message: Message) {
+        if isRecovering { return }
         let isPreVote = message.type == .preVote
         let response: MessageType = isPreVote ? .preVoteResponse : .voteResponse
         let canVote =

@@ -23,6 +23,7 @@ extension Raft {
         invariant(log.last.term <= term, "log beyond the term")
         invariant(configurationState.isConsistent, "membership is inconsistent")
         invariant(electors.isEmpty || vote == id && leader == .none, "votes are counted outside an election")
+        invariant(!isRecovering || role == .follower, "a member campaigns while it recovers")
         switch role {
         case .leader: checkLeaderInvariants()
         case .candidate: invariant(vote == id && leader == .none, "a candidate follows somebody")

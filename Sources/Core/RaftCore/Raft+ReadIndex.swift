@@ -60,7 +60,7 @@ extension Raft {
     /// Answers the reads of all rounds that a quorum has confirmed.
     mutating func confirmReads() {
         if !reads.hasRounds { return }
-        for (origin, index) in reads.confirm(through: tracker.confirmedReadRound) {
+        for (origin, index) in reads.confirm(through: tracker.confirmedReadRound(commit: log.commit)) {
             switch origin {
             case .local(let context): readStates.append(ReadState(context: context, index: index))
             case .remote(let member, let context):

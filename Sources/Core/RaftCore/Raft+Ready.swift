@@ -99,6 +99,7 @@ extension Raft {
         var message = message
         message.from = id
         message.founding = founding
+        message.recovery = role == .leader ? tracker.progress[message.to]?.recovery ?? 0 : recovery
         invariant(message.to != id && message.to != .none, "message to nobody or to itself")
         switch message.type {
         case .readIndex: break

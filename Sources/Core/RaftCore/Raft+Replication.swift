@@ -23,7 +23,7 @@ extension Raft {
     /// 5.4.2.
     mutating func advanceCommit() {
         if tracker.configuration.voters.incoming.isEmpty { return }
-        let index = tracker.committedIndex
+        let index = tracker.committedIndex(commit: log.commit)
         guard index > log.commit, log.matches(EntryID(term: term, index: index)) else { return }
         uncommittedBytes -= log.payloadBytes(after: log.commit, through: index)
         log.commit(through: index)
@@ -138,7 +138,8 @@ extension Raft {
             let commit = min(tracker.progress[at: position].match, log.commit)
             send(
                 Message(
-                    type: .heartbeat, to: tracker.progress.members[position], commit: commit, context: context))
+                    type: .heartbeat, to: tracker.progress.members[position],
+                    index: tracker.progress[at: position].fence, commit: commit, context: context))
             tracker.progress[at: position].sentCommit(commit)
         }
     }
@@ -213,10 +214,9 @@ extension Raft {
     }
 
     mutating func handleHeartbeat(_ message: Message) throws(RaftError) {
-        if message.commit > log.lastIndex {
-            throw .lostDurableEntries(commit: message.commit, last: log.lastIndex)
-        }
-        log.commit(through: message.commit)
+        let commit = trustedCommit(message)
+        if commit > log.lastIndex { throw .lostDurableEntries(commit: commit, last: log.lastIndex) }
+        log.commit(through: commit)
         send(Message(type: .heartbeatResponse, to: message.from, context: message.context))
     }
 

@@ -6,7 +6,7 @@ extension Raft {
         if waitForVotes() { return }
         electionElapsedTicks += 1
         guard role == .leader else {
-            if isPromotable, electionElapsedTicks >= randomizedElectionTicks {
+            if isPromotable || isRecovering, electionElapsedTicks >= randomizedElectionTicks {
                 electionElapsedTicks = 0
                 campaign()
                 // This member may not campaign before a membership change is applied. It does not hear the leader
@@ -35,7 +35,7 @@ extension Raft {
     /// Steps down if no quorum was heard from in the last election timeout; returns false then.
     private mutating func checkQuorum() -> Bool {
         if let own = tracker.progress.position(of: id) { tracker.progress[at: own].recentlyActive = true }
-        if !tracker.isQuorumActive {
+        if !tracker.isQuorumActive(commit: log.commit) {
             becomeFollower(term: term, leader: .none)
             return false
         }
@@ -131,6 +131,12 @@ extension Raft {
             break
         case .append, .heartbeat, .snapshot:
             becomeFollower(term: message.term, leader: message.from)
+        case .voteResponse:
+            // The election of the newer term may be waiting for disks too. Another campaign would end it, and two
+            // candidates could do that to each other for ever.
+            let patience = votePatienceTicks
+            becomeFollower(term: message.term, leader: .none)
+            votePatienceTicks = patience
         default:
             becomeFollower(term: message.term, leader: .none)
         }
@@ -166,6 +172,10 @@ extension Raft {
         } else {
             becomeFollower(term: term, leader: message.from)
         }
+        // The leader must first learn that this member does not count. An earlier release never does.
+        if isRecovering, message.recovery != recovery {
+            return send(Message(type: .heartbeatResponse, to: message.from))
+        }
         switch message.type {
         case .append: try handleAppend(message)
         case .heartbeat: try handleHeartbeat(message)
@@ -177,6 +187,7 @@ extension Raft {
         guard let position = tracker.progress.position(of: message.from) else {
             throw .unknownSender(message.from)
         }
+        noteRecovery(message, position: position)
         tracker.progress[at: position].recentlyActive = true
         if message.type == .appendResponse {
             try handleAppendResponse(message, position: position)

@@ -11,7 +11,7 @@ extension Raft {
             return
         }
         guard target != id, target != transferTarget, tracker.configuration.voters.contains(target),
-            let progress = tracker.progress[target]
+            let progress = tracker.progress[target], progress.counts(commit: log.commit)
         else { return }
         // Repeated requests delay neither the quorum check nor the end of an abdication.
         if !isAbdicating { transferElapsedTicks = 0 }

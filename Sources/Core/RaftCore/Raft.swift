@@ -27,6 +27,7 @@ package import Primitives
 /// - `Raft+Membership`: `applyConfigurationChange(_:)`
 /// - `Raft+ReadIndex`: `readIndex(context:)`
 /// - `Raft+Election`: `campaign()`, `forgetLeader()`
+/// - `Raft+Recovery`: `beginRecovery(number:)`, `abandonRecovery()`
 /// - `Raft+Transfer`: `transferLeadership(to:)`
 /// - `Raft+Abdication`: `abdicate()`, `advanceElectionTimer(by:)`
 /// - `Raft+Replication`: `reportUnreachable(_:)`, `reportSnapshot(to:succeeded:)`, `retryReplication()`
@@ -58,6 +59,8 @@ package struct Raft: ~Copyable {
     var votePatienceTicks = 0
     /// The members whose votes for this one are durable in `term`, while the election is open.
     var electors: [MemberID] = []
+    /// The number of this member's recovery; 0 unless it has lost its log.
+    var recovery: UInt64 = 0
 
     // Volatile on leaders.
     /// The member to which leadership is being transferred, or `.none`.

@@ -21,7 +21,7 @@ package enum ProposalError: Error, Sendable, Hashable {
 }
 
 /// Why a received message was not processed. Its only possible effect is that this member adopted a newer term. Only
-/// the three errors that prove a loss of data are a reason to stop (`isContradiction`).
+/// the errors that prove a loss of data are a reason to stop (`isContradiction`).
 package enum RaftError: Error, Sendable, Hashable {
     /// A response from a member that is not in the configuration.
     case unknownSender(MemberID)
@@ -34,8 +34,10 @@ package enum RaftError: Error, Sendable, Hashable {
     /// durable state. This member must not follow.
     case contradictsCommitted(LogIndex)
     /// This member acknowledged entries through `commit` but no longer has them, so its own durable state was lost. The
-    /// member must be removed and added again.
+    /// member must recover.
     case lostDurableEntries(commit: LogIndex, last: LogIndex)
+    /// This member is empty, but the sender knows it from before. The member must recover.
+    case wiped(MemberID)
     /// The sender belongs to another founding of the cluster. This happens when a cluster is founded again with the
     /// same members, after disks were lost.
     case otherFounding(MemberID, isLeader: Bool)
@@ -47,7 +49,15 @@ extension RaftError {
     /// True if the message, unless it is forged, proves that this member's log contradicts the leader's.
     package var isContradiction: Bool {
         switch self {
-        case .contradictsCommitted, .lostDurableEntries, .otherFounding(_, isLeader: true): true
+        case .contradictsCommitted, .otherFounding(_, isLeader: true): true
+        default: isLossOfLog
+        }
+    }
+
+    /// True if this member has forgotten entries, while the cluster's history is sound.
+    package var isLossOfLog: Bool {
+        switch self {
+        case .lostDurableEntries, .wiped: true
         default: false
         }
     }
@@ -62,6 +72,7 @@ extension RaftError: CustomStringConvertible {
         case .contradictsCommitted(let index): "the leader has another entry \(index) than the one committed here"
         case .lostDurableEntries(let commit, let last):
             "this member had acknowledged entry \(commit), and its log ends at entry \(last)"
+        case .wiped(let member): "this member has already been bootstrapped, as member \(member) knows, but it is empty"
         case .otherFounding(let member, _):
             "member \(member) is of a cluster that was founded anew with the same members"
         case .implausible(let member, let term, let index):

@@ -117,11 +117,11 @@ struct SegmentHeader: Equatable {
             throw WALError(.wrongMagic, "not a segment of a write-ahead log", offset: 0)
         }
         let version = sector.number(at: 8, UInt32.self)
-        guard version == Self.version else {
+        let checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: sector[..<508]))
+        guard version == Self.version || hasFlippedVersion(sector) else {
             throw WALError(
                 .wrongVersion, "segment has format version \(version), this build reads \(Self.version)", offset: 8)
         }
-        let checksum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: sector[..<508]))
         guard sector.number(at: 508, UInt32.self) == checksum else {
             throw WALError(.corrupt, "segment header has a wrong checksum", offset: 0)
         }
@@ -134,6 +134,13 @@ struct SegmentHeader: Equatable {
             hardState: HardState(term: Term(number(6)), vote: MemberID(number(7)), commit: LogIndex(number(8))),
             size: Int(clamping: number(10)))
         return (header, checksum)
+    }
+
+    /// True if the header's checksum is that of this format's version, so that another version number is damage.
+    private static func hasFlippedVersion(_ sector: UnsafeRawBufferPointer) -> Bool {
+        var copy = Array(sector[..<508])
+        copy.withUnsafeMutableBytes { $0.store(version, at: 8) }
+        return copy.withUnsafeBytes { CRC32C.checksum($0) } == sector.number(at: 508, UInt32.self)
     }
 
     /// The seed for the checksums of the segment's records.

@@ -81,6 +81,14 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case yieldToEqual = "yield-to-equal"
     /// A candidate campaigns again after an election timeout, while the votes are still being synced.
     case hastyElections = "hasty-elections"
+    /// A member that has lost its log votes at once.
+    case voteWhileRecovering = "vote-while-recovering"
+    /// A restart ends a recovery.
+    case forgetRecovery = "forget-recovery"
+    /// The leader counts the acknowledgements of a member that recovers.
+    case countRecovering = "count-recovering"
+    /// A wiped member is not told that it has taken part before.
+    case trustWiped = "trust-wiped"
 
     /// A description in one line.
     package var summary: String {
@@ -122,6 +130,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .keepRefused: "submits proposals that were refused for lack of a leader"
         case .yieldToEqual: "hands over from a slow disk to an equally slow one"
         case .hastyElections: "campaigns again while votes wait for slow disks"
+        case .voteWhileRecovering: "votes at once after the loss of the log"
+        case .forgetRecovery: "forgets at a restart that the log was lost"
+        case .countRecovering: "counts a recovering member for a quorum"
+        case .trustWiped: "takes a wiped member for a new one"
         case .keepLeadership: "does not hand over when the disk stalls or the process stops"
         case .reuseTerms: "uses a term again that a restored disk has forgotten"
         case .forgetFailedCommits: "takes commits for done that found the disk full"
@@ -153,6 +165,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .ignoreDifferences, .serveCorrupt: ["consistency"]
         case .keepNoSpace, .forgetHashes, .keepDiskFull: ["liveness"]
         case .lateChange: ["trap"]
+        case .voteWhileRecovering, .forgetRecovery, .trustWiped: ["recovery", "leader completeness"]
+        case .countRecovering: ["durability"]
         case .keepLeadership: ["failover"]
         case .yieldToEqual, .hastyElections: ["progress"]
         case .reuseTerms: ["divergence"]

@@ -50,7 +50,11 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var cutsSnapshots = false
     var flipsSnapshotBits = false
 
-    // Damage that requires the replacement of the member.
+    // Damage.
+    /// `--auto-repair`. Without it, the operator replaces a damaged member.
+    var repairs = false
+    /// The disks of a minority are emptied.
+    var wipes = false
     /// Bits flip in the log, while the process is down.
     var flipsLogBits = false
     /// Bits flip in stored records.
@@ -119,13 +123,14 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     }
 
     /// True if members may have to be replaced.
-    var hasDamage: Bool { flipsLogBits || flipsRecordBits || alters || cutsLogs }
+    var hasDamage: Bool { flipsLogBits || flipsRecordBits || alters || cutsLogs || wipes }
 
     /// Leaves out the faults that a cluster of this kind cannot survive, or that the checkers cannot follow together.
     private mutating func resolveConflicts() {
         if memberCount < 3 { (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false) }
-        // Only the operator changes the members.
-        if hasDamage { (changesMembers, spareCount) = (false, 2) }
+        if memberCount < 3 || !repairs { wipes = false }
+        // Only the operator changes the members, if a state can be wrong or a member must be known to all.
+        if hasDamage { (changesMembers, spareCount) = (changesMembers && repairs && !alters && !wipes, 2) }
         // An altered entry must change the state, which a denied write does not. The difference must be noticed while
         // clients still write.
         if alters { (changesUsers, hashStride) = (false, min(hashStride, 64)) }
@@ -156,6 +161,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         flipsRecordBits = random.chance(oneIn: 2)
         alters = random.chance(oneIn: 2)
         cutsLogs = random.chance(oneIn: 2)
+        (repairs, wipes) = (!random.chance(oneIn: 4), random.chance(oneIn: 2))
     }
 
     private mutating func drawPhases(_ random: inout PRNG) {
@@ -224,6 +230,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     private mutating func adapt(to bug: PlantedBug) {
         (preVote, crashes, slowsDisks, hasLulls) = (true, true, false, false)
         (flipsLogBits, flipsRecordBits, alters, cutsLogs) = (false, false, false, false)
+        (repairs, wipes) = (false, false)
         (quotaBytes, slowSyncNanoseconds, restoresDisks) = (-1, nil, false)
         changesUsers = bug == .stalePermissions || bug == .writeAsCluster
         memberCount = max(memberCount, 3)
@@ -248,6 +255,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         case .tornSnapshot: (cutsSnapshots, retainedBytes) = (true, 0)
         case .cutDamage: flipsLogBits = true
         case .forgetMark: cutsLogs = true
+        case .voteWhileRecovering, .forgetRecovery, .countRecovering:
+            (repairs, cutsLogs, cutsNetwork) = (true, true, true)
+        case .trustWiped: (repairs, wipes, cutsNetwork) = (true, true, true)
         case .trustRecords: flipsRecordBits = true
         case .ignoreDifferences, .serveCorrupt: (alters, hashStride, comparesAtStart) = (true, 16, false)
         case .keepNoSpace: quotaBytes = 4000
@@ -305,7 +315,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (actsLarge, "large stores"), (damagesCatalogs, "damaged catalogs"), (hasLulls, "lulls"),
             (autoCompaction != nil, "auto-compaction"), (checksChangesStrictly, "strict changes"),
             (comparesAtStart, "initial check"), (hasSmallInbox, "small inbox"), (slowsDisks, "slow disks"),
-            (cutsLogs, "cut logs"),
+            (cutsLogs, "cut logs"), (repairs, "repairs"), (wipes, "wipes"),
         ]
         words += switches.filter(\.0).map(\.1)
         if quotaBytes >= 0 { words.append("quota \(quotaBytes)") }

@@ -78,6 +78,9 @@ package struct SimulationCounters: Sendable, Equatable {
     package var recordFlips = 0
     package var alterations = 0
     package var membersBroken = 0
+    package var wipes = 0
+    package var repairs = 0
+    package var recoveries = 0
     package var corruptAlarms = 0
     package var corruptRefusals = 0
     package var noSpaceRefusals = 0
@@ -141,6 +144,9 @@ package struct SimulationCounters: Sendable, Equatable {
         a.recordFlips += b.recordFlips
         a.alterations += b.alterations
         a.membersBroken += b.membersBroken
+        a.wipes += b.wipes
+        a.repairs += b.repairs
+        a.recoveries += b.recoveries
         a.corruptAlarms += b.corruptAlarms
         a.corruptRefusals += b.corruptRefusals
         a.noSpaceRefusals += b.noSpaceRefusals

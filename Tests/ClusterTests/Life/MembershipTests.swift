@@ -178,7 +178,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("a member with a wiped disk is refused, and a new member replaces it")
+        @Test("without repairs, a member with a wiped disk is refused, and a new member replaces it")
         func wipedMember() async throws {
             try await withCluster(3) { cluster in
                 let (_, followers) = try await cluster.roles()
@@ -189,7 +189,7 @@ extension ClusterTests {
                 }
                 await victim.server.killHard()
                 try victim.wipe()
-                try victim.server.launch()
+                try victim.server.launch(["--auto-repair=false"])
                 let status = await victim.server.waitForEnd(within: .seconds(60))
                 #expect(
                     status != nil && status != 0, "a member without its data came back: \(String(describing: status))")

@@ -28,6 +28,13 @@ groups:
       severity: critical
     annotations:
       summary: "the alarm {{ $labels.alarm_type }} is raised"
+  - alert: MartletRepair
+    expr: martlet_log_recovering{job="martlet"} + martlet_store_repairing{job="martlet"} > 0
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.instance }} repairs its store or recovers its log, and does not vote: its log says what it waits for"
   - alert: MartletPeerLost
     expr: etcd_network_known_peers{job="martlet"} - on (instance, Local, Remote) etcd_network_active_peers > 0
     for: 5m

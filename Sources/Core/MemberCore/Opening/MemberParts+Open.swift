@@ -34,14 +34,24 @@ struct Opening {
     let fileSystem: any FileSystem
     let backend: any Backend
 
-    private var logDirectory: String {
+    var logDirectory: String {
         options.walDirectory.isEmpty ? options.dataDirectory + "/wal" : options.walDirectory
     }
+
+    var lostLog: LostLog { LostLog(in: logDirectory, fileSystem) }
 
     func run(_ random: inout PRNG) throws(StartError) -> MemberParts {
         let store = try orStop { () throws(StoreError) in
             try Store.open(backend: backend, options: options.store)
         }
+        do { return try run(store, after: nil, &random) } catch {
+            guard error.isLossOfLog else { throw error }
+            try replaceLog(store, after: lossOfWrites(error), &random)
+            return try run(store, after: error, &random)
+        }
+    }
+
+    private func run(_ store: Store, after loss: StartError?, _ random: inout PRNG) throws(StartError) -> MemberParts {
         let origin = try orStop { () throws(WALError) in try WriteAheadLog.origin(in: logDirectory, fileSystem) }
         let isFirstStart = try foundIfNeeded(store, origin, &random)
         let identity = StateMachine.Identity(
@@ -58,6 +68,7 @@ struct Opening {
         var forcedOut: [MemberID] = []
         if options.forceNewCluster {
             forcedOut = try forceNewCluster(store, identity, log, &recovered, termStep: termStep(&random))
+            try orStop { () throws(IOError) in try lostLog.endRecovery() }
         }
         let lessor = Lessor(configuration: options.leases)
         let stateMachine: StateMachine
@@ -75,7 +86,7 @@ struct Opening {
             recovery: MemberParts.Recovery(
                 isFirstStart: isFirstStart, storedIndex: store.appliedIndex,
                 replayedEntries: recovered.entries.count, tornBytes: recovered.tornBytes,
-                hasInstalledImage: hasInstalledImage, membersForcedOut: forcedOut))
+                hasInstalledImage: hasInstalledImage, membersForcedOut: forcedOut, lossOfLog: loss?.description))
     }
 
     private func openLog(
@@ -87,18 +98,24 @@ struct Opening {
                 expecting: WALMetadata(clusterID: identity.clusterID, memberID: identity.memberID), after: index,
                 options: options.log)
         } catch {
-            throw error.isLoss ? lossOfWrites("\(error)") : StartError("\(error)")
+            throw StartError(error)
         }
     }
 
-    /// Returns the error for a log that lacks acknowledged entries. The member must not start, because it could help
-    /// elect a leader that lacks them too.
-    private func lossOfWrites(_ what: String) -> StartError {
-        StartError(
+    /// Returns the error for a log that lacks acknowledged entries, on a member that cannot recover. It must not start,
+    /// because it could help elect a leader that lacks them too.
+    private func lossOfWrites(_ what: StartError) -> StartError {
+        lossOfLog(
             "\(what). This member does not start without writes that it has acknowledged. Replace it: remove it from the "
                 + "cluster, delete its data directory, add it again. If it is the only member, restore the last snapshot, "
                 + "or what its store holds: martletctl snapshot restore \(backend.path) --skip-hash-check --data-dir NEW"
         )
+    }
+
+    private func lossOfLog(_ what: String) -> StartError {
+        var error = StartError(what)
+        error.isLossOfLog = true
+        return error
     }
 
     // MARK: Founding
@@ -113,7 +130,7 @@ struct Opening {
         }
         if hasCluster {
             if origin == nil {
-                throw lossOfWrites("\(logDirectory) holds no log although \(backend.path) belongs to a member")
+                throw lossOfLog("\(logDirectory) holds no log although \(backend.path) belongs to a member")
             }
             return false
         }
@@ -137,7 +154,11 @@ struct Opening {
         }
         guard isUntouched, case .new(let clusterID, let members) = options.founding,
             origin.metadata == WALMetadata(clusterID: clusterID, memberID: options.memberID)
-        else { throw StartError("\(logDirectory) holds a log but \(backend.path) is empty: restore the store") }
+        else {
+            var error = StartError("\(logDirectory) holds a log but \(backend.path) is empty: restore the store")
+            error.isLossOfStore = true
+            throw error
+        }
         try found(store, members)
         return true
     }
@@ -206,7 +227,7 @@ struct Opening {
         let mark = store.meta(MetaKeys.installed).flatMap(MetaKeys.parseBigEndian)
         guard mark == applied.index.rawValue else {
             if log.lastIndex < applied.index {
-                throw lossOfWrites(
+                throw lossOfLog(
                     "\(logDirectory) ends at entry \(log.lastIndex.rawValue) but \(backend.path) has applied entry "
                         + "\(applied.index.rawValue): the log has lost its end")
             }
@@ -272,6 +293,9 @@ struct Opening {
         let replica = Replica(
             configuration: configuration, restored: restored, terms: terms, options: options.replica, random: random)
         replica.handle(.founded(founding(store, recovered)))
+        if try orStop({ () throws(IOError) in try lostLog.isRecovering() }) {
+            replica.raft.beginRecovery(number: max(1, options.replica.nonce))
+        }
         if options.advancesFirstElection {
             replica.advanceElectionTimer(ticks: options.electionTicks - options.heartbeatTicks)
         }

@@ -48,6 +48,11 @@ package struct RepairRules: Sendable {
         try log.close()
     }
 
+    /// True if the error says that the log is damaged or gone, and not that its disk fails or that it is another's.
+    package static func isLoss(_ error: WALError) -> Bool {
+        error.isLoss || error.code == .wrongMagic || error.code == .notFound
+    }
+
     /// - Parameter earlier: the times of earlier repairs, in seconds like `now`.
     package static func allowsRepair(after earlier: [Int64], now: Int64) -> Bool {
         earlier.count { abs(now - $0) < periodSeconds } < repairsMax

@@ -34,6 +34,8 @@ package struct SnapshotReceiver {
     var committed: EntryID
     /// The offer lacks this process's nonce, which a known leader echoes.
     var mayBeForged: Bool
+    /// See `Replica.isEmpty`. An image would hide from such a member that it was wiped.
+    var isEmpty = false
 
     /// The last entry in the image.
     private var index: LogIndex { offer.snapshot?.index ?? .zero }
@@ -42,7 +44,7 @@ package struct SnapshotReceiver {
     /// reports the other founding, asks for the nonce, or tells the leader how far the logs match.
     package var needsImage: Bool {
         let isOtherFounding = founding != 0 && offer.founding != 0 && founding != offer.founding
-        return !isOtherFounding && !mayBeForged && index > committed.index
+        return !isOtherFounding && !mayBeForged && !(isEmpty && offer.knowsReceiver) && index > committed.index
     }
 
     /// Checks the values in the image's header.
@@ -69,19 +71,20 @@ package struct SnapshotReceiver {
 extension SnapshotReceiver {
     /// For a thread that has the replica's published values (`RaftView`).
     package init(
-        of offer: Message, at stateMachine: StateMachine, nonce: UInt64, committed: EntryID, hasConfirmedLeader: Bool
+        of offer: Message, at stateMachine: StateMachine, nonce: UInt64, committed: EntryID, hasConfirmedLeader: Bool,
+        isEmpty: Bool
     ) {
         self.init(
             offer: offer, clusterID: stateMachine.identity.clusterID,
             founding: stateMachine.founding.load(ordering: .acquiring), committed: committed,
-            mayBeForged: hasConfirmedLeader && offer.echo != nonce)
+            mayBeForged: hasConfirmedLeader && offer.echo != nonce, isEmpty: isEmpty)
     }
 
     /// For the thread that owns the replica.
     package init(of offer: Message, at core: MemberParts) {
         self.init(
             of: offer, at: core.stateMachine, nonce: core.replica.options.nonce, committed: core.replica.committed,
-            hasConfirmedLeader: core.replica.hasConfirmedLeader)
+            hasConfirmedLeader: core.replica.hasConfirmedLeader, isEmpty: core.replica.isEmpty)
     }
 }
 

@@ -67,6 +67,8 @@ package enum MessageCodec {
         fields.vote = message.founding
         fields.nonce = message.nonce
         fields.echo = message.echo
+        fields.recovery = message.recovery
+        fields.knowsReceiver = message.knowsReceiver
         return fields
     }
 
@@ -103,6 +105,8 @@ package enum MessageCodec {
             context: Bytes(copying: view.context))
         message.nonce = fields.nonce
         message.echo = fields.echo
+        message.recovery = fields.recovery
+        message.knowsReceiver = fields.knowsReceiver
         message.entries.reserveCapacity(view.entries.count)
         for entry in view.entries { message.entries.append(try decode(entry)) }
         message.snapshot = try view.snapshot.map { (record) throws(Failure) in try decode(record) }

@@ -47,6 +47,7 @@ extension Replica {
             connected(to: member)
         case .snapshotSent(let member, let succeeded): raft.reportSnapshot(to: member, succeeded: succeeded)
         case .abdicate: raft.abdicate()
+        case .abandonRecovery: raft.abandonRecovery()
         }
     }
 
@@ -95,12 +96,17 @@ extension Replica {
     private func step(_ message: Message, isConfirmed: Bool) {
         // A candidate may have been added by an entry that this member has not applied yet. The next leader may not.
         if message.type == .transferLeader, !raft.isMember(message.from) { return }
+        if contradiction?.isLossOfLog == true { return }
         do throws(RaftError) {
+            if message.knowsReceiver, isEmpty {
+                guard isConfirmed else { return askForEcho(message) }
+                throw .wiped(message.from)
+            }
             try raft.step(message, isConfirmed: isConfirmed)
         } catch {
             // The sender caused this error, so it is not an invariant failure of this process.
             switch error {
-            case .contradictsCommitted, .lostDurableEntries, .otherFounding, .implausible:
+            case .contradictsCommitted, .lostDurableEntries, .wiped, .otherFounding, .implausible:
                 if faults.last != error, faults.count < 16 { faults.append(error) }
             case .unknownSender, .misaddressed, .malformed: break
             }
@@ -139,7 +145,7 @@ extension Replica {
             actions.messages.append(contentsOf: outbox)
             outbox.removeAll(keepingCapacity: true)
         }
-        for position in actions.messages.indices { nonces.stamp(&actions.messages[position]) }
+        for position in actions.messages.indices { stamp(&actions.messages[position]) }
         if !dropped.isEmpty {
             actions.dropped.append(contentsOf: dropped)
             dropped.removeAll(keepingCapacity: true)
@@ -222,7 +228,7 @@ extension Replica {
         if let hardState = ready.hardState { waitingHardState = hardState }
         guard ready.mustSync || !ready.appends.isEmpty || !ready.messagesAfterAppend.isEmpty else { return }
         var promises = ready.messagesAfterAppend
-        for position in promises.indices { nonces.stamp(&promises[position]) }
+        for position in promises.indices { stamp(&promises[position]) }
         actions.logItems.append(
             .append(
                 AppendBatch(

@@ -58,6 +58,8 @@ package final class Replica {
     package private(set) var hasPeers = false
     /// Set when this member should lead as soon as it is the only voter.
     var campaignsWhenSole = false
+    /// The members that have served clients, by this member's state.
+    var started: [MemberID] = []
 
     /// - Parameters:
     ///   - restored: everything after `restored.applied` is in `entries`.
@@ -115,6 +117,12 @@ package final class Replica {
     /// must not be started again with its data.
     package internal(set) var contradiction: RaftError?
 
+    /// True while this member neither votes nor counts, because it has lost its log.
+    package var isRecovering: Bool { raft.isRecovering }
+
+    /// True if this member has nothing but its founding, and takes that for all that it has ever had.
+    var isEmpty: Bool { raft.lastIndex <= Founding.position.index && !started.contains(id) && !isRecovering }
+
     /// A leader has echoed this process's nonce within the last election timeout.
     package var hasConfirmedLeader: Bool { nonces.hasLeader(tick: tick) }
 
@@ -136,6 +144,11 @@ package final class Replica {
     package func campaign() { raft.campaign() }
 
     // MARK: Helpers
+
+    func stamp(_ message: inout Message) {
+        nonces.stamp(&message)
+        message.knowsReceiver = started.contains(message.to)
+    }
 
     func configurationChanged() {
         let state = raft.configurationState

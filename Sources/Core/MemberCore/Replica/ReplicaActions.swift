@@ -38,6 +38,9 @@ package struct RaftView: Equatable, Sendable {
     package var isRevokingLeases = false
     /// The member's data contradicts the leader's. Clients are refused as under an alarm CORRUPT.
     package var refusesClients = false
+    /// See `Replica.isRecovering` and `Replica.isEmpty`.
+    package var isRecovering = false
+    package var isEmpty = false
 
     package init() {}
 }

@@ -12,6 +12,7 @@ import MVCC
 import Primitives
 import RaftCore
 package import StateMachine
+import Synchronization
 
 /// See the head of this file. Owner: the replica thread.
 package struct ReplicaTurn {
@@ -45,6 +46,8 @@ package struct ReplicaTurn {
     /// The reason and the time for this member's exit; nil unless it must exit.
     private var parting: (reason: RaftError, end: UInt64)?
     private var nextRequestID: UInt64
+    /// True while `Replica.started` can change without a change of the membership.
+    private var awaitsStarts = true
 
     var lessor: Lessor { stateMachine.lessor }
 
@@ -56,6 +59,7 @@ package struct ReplicaTurn {
         nextRequestID = options.firstRequestID
         nextTick = now + options.tickNanoseconds
         published.leaderlessSince = now
+        noteStarts()
     }
 
     /// Another member, voter or learner, is in the configuration.
@@ -85,8 +89,10 @@ package struct ReplicaTurn {
         var hasApplied = false
         for event in events {
             if case .applied = event { hasApplied = true }
+            if case .changeApplied = event { awaitsStarts = true }
             replica.handle(event)
         }
+        if hasApplied, awaitsStarts { noteStarts() }
         if hasApplied, published.isRevokingLeases { revokeExpired(now: now, view, into: &actions) }
         if now >= nextTick { tick(now: now, view, into: &actions) }
         replica.collect(into: &actions)
@@ -107,6 +113,12 @@ package struct ReplicaTurn {
         nextTick = now + options.tickNanoseconds
     }
 
+    private mutating func noteStarts() {
+        let members = stateMachine.published.withLock { $0.members }
+        replica.started = members.filter { !$0.clientURLs.isEmpty }.map(\.id)
+        awaitsStarts = replica.started.count < members.count
+    }
+
     /// Promotes or demotes the lessor. Only a leader that has applied all entries of earlier terms counts down leases.
     private mutating func followLeadership(now: UInt64) {
         let leads = replica.isReadyLeader
@@ -122,6 +134,7 @@ package struct ReplicaTurn {
         (published.commitIndex, published.commitTerm) = (replica.committed.index, replica.committed.term)
         published.hasConfirmedLeader = replica.hasConfirmedLeader
         published.lastIndex = replica.lastIndex
+        (published.isRecovering, published.isEmpty) = (replica.isRecovering, replica.isEmpty)
         if replica.leader != .none {
             published.leaderlessSince = 0
         } else if published.leader != .none {
@@ -143,7 +156,8 @@ package struct ReplicaTurn {
             if now >= parting.end { actions.end = parting.reason }
             return
         }
-        parting = (reason, now + Self.partingNanoseconds)
+        // A member that is to recover has nothing to tell.
+        parting = (reason, now + (reason.isLossOfLog ? 0 : Self.partingNanoseconds))
         published.refusesClients = true
         actions.notes.append(.contradicted(reason))
         if case .contradictsCommitted = reason { proposeCorruptAlarm(into: &actions) }

@@ -77,6 +77,8 @@ package enum ReplicaEvent: Sendable {
     /// Gives up leadership because the log's disk does not answer or the state is wrong. Transfers to the pending target,
     /// else to the most up-to-date voter; without one, steps down. No effect on a follower or a sole voter. May be repeated.
     case abdicate
+    /// The operator lets a recovering member vote, and accepts the loss of acknowledged writes.
+    case abandonRecovery
 }
 
 /// Hard state and entries that become durable together, in the order of `number`.

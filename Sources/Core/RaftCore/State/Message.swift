@@ -43,6 +43,7 @@ package struct Message: Sendable, Hashable {
     package var logTerm: Term
     /// `append`: the entry before the first of `entries`. `appendResponse`: the last entry known to match, or the
     /// rejected `index`. `vote`, `preVote`: the candidate's last entry. `readIndexResponse`: the read index.
+    /// `heartbeat`: the fence of the receiver's recovery.
     package var index: LogIndex
     /// The sender's commit index: in `append`, `heartbeat` (as far as the receiver is known to match) and, unlike
     /// etcd, in `voteResponse` and `preVoteResponse`.
@@ -63,6 +64,10 @@ package struct Message: Sendable, Hashable {
     /// unknown. Raft ignores both; its caller uses them to detect forged messages.
     package var nonce: UInt64 = 0
     package var echo: UInt64 = 0
+    /// The number of the sender's recovery; from a leader, that of the receiver's. 0 for none.
+    package var recovery: UInt64 = 0
+    /// True if the receiver has served clients before, as far as the sender knows. Raft ignores it.
+    package var knowsReceiver = false
 
     package init(
         type: MessageType, to: MemberID = .none, from: MemberID = .none, term: Term = .zero,

@@ -29,6 +29,9 @@ package struct Progress: Sendable, Hashable {
     package internal(set) var inflights: Inflights
     /// The latest read round the member has confirmed.
     package internal(set) var confirmedReadRound: UInt64 = 0
+    /// The member's last recovery in this term, and its fence (Raft+Recovery.swift); zero for none.
+    var recovery: UInt64 = 0
+    var fence: LogIndex = .zero
 
     package init(next: LogIndex, isLearner: Bool, inflights: Inflights) {
         self.next = next

@@ -41,19 +41,24 @@ package struct ProgressTracker: Sendable {
         }
     }
 
+    /// The progress of a member whose answers count while `commit` is the leader's commit index.
+    private func counted(_ member: MemberID, _ commit: LogIndex) -> Progress? {
+        progress[member].flatMap { $0.counts(commit: commit) ? $0 : nil }
+    }
+
     /// The greatest index durable on a quorum.
-    package var committedIndex: LogIndex {
-        LogIndex(configuration.voters.committed { progress[$0]?.match.rawValue })
+    package func committedIndex(commit: LogIndex) -> LogIndex {
+        LogIndex(configuration.voters.committed { counted($0, commit)?.match.rawValue })
     }
 
     /// The latest read round a quorum has confirmed.
-    var confirmedReadRound: UInt64 {
-        configuration.voters.committed { progress[$0]?.confirmedReadRound }
+    func confirmedReadRound(commit: LogIndex) -> UInt64 {
+        configuration.voters.committed { counted($0, commit)?.confirmedReadRound }
     }
 
     /// True when a quorum was heard from since the last reset of `recentlyActive`.
-    var isQuorumActive: Bool {
-        configuration.voters.result { progress[$0]?.recentlyActive ?? false } == .won
+    func isQuorumActive(commit: LogIndex) -> Bool {
+        configuration.voters.result { counted($0, commit)?.recentlyActive ?? false } == .won
     }
 
     mutating func resetVotes() { votes.removeAll(keepingCapacity: true) }

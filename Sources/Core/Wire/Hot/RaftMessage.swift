@@ -19,6 +19,9 @@ package struct RaftMessageFields: Equatable, Sendable {
     package var nonce: UInt64 = 0
     /// Martlet's extension in field 101, which etcd skips.
     package var echo: UInt64 = 0
+    /// Martlet's extensions in the fields 102 and 103, which etcd and Martlet 0.2 skip. See `RaftCore.Message`.
+    package var recovery: UInt64 = 0
+    package var knowsReceiver = false
 
     package init(type: Int32 = 0, to: UInt64 = 0, from: UInt64 = 0, term: UInt64 = 0) {
         self.type = type
@@ -47,6 +50,7 @@ package enum RaftMessageCodec {
         size += ProtoSize.uint64Always(10, fields.reject ? 1 : 0) + ProtoSize.uint64Always(11, fields.rejectHint)
         size += ProtoSize.bytes(12, count: contextCount) + ProtoSize.uint64Always(13, fields.vote)
         size += ProtoSize.uint64(100, fields.nonce) + ProtoSize.uint64(101, fields.echo)
+        size += ProtoSize.uint64(102, fields.recovery) + ProtoSize.bool(103, fields.knowsReceiver)
         return size
     }
 
@@ -71,6 +75,8 @@ package enum RaftMessageCodec {
         writer.uint64Always(13, fields.vote)
         writer.uint64(100, fields.nonce)
         writer.uint64(101, fields.echo)
+        writer.uint64(102, fields.recovery)
+        writer.bool(103, fields.knowsReceiver)
     }
 }
 
@@ -150,6 +156,8 @@ package struct RaftMessageView {
             case .varint(13): fields.vote = try reader.uint64()
             case .varint(100): fields.nonce = try reader.uint64()
             case .varint(101): fields.echo = try reader.uint64()
+            case .varint(102): fields.recovery = try reader.uint64()
+            case .varint(103): fields.knowsReceiver = try reader.bool()
             case .bytes(14): responses.append(try RaftMessageView(decoding: try reader.bytes(), depth: depth + 1))
             default: try reader.skip(tag)
             }

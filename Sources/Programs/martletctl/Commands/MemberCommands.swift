@@ -9,7 +9,7 @@ struct MemberCommand: AsyncParsableCommand {
         commandName: "member", abstract: "List, add, promote, update and remove members",
         subcommands: [
             MemberListCommand.self, MemberAddCommand.self, MemberRemoveCommand.self, MemberUpdateCommand.self,
-            MemberPromoteCommand.self,
+            MemberPromoteCommand.self, AcceptDataLossCommand.self,
         ])
 }
 

@@ -5,6 +5,8 @@ package struct MemberReport: Report {
     package var startTime = 0.0
     /// The leader's ID; empty without a leader.
     package var leader = ""
+    /// True while the member does not vote, because it has lost its log.
+    package var isRecovering = false
     package var term = 0
     package var commitIndex = 0
     package var appliedIndex = 0
@@ -44,6 +46,7 @@ package struct MemberReport: Report {
         field("time", &time)
         field("startTime", &startTime)
         field("leader", &leader)
+        field("isRecovering", &isRecovering)
         field("term", &term)
         field("commitIndex", &commitIndex)
         field("appliedIndex", &appliedIndex)

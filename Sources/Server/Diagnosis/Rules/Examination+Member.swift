@@ -62,6 +62,20 @@ extension Examination {
         }
     }
 
+    mutating func checkRecovery(_ member: ObservedMember, _ report: MemberReport) {
+        guard report.isRecovering else { return }
+        let hasLeader = !report.leader.isEmpty
+        add(
+            hasLeader ? .warning : .critical, "recovering",
+            "\(member.title) has lost its log, and has recovered \(report.appliedIndex) of "
+                + "\(cluster.newest?.appliedIndex ?? 0) entries.",
+            why: "It does not vote until a majority of other members has brought it up to date.",
+            remedy: hasLeader
+                ? "It recovers by itself. Look for errors of the device on its host:"
+                : "Start the other members. If they are lost, give up the writes that only they had, on its host:",
+            command: hasLeader ? "journalctl -k -n 100" : "martletctl member accept-data-loss --data-dir DATA_DIR")
+    }
+
     mutating func checkWatches(_ member: ObservedMember, _ report: MemberReport) {
         let lag = report.pendingRevisions / max(1, report.slowWatchers)
         // etcd does not tell how far its slow watchers are behind.

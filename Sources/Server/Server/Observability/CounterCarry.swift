@@ -14,8 +14,19 @@ final class CounterCarry: Sendable {
 
     private let state = Mutex(State())
 
-    /// The page for scrapes while the member restarts.
-    var lastPage: String { state.withLock { $0.lastPage } }
+    /// The bytes that the repair of the store has received; -1 without a repair.
+    let repairBytes = Atomic<Int>(-1)
+
+    /// The page for scrapes while the member restarts: the last one, with the progress of a repair.
+    var pageBetweenMembers: String {
+        var repair = MetricsPage()
+        let bytes = repairBytes.load(ordering: .relaxed)
+        repair.addRepair(receivedBytes: bytes < 0 ? nil : bytes)
+        let others = Self.lines(of: state.withLock { $0.lastPage }).filter { line in
+            !line.split(separator: " ", maxSplits: 3).contains { $0.hasPrefix("martlet_store_repair") }
+        }
+        return others.map { $0 + "\n" }.joined() + repair.text
+    }
 
     /// Says that the next page comes from new parts. Returns whether there are counts to continue.
     func beginAnew() -> Bool {
@@ -71,5 +82,13 @@ final class CounterCarry: Sendable {
             let value = Double(line[space...].dropFirst())
         else { return nil }
         return (line[..<space], value)
+    }
+}
+
+extension MetricsPage {
+    /// - Parameter receivedBytes: nil without a repair.
+    mutating func addRepair(receivedBytes: Int?) {
+        gauge("martlet_store_repairing", "Whether this member is replacing its store.", receivedBytes == nil ? 0 : 1)
+        gauge("martlet_store_repair_received_bytes", "Bytes that the running repair has received.", receivedBytes ?? 0)
     }
 }

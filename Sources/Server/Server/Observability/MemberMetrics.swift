@@ -30,6 +30,10 @@ struct MemberMetrics: MetricsSection {
         page.gauge(
             "etcd_server_is_learner", "Whether or not this member is a learner.",
             applied.isLearner.load(ordering: .relaxed) ? 1 : 0)
+        page.gauge(
+            "martlet_log_recovering", "Whether this member has lost its log and does not vote yet.",
+            raft.isRecovering.load(ordering: .relaxed) ? 1 : 0)
+        page.addRepair(receivedBytes: nil)
         page.gauge("martlet_raft_quiescent", "Always 0: a cluster never pauses its heartbeats.", 0)
         page.counter("etcd_server_leader_changes_seen_total", "Leader changes seen.", metrics.leaderChanges.current)
         page.gauge("etcd_server_proposals_committed_total", "Consensus proposals committed.", committed)

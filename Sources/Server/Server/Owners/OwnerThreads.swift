@@ -21,7 +21,7 @@ final class OwnerThreads: Sendable {
     init(
         core: MemberParts, configuration: ServerConfiguration, autoCompaction: AutoCompaction, inboxes: Inboxes,
         peers: PeerNetwork, status: MemberStatus, alarms: AlarmProposals, metrics: ServerMetrics, logger: Logger,
-        failStop: FailStop, onMembershipChange: @escaping () -> Void
+        failStop: FailStop, endLife: @escaping (LifeEnd) -> Void, onMembershipChange: @escaping () -> Void
     ) {
         self.inboxes = inboxes
         let logRunner = LogRunner(
@@ -35,7 +35,12 @@ final class OwnerThreads: Sendable {
         nonisolated(unsafe) let backendThread = backendThread
         nonisolated(unsafe) let replicaThread = ReplicaThread(
             core: core, configuration: configuration, autoCompaction: autoCompaction, log: log, inboxes: inboxes,
-            peers: peers, status: status, metrics: metrics, logger: logger, failStop: failStop)
+            peers: peers, status: status, metrics: metrics, logger: logger, failStop: failStop, endLife: endLife)
+        if core.replica.isRecovering {
+            let recovery = LogRecovery(
+                configuration: configuration, raft: status.raft, inboxes: inboxes, logger: logger)
+            Task { await recovery.run() }
+        }
         nonisolated(unsafe) let applyThread = ApplyThread(
             stateMachine: core.stateMachine, configuration: configuration, inboxes: inboxes,
             status: status, alarms: alarms, metrics: metrics, logger: logger, failStop: failStop,

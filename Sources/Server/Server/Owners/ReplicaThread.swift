@@ -20,6 +20,8 @@ final class ReplicaThread {
     private let dataDirectory: String
     private let logger: Logger
     private let failStop: FailStop
+    /// Restarts the member for a recovery; nil with `--auto-repair=false`.
+    private let recover: (() -> Void)?
     private let clock = SystemClock()
     private var leadership: LeadershipLog
     private var turn: ReplicaTurn
@@ -28,8 +30,10 @@ final class ReplicaThread {
     init(
         core: MemberParts, configuration: ServerConfiguration, autoCompaction: AutoCompaction, log: LogAccess,
         inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus, metrics: ServerMetrics, logger: Logger,
-        failStop: FailStop
+        failStop: FailStop, endLife: @escaping (LifeEnd) -> Void
     ) {
+        recover = configuration.repairsStore ? { endLife(.lostLog) } : nil
+        status.raft.isRecovering.store(core.replica.isRecovering, ordering: .relaxed)
         member = core.identity.memberID
         leadership = LeadershipLog(member: member)
         self.log = log
@@ -77,7 +81,9 @@ final class ReplicaThread {
         if !actions.committed.isEmpty || !actions.reads.isEmpty { handToStateMachine() }
         if !actions.dropped.isEmpty || !actions.refusedReads.isEmpty { refuse() }
         for note in actions.notes { take(note) }
-        if let reason = actions.end { failStop(text(reason)) }
+        guard let reason = actions.end else { return }
+        guard reason.isLossOfLog, let recover else { failStop(text(reason)) }
+        recover()
     }
 
     /// Applying an entry can take long, and would delay heartbeats or an event loop. So this thread applies entries only
@@ -125,7 +131,7 @@ final class ReplicaThread {
             leadership.note(state, term: term, to: logger)
             inboxes.tellLoopsOfMember()
         case .lateHeartbeats(let members, _): metrics.heartbeatSendFailures.add(members)
-        case .contradicted(let reason): logger.critical("\(text(reason))")
+        case .contradicted(let reason) where !reason.isLossOfLog || recover == nil: logger.critical("\(text(reason))")
         default: break
         }
     }

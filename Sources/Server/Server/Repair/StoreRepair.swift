@@ -5,6 +5,7 @@ import Logging
 import MVCC
 import MemberCore
 import NIOCore
+import NIOPosix
 import Peers
 import Primitives
 import RaftCore
@@ -45,12 +46,7 @@ final class StoreRepair: PeerDelegate {
             let place = configuration.backup.place.address
             throw StartError(place.isEmpty ? "" : "This member's backups are in \(place): restore the newest")
         }
-        guard configuration.repairsStore else { throw StartError("It is not repaired, because of --auto-repair=false") }
-        guard note.allowsRepair else {
-            throw StartError(
-                "It is not repaired: this member was repaired \(RepairRules.repairsMax) times within a day, so its disk "
-                    + "or memory is failing")
-        }
+        if let reason = note.refusal(configuration) { throw StartError(reason) }
         do { rules = try RepairRules(logDirectory: configuration.directory.log, SystemFileSystem()) } catch {
             throw StartError("It is not repaired, because the log cannot be used either: \(error)")
         }
@@ -62,11 +58,39 @@ final class StoreRepair: PeerDelegate {
         self.logger = logger
     }
 
+    /// Sets both the store and the log aside, if the log is lost too. The member then joins its cluster like a new one,
+    /// and recovers. Returns false, without a change, if the log is sound or the member may not be repaired.
+    static func setAsideWithLog(_ configuration: ServerConfiguration, reason: StartError, logger: Logger) throws -> Bool
+    {
+        let (files, layout) = (SystemFileSystem(), configuration.layout)
+        guard var note = RepairNote(reading: configuration), !note.others.isEmpty, !configuration.forceNewCluster,
+            note.refusal(configuration) == nil
+        else { return false }
+        do throws(WALError) {
+            _ = try RepairRules(logDirectory: configuration.directory.log, files)
+            return false
+        } catch {
+            guard RepairRules.isLoss(error) else { return false }
+            logger.error(
+                "set a damaged store and log aside",
+                metadata: ["store": "\(reason.description.prefix { $0 != ";" })", "log": "\(error)"])
+        }
+        try configuration.lostLog.setAside()
+        if try files.exists(layout.store) { try files.rename(layout.store, to: layout.damagedStore) }
+        DamageMarker(configuration).clear()
+        note.countRepair()
+        try note.write(configuration)
+        return true
+    }
+
     /// Fetches an image and puts it in the place of the store.
     ///
     /// - Parameter patience: the longest wait for a transfer to begin; nil to wait for ever.
     /// - Returns: false, without a change, if the patience has run out.
-    func run(reason: String, patience: TimeAmount?, tls: PeerTLS, group: any EventLoopGroup) async throws -> Bool {
+    func run(reason: String, patience: TimeAmount?, tls: PeerTLS, _ ports: ClientPorts) async throws -> Bool {
+        let (group, carry) = (ports.group, ports.carry)
+        carry.repairBytes.store(0, ordering: .relaxed)
+        defer { carry.repairBytes.store(-1, ordering: .relaxed) }
         logger.error("repairing the store from another member", metadata: ["reason": "\(reason)"])
         let (files, layout) = (SystemFileSystem(), configuration.layout)
         try files.createDirectoryAndParents(layout.snap)
@@ -81,7 +105,7 @@ final class StoreRepair: PeerDelegate {
         let outcome: Result<LogIndex, StartError>?
         do {
             _ = try await PeerSide.start(peers)
-            outcome = await fetch(from: peers, patience: patience)
+            outcome = await fetch(from: peers, patience: patience, carry)
         } catch { outcome = .failure(error) }
         await peers.stop()
         guard let index = try outcome?.get() else { return false }
@@ -91,7 +115,9 @@ final class StoreRepair: PeerDelegate {
         return true
     }
 
-    private func fetch(from peers: PeerNetwork, patience: TimeAmount?) async -> Result<LogIndex, StartError>? {
+    private func fetch(from peers: PeerNetwork, patience: TimeAmount?, _ carry: CounterCarry) async -> Result<
+        LogIndex, StartError
+    >? {
         let (start, others) = (NIODeadline.now(), note.others)
         var (nextAsk, nextReport, turn) = (start + .milliseconds(100), start + Self.reportInterval, 0)
         var answers: [String: Logger.MetadataValue] = [:]
@@ -99,6 +125,7 @@ final class StoreRepair: PeerDelegate {
             try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
             let (current, now) = (state.withLock { $0 }, NIODeadline.now())
             if let outcome = current.outcome { return outcome }
+            carry.repairBytes.store(current.receivedBytes ?? 0, ordering: .relaxed)
             if now >= nextReport {
                 nextReport = now + Self.reportInterval
                 if let bytes = current.receivedBytes {
@@ -168,14 +195,17 @@ final class StoreRepair: PeerDelegate {
     func membersBytes() -> Bytes { MemberList.encode(note.members) }
     func isRemoved(_ member: MemberID) -> Bool { false }
     func probeBytes(for member: MemberID) -> Bytes { StateHashMark.encode([]) }
-    func openSnapshot(for request: Message) throws -> OutgoingSnapshot { throw Self.busy }
+    func openSnapshot(for request: Message) throws -> OutgoingSnapshot { throw busy }
 
     func answer(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
-    ) { reply(.failure(Self.busy)) }
+    ) { reply(.failure(busy)) }
 
-    private static var busy: RPCStatus { RPCStatus(.unavailable, "the member is repairing its own store") }
+    private var busy: RPCStatus {
+        let bytes = state.withLock { $0.receivedBytes ?? 0 }
+        return RPCStatus(.unavailable, "the member is repairing its own store, and has received \(bytes) bytes")
+    }
 
     // To Raft, the member is down.
     func received(_ messages: [Message], from member: MemberID) {}

@@ -27,12 +27,19 @@ enum Bootstrap {
         _ configuration: ServerConfiguration, isEmpty: Bool, tls: PeerTLS?, group: any EventLoopGroup, logger: Logger
     ) async throws -> MemberOptions {
         var options: MemberOptions
-        if isEmpty {
+        let note = RepairNote(reading: configuration)
+        if isEmpty, let note, try configuration.lostLog.isRecovering() {
+            options = MemberOptions(
+                dataDirectory: configuration.layout.member, memberID: note.memberID,
+                founding: .joining(clusterID: note.clusterID, members: note.members))
+        } else if isEmpty {
             let complete = try await Discovery.complete(configuration, group: group, logger: logger)
             options = try await firstStart(complete, tls, group)
         } else {
             options = try founding(configuration, InitialCluster(alone: configuration))
         }
+        options.recoversLog = configuration.repairsStore && note?.allowsRepair != false
+        (options.knownMemberID, options.name) = (note?.memberID, configuration.name)
         options.walDirectory = configuration.directory.log
         options.electionTicks = max(2, configuration.electionMilliseconds / configuration.heartbeatMilliseconds)
         options.preVote = configuration.preVote
@@ -59,8 +66,11 @@ enum Bootstrap {
         if configuration.initialClusterState == .existing {
             return try await joining(configuration, cluster, tls, group)
         }
-        let options = try founding(configuration, cluster)
-        if !others.isEmpty { try await checkNotBootstrapped(options, others, tls, group) }
+        var options = try founding(configuration, cluster)
+        if let members = try await membersIfServed(options, others, tls, group) {
+            try recover(options.memberID, configuration)
+            options.founding = .joining(clusterID: options.founding.clusterID, members: members)
+        }
         return options
     }
 
@@ -108,7 +118,7 @@ enum Bootstrap {
                 "--initial-cluster-state existing: the cluster has no member with the peer URLs "
                     + "\(urls.map(\.description).joined(separator: ",")); add it with member add first")
         }
-        try refuseServed(own)
+        if !own.clientURLs.isEmpty { try recover(own.id, configuration) }
         return MemberOptions(
             dataDirectory: configuration.layout.member, memberID: own.id,
             founding: .joining(clusterID: fetched.clusterID, members: members))
@@ -121,11 +131,11 @@ enum Bootstrap {
         return known.first { ServerURL.areEqual($0.1, urls, timeout: fetchTimeout) }?.0
     }
 
-    /// Throws if this member must not found a cluster because the cluster already runs. Either the member has served
-    /// before and lost its data and votes, or it was added and must join. Source: docs/etcd-behaviour.md, section 9.
-    private static func checkNotBootstrapped(
+    /// Returns the members of a running cluster in which this member has served before. Throws if it was added to one, and
+    /// must join. Source: docs/etcd-behaviour.md, section 9.
+    private static func membersIfServed(
         _ options: MemberOptions, _ others: [ServerURL], _ tls: PeerTLS?, _ loops: any EventLoopGroup
-    ) async throws {
+    ) async throws -> [ClusterMember]? {
         // Asks all members, because some of them may have lost their data too.
         let answers = await withTaskGroup(of: FetchedMembers?.self) { group in
             for url in others {
@@ -138,11 +148,12 @@ enum Bootstrap {
         for case let fetched? in answers {
             let members = MemberList.decode(fetched.members) ?? []
             if fetched.clusterID == options.founding.clusterID {
-                if let own = members.first(where: { $0.id == options.memberID }) { try refuseServed(own) }
+                if members.contains(where: { $0.id == options.memberID && !$0.clientURLs.isEmpty }) { return members }
             } else {
                 try await refuseAdded(options, to: members)
             }
         }
+        return nil
     }
 
     /// Throws if a running cluster has added this member. If the member founded its own cluster, it would wait for
@@ -157,12 +168,12 @@ enum Bootstrap {
                 + "--initial-cluster-state existing and an empty data directory")
     }
 
-    /// Throws if the member has served before. A member publishes its client URLs when it has data. If it then starts
-    /// with an empty directory, it has lost acknowledged writes, and its vote could elect a leader that lacks them too.
-    private static func refuseServed(_ own: ClusterMember) throws(StartError) {
-        guard !own.clientURLs.isEmpty else { return }
+    /// Begins the recovery of an empty member that has served before, which its published client URLs show. It has lost
+    /// acknowledged writes, and its vote could elect a leader that lacks them too.
+    private static func recover(_ id: MemberID, _ configuration: ServerConfiguration) throws {
+        if configuration.repairsStore { return try configuration.lostLog.beginRecovery() }
         throw StartError(
-            "member \(own.id) has already been bootstrapped, and its data is gone: remove it from the cluster, add it "
+            "member \(id) has already been bootstrapped, and its data is gone: remove it from the cluster, add it "
                 + "again, and start it with --initial-cluster-state existing")
     }
 }

@@ -4,7 +4,7 @@ import RaftCore
 extension RaftError {
     /// Returns a message that says why this member stops and what its operator can do.
     func stopReason(dataDirectory: String) -> String {
-        if case .lostDurableEntries = self {
+        if isLossOfLog {
             return
                 "\(self): its disk has lost data. Remove this member from the cluster, delete \(dataDirectory), add it "
                 + "again, and start it with --initial-cluster-state existing"

@@ -9,6 +9,8 @@ package enum LifeEnd: Sendable {
     case snapshotReceived(index: LogIndex)
     /// The store differs from the majority's. The member restarts, and repairs it.
     case storeDiffers
+    /// The other members know of entries that this one has lost. It restarts, and recovers.
+    case lostLog
     /// The member was removed from the cluster.
     case removed
 }

@@ -146,7 +146,7 @@ final class LoopSlot: RPCDispatcher {
         switch request.path.split(separator: "/").first {
         case "metrics":
             return HTTPResponse(
-                status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", text: carry.lastPage)
+                status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", text: carry.pageBetweenMembers)
         case "livez":
             return HTTPResponse(status: 200, text: query.has("verbose") ? "[+]serializable_read ok\nok\n" : "ok\n")
         case "readyz":

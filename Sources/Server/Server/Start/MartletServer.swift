@@ -162,7 +162,7 @@ package final class MartletServer: Sendable {
         let threads = OwnerThreads(
             core: core, configuration: configuration, autoCompaction: flags.autoCompaction, inboxes: inboxes,
             peers: peers, status: status, alarms: alarms, metrics: metrics, logger: logger, failStop: failStop,
-            onMembershipChange: { side.publishMembers(to: peers) })
+            endLife: onLifeEnd, onMembershipChange: { side.publishMembers(to: peers) })
         func hashCheck(of subject: StoredHashCheck.Subject) -> StoredHashCheck {
             StoredHashCheck(
                 of: subject, stateMachine: stateMachine, inboxes: inboxes, peers: peers, loop: group.next(),

@@ -28,8 +28,7 @@ struct OpenedMember {
         func run(_ repair: StoreRepair, _ reason: String, patience: TimeAmount?) async throws -> Bool {
             // Probes must be answered meanwhile.
             try await earlier.ports.listen()
-            return try await repair.run(
-                reason: reason, patience: patience, tls: earlier.flags.peerTLS, group: earlier.ports.group)
+            return try await repair.run(reason: reason, patience: patience, tls: earlier.flags.peerTLS, earlier.ports)
         }
         var attempt: Bool? = earlier.needsRepair ? false : nil
         if earlier.needsRepair, let repair = try? StoreRepair(configuration, logger: logger) {
@@ -39,6 +38,10 @@ struct OpenedMember {
         do {
             opened = try await Self.open(configuration, lock, earlier, logger, &random)
         } catch let loss as StartError where loss.isLossOfStore {
+            if try StoreRepair.setAsideWithLog(configuration, reason: loss, logger: logger) {
+                self = try await Self.open(configuration, lock, earlier, logger, &random)
+                return
+            }
             let repair: StoreRepair
             do throws(StartError) { repair = try StoreRepair(configuration, logger: logger) } catch {
                 throw error.description.isEmpty ? loss : StartError("\(loss). \(error)")
@@ -73,8 +76,22 @@ struct OpenedMember {
             logger: logger)
         if wasDamaged { options.store.verifiedAtOpeningBytesMax = .max }
         for note in directory.notes { logger.warning("\(note)") }
-        let core = try MemberParts.open(
-            options, fileSystem: SystemFileSystem(), backend: directory.backend, random: &random)
+        let core: MemberParts
+        do throws(StartError) {
+            core = try MemberParts.open(
+                options, fileSystem: SystemFileSystem(), backend: directory.backend, random: &random)
+        } catch {
+            guard error.isLossOfLog, let note = RepairNote(reading: configuration), !note.others.isEmpty,
+                let reason = note.refusal(configuration)
+            else { throw error }
+            throw StartError("\(error). \(reason)")
+        }
+        if let loss = core.recovery.lossOfLog {
+            logger.error("set a damaged log aside", metadata: ["reason": "\(loss)"])
+            var note = RepairNote(reading: configuration)
+            note?.countRepair()
+            try note?.write(configuration)
+        }
         if wasDamaged { marker.clear() }
         configuration.directory.linkEarlierPaths()
         return OpenedMember(core: core, backend: directory.backend, options: options)

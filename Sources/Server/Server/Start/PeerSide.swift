@@ -219,7 +219,8 @@ final class PeerSide: PeerDelegate {
     private func receiver(of offer: Message) -> SnapshotReceiver {
         SnapshotReceiver(
             of: offer, at: stateMachine, nonce: nonce, committed: raft.committed.withLock { $0 },
-            hasConfirmedLeader: raft.hasConfirmedLeader.load(ordering: .relaxed))
+            hasConfirmedLeader: raft.hasConfirmedLeader.load(ordering: .relaxed),
+            isEmpty: raft.isEmpty.load(ordering: .relaxed))
     }
 
     // MARK: Probes

@@ -119,6 +119,10 @@ package enum ServerMain {
                 remains = await server.suspend()
                 remains?.needsRepair = true
                 return nil
+            case .lostLog:
+                remains = await server.suspend()
+                try configuration.lostLog.beginRecovery()
+                return nil
             case .signal(let received):
                 logger.info(
                     "received signal; shutting down",

@@ -29,6 +29,8 @@ package struct DurabilityChecker {
     }
 
     private var disks: [MemberID: Disk] = [:]
+    /// The disks that members have lost. Their acknowledgements were true, and may still be counted.
+    private var lostDisks: [MemberID: [Disk]] = [:]
     private var acknowledged = LogIndex.zero
 
     package init() {}
@@ -66,6 +68,11 @@ package struct DurabilityChecker {
     /// A member's disk was emptied.
     package mutating func wiped(_ member: MemberID) { disks[member] = nil }
 
+    /// A member has lost its log, and knows it or will be told.
+    mutating func forgot(_ member: MemberID) {
+        if let disk = disks.removeValue(forKey: member) { lostDisks[member, default: []].append(disk) }
+    }
+
     /// Called when a member sends a message. Votes and acknowledgements are promises that must survive a crash.
     package mutating func sent(_ message: Message) {
         switch message.type {
@@ -85,12 +92,19 @@ package struct DurabilityChecker {
 
     /// Called when an entry is applied for the first time. The disks of a quorum must have it.
     ///
-    /// - Parameter configurations: the configurations that may have been in force when the entry was committed.
-    package func committed(_ entry: Entry, _ configurations: [ConfigurationState]) throws(Violation) {
+    /// - Parameters:
+    ///   - configurations: the configurations that may have been in force when the entry was committed.
+    ///   - counts: false for a member that recovers.
+    package func committed(
+        _ entry: Entry, _ configurations: [ConfigurationState], counts: (MemberID) -> Bool = { _ in true }
+    ) throws(Violation) {
         for configuration in configurations {
             let halves = [configuration.voters, configuration.votersOutgoing].filter { !$0.isEmpty }
             let isDurable = halves.allSatisfy { voters in
-                let holders = voters.filter { disks[$0]?.holds(entry.index, entry.term) == true }
+                let holders = voters.filter { member in
+                    counts(member) && disks[member]?.holds(entry.index, entry.term) == true
+                        || lostDisks[member]?.contains { $0.holds(entry.index, entry.term) } == true
+                }
                 return holders.count > voters.count / 2
             }
             if isDurable { return }

@@ -22,6 +22,7 @@ final class Machine {
     }
 
     static let dataDirectory = "data"
+    static let logDirectory = dataDirectory + "/wal"
 
     let index: Int
     let id: MemberID
@@ -56,6 +57,12 @@ final class Machine {
     let flippedRecords = FlippedRecords()
     /// True if damaged data prevents every start. The operator replaces the member.
     var isBroken = false
+    /// True if the machine must get another member's store before it starts.
+    var needsRepair = false
+    /// True from the loss of the log until the recovery is recorded on the disk.
+    var isForgetful = false
+    /// The applied index at which the member first served clients.
+    var servedIndex: LogIndex?
     /// The first wrongly applied entry; nil if the state is right.
     var wrongSince: LogIndex?
     /// The number of the snapshot transfer to this machine.
@@ -87,6 +94,14 @@ final class Machine {
 
     var isUp: Bool { status == .running || status == .paused }
     var acceptsClients: Bool { isUp && front?.startup == nil }
+
+    var lostLog: LostLog { LostLog(in: Self.logDirectory, fileSystem) }
+
+    func replaceStore(by store: MemoryBackend) {
+        backend = store
+        (isRecordFlipped, needsRepair, wrongSince) = (false, false, nil)
+        flippedRecords.bytes = [:]
+    }
 
     /// Ends the process. With `losesPower` the disk loses its unsynced data.
     func die(losesPower: Bool) {

@@ -8,8 +8,8 @@ import StateMachine
 import Synchronization
 import Wire
 
-/// Damage that only the replacement of a member repairs, one member at a time: flipped bits on disks, and a state
-/// machine that differs from the others.
+/// Flipped bits on disks, lost logs, and a state machine that differs from the others. Either the members repair
+/// themselves, any number at a time, or the operator replaces them one at a time.
 extension Simulation {
     func beginDamage() {
         if options.hasDamage { scheduleDamage() }
@@ -24,13 +24,16 @@ extension Simulation {
     func damage() throws(Violation) {
         guard phase == .safety else { return }
         scheduleDamage()
-        // A second failure at the same time could destroy the data of a quorum, which no cluster survives.
-        guard canLoseMember else { return }
+        // Only a majority of right states can tell which one is wrong.
+        let isRight = machines.allSatisfy { $0.wrongSince == nil && $0.driver?.alter == nil }
+        guard canLoseMember || options.repairs && isRight && random.chance(oneIn: 2) else { return }
         var kinds: [() throws(Violation) -> Void] = []
         if options.flipsLogBits { kinds.append(flipLogBit) }
         if options.flipsRecordBits { kinds.append(flipRecordBit) }
         if options.cutsLogs { kinds.append(cutLog) }
-        if options.alters { kinds.append(alterState) }
+        if options.alters, canLoseMember { kinds.append(alterState) }
+        if options.wipes { kinds.append(wipe) }
+        guard !kinds.isEmpty else { return }
         try kinds[random.next(in: 0..<kinds.count)]()
     }
 
@@ -48,9 +51,9 @@ extension Simulation {
             }
     }
 
-    private func isSound(_ machine: Machine) -> Bool {
+    func isSound(_ machine: Machine) -> Bool {
         !machine.isBroken && machine.logDamage == nil && !machine.isRecordFlipped && machine.wrongSince == nil
-            && machine.driver?.alter == nil && !isNamed(machine.id)
+            && machine.driver?.alter == nil && !isNamed(machine.id) && !machine.isForgetful && !machine.needsRepair
     }
 
     private func drawVoter() -> Machine? {
@@ -61,10 +64,10 @@ extension Simulation {
     // MARK: Kinds of damage
 
     private func flipLogBit() throws(Violation) {
-        guard let machine = drawVoter(), machine.isUp else { return }
+        guard let machine = drawVoter(), machine.isUp || machine.needsRepair, machine.logDamage == nil else { return }
         let losesPower = options.losesPower && random.chance(oneIn: 2)
-        kill(machine, losesPower: losesPower, delay: time(10_000_000..<1_000_000_000))
-        let zones = LogZones(machine.fileSystem, directory: Machine.dataDirectory + "/wal")
+        if machine.isUp { kill(machine, losesPower: losesPower, delay: time(10_000_000..<1_000_000_000)) }
+        let zones = LogZones(machine.fileSystem, directory: Machine.logDirectory)
         let inTail = random.chance(oneIn: 4)
         guard let damage = zones.flip(machine.fileSystem, inTail: inTail, &random) else { return }
         counters.logFlips += 1
@@ -77,7 +80,8 @@ extension Simulation {
     private func cutLog() throws(Violation) {
         guard let machine = drawVoter(), machine.isUp else { return }
         kill(machine, losesPower: false, delay: time(10_000_000..<1_000_000_000))
-        let directory = Machine.dataDirectory + "/wal"
+        if options.repairs, random.chance(oneIn: 3) { return removeLog(of: machine) }
+        let directory = Machine.logDirectory
         let forgets = options.bug == .forgetMark
         let zones = LogZones(machine.fileSystem, directory: directory)
         let shortens = !forgets && random.chance(oneIn: 2)
@@ -150,12 +154,16 @@ extension Simulation {
     /// True if damage caused a failed start. The error must name the damaged place.
     func isRefusal(of machine: Machine, _ error: any Error) -> Bool {
         let text = "\(error)"
-        if let damage = machine.logDamage, text.contains(damage.path) { return true }
+        if !options.repairs, let damage = machine.logDamage, text.contains(damage.path) { return true }
         return machine.isRecordFlipped && text.contains("is damaged")
     }
 
-    /// Ends the process forever. The operator replaces the member.
-    func breakDown(_ machine: Machine) {
+    /// Ends the process. The member repairs its store, or the operator replaces it.
+    func giveUpStore(of machine: Machine) {
+        guard !options.repairs else {
+            machine.needsRepair = true
+            return kill(machine, losesPower: false, delay: time(10_000_000..<500_000_000))
+        }
         machine.die(losesPower: false)
         machine.isBroken = true
         counters.membersBroken += 1
@@ -201,6 +209,7 @@ extension Simulation {
     func probe(_ machine: Machine) throws(Violation) {
         queue.add(.probe(member: machine.index), at: now + Duration.second)
         guard machine.status == .running, let driver = machine.driver, isMember(machine) else { return }
+        endRecoveryIfComplete(machine, driver)
         if random.chance(oneIn: 16) { driver.wantsSpace = true }
         // A member repairs its catalog by itself, so any number of them may be damaged.
         if options.damagesCatalogs, random.chance(oneIn: 4) { machine.backend.damageCatalog(&random) }
@@ -292,6 +301,10 @@ extension Simulation {
         let bad = members.first { member in
             guard let machine = machine(member.id) else { return false }
             return machine.isBroken || machine.wrongSince != nil && state.isCorrupt(member.id)
+        }
+        guard !options.repairs else {
+            if let machine = bad.flatMap({ self.machine($0.id) }), machine.isUp { giveUpStore(of: machine) }
+            return bad != nil
         }
         if let bad {
             try ask(for: .memberRemove, MemberRequest(id: bad.id.rawValue), at: leader)

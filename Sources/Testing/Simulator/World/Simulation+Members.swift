@@ -10,12 +10,16 @@ extension Simulation {
 
     func start(_ machine: Machine) throws(Violation) {
         guard machine.status == .down, !machine.isBroken else { return }
+        if machine.needsRepair, try !repair(machine) {
+            machine.die(losesPower: false)
+            return queue.add(.start(member: machine.index), at: now + time(50_000_000..<500_000_000))
+        }
         machine.options.replica.firstContext = UInt64(machine.life + 1) << 32
         machine.options.replica.nonce = random.next() | 1
         do {
             try machine.start(now: machine.clock.now(at: now), options.driver, bug: options.bug)
         } catch {
-            if isRefusal(of: machine, error) { return breakDown(machine) }
+            if isRefusal(of: machine, error) { return giveUpStore(of: machine) }
             let mayFail = machine.isHarmed || machine.isDiskFull
             machine.isHarmed = false
             trace.note(.startFailed, time: now, member: machine.index, UInt64(machine.life))
@@ -32,9 +36,10 @@ extension Simulation {
         trace.note(
             .start, time: now, member: machine.index, UInt64(machine.life), core.store.appliedIndex.rawValue,
             core.replica.lastIndex.rawValue)
+        noteRecovery(machine, core)
         if phase != .restoration { try checkRestart(machine, core) }
         if options.comparesAtStart, phase != .restoration, try differsAtStart(machine, core) {
-            return breakDown(machine)
+            return giveUpStore(of: machine)
         }
         machine.watchFront.map { _ in scheduleTick(machine) }
         openLinks(of: machine)
@@ -93,9 +98,10 @@ extension Simulation {
         counters.diskStops += 1
         // A large store detects its damage only after it has started. Sometimes the operator then notices the error and
         // replaces the member.
-        if options.actsLarge, isRefusal(of: machine, reason), random.chance(oneIn: 2) {
-            return breakDown(machine)
+        if options.actsLarge, isRefusal(of: machine, reason), !options.repairs, random.chance(oneIn: 2) {
+            return giveUpStore(of: machine)
         }
+        if options.repairs, isRefusal(of: machine, reason) { machine.needsRepair = true }
         kill(
             machine, losesPower: options.losesPower && random.chance(oneIn: 2),
             delay: time(20_000_000..<2_000_000_000))
@@ -212,13 +218,19 @@ extension Simulation {
             try consistency.accused(suspect)
         }
         counters.logReads += output.logReads
-        for message in output.messages { send(message, from: machine) }
+        let replica = driver.core.replica
+        if replica.isLeader { recovery.led(through: EntryID(term: replica.term, index: replica.lastIndex)) }
+        recovery.knows(machine.id, committed: replica.committed)
+        for message in output.messages {
+            try recovery.sent(message)
+            send(message, from: machine)
+        }
         for applied in output.applied { try absorb(applied, machine, driver) }
         for dropped in output.dropped {
             try history.refuse(dropped.id)
             try end(dropped.id, .failed(RequestError(dropped.error)), at: machine)
         }
-        if let fault = output.faults.first {
+        if let fault = output.faults.first(where: { !machine.isForgetful || !$0.isLossOfLog }) {
             throw Violation(
                 "faults", "a message proves to member \(machine.id.rawValue) that entries were lost: \(fault)")
         }
@@ -230,6 +242,7 @@ extension Simulation {
         for context in output.readable { try end(context, .readable, at: machine) }
         for context in output.refused { try end(context, .failed(.timeout), at: machine) }
         if machine.isRemoved { retire(machine) }
+        if machine.isUp, driver.end?.isLossOfLog == true { beginRecovery(machine) }
     }
 
     /// Records the effects that a process had on its disk and on other members before it died within a turn. Its unsent
@@ -255,7 +268,8 @@ extension Simulation {
             Answer(applied.result.outcome, to: request)
         }
         if isNew {
-            try durability.committed(entry, configurations.suffix(3))
+            try durability.committed(entry, configurations.suffix(3), counts: recovery.counts)
+            recovery.committed(EntryID(term: entry.term, index: entry.index))
             try noteCommitted(entry, id: id)
             try noteConfiguration(applied)
         }

@@ -40,6 +40,7 @@ extension Simulation {
     }
 
     func send(_ message: Message, from sender: Machine) {
+        let message = withBug(message)
         durability.sent(message)
         guard let receiver = machine(message.to), receiver !== sender else { return }
         if message.type == .snapshot { return beginTransfer(message, from: sender, to: receiver) }
@@ -237,12 +238,7 @@ extension Simulation {
         let crashes = phase == .safety && options.crashes && random.chance(oneIn: 4)
         let isBefore = crashes && random.chance(oneIn: 2)
         receiver.die(losesPower: crashes && options.losesPower)
-        if !isBefore {
-            receiver.backend = transfer.backend
-            receiver.isRecordFlipped = false
-            receiver.flippedRecords.bytes = [:]
-            receiver.wrongSince = nil
-        }
+        if !isBefore { receiver.replaceStore(by: transfer.backend) }
         if crashes {
             queue.add(.start(member: receiver.index), at: now + time(10_000_000..<1_000_000_000))
         } else {

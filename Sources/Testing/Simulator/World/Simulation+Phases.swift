@@ -95,7 +95,7 @@ extension Simulation {
     private func hasConverged() throws(Violation) -> Bool {
         guard clients.allSatisfy({ $0.pending == nil }), history.model.leases.isEmpty else { return false }
         let members = finalMembers
-        guard members.allSatisfy(\.acceptsClients) else { return false }
+        guard members.allSatisfy({ $0.acceptsClients && !$0.isForgetful }) else { return false }
         guard let leader = members.first(where: { $0.driver?.isLeader == true })?.driver?.core.replica else {
             return false
         }
@@ -126,7 +126,8 @@ extension Simulation {
             guard let replica = machine.driver?.core.replica, let store = machine.driver?.core.store else {
                 return "m\(machine.index) \(machine.status)"
             }
-            return "m\(machine.index) \(machine.status) \(replica.role) term \(replica.term.rawValue) leader "
+            return "m\(machine.index) \(machine.status) \(replica.isRecovering ? "recovering" : "\(replica.role)") "
+                + "term \(replica.term.rawValue) leader "
                 + "\(replica.leader.rawValue) last \(replica.lastIndex.rawValue) commit \(replica.commit.rawValue) "
                 + "applied \(store.appliedIndex.rawValue)"
         }.joined(separator: "; ")

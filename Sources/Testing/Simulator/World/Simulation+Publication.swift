@@ -72,6 +72,7 @@ extension Simulation {
         case .retry: patience = Publication.retryNanoseconds
         case .serve:
             machine.front?.startup = nil
+            machine.servedIndex = machine.servedIndex ?? driver.core.store.appliedIndex
             let members = driver.core.stateMachine.published.withLock { $0.members }
             return try startup.checker.check(applied: driver.core.store.appliedIndex, members: members)
         }

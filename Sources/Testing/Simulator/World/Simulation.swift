@@ -45,6 +45,7 @@ package final class Simulation {
     let history: CommittedHistory
     var linearizability = LinearizabilityChecker()
     var durability = DurabilityChecker()
+    var recovery = RecoveryChecker()
     var stateHash = StateHashChecker()
     var revisions = RevisionChecker()
     var election = ElectionChecker()
@@ -74,7 +75,9 @@ package final class Simulation {
     }
 
     private func makeMachines() {
-        let members = (0..<options.memberCount).map { Self.member($0) }
+        var members = (0..<options.memberCount).map { Self.member($0) }
+        // As in production, founders do not know each other's client URLs.
+        if members.count > 1 { for index in members.indices { members[index].clientURLs = [] } }
         let voters = ConfigurationState(voters: members.map(\.id))
         configurations = [voters]
         for index in 0..<options.machineCount {
@@ -85,6 +88,7 @@ package final class Simulation {
             var core = MemberOptions(
                 dataDirectory: Machine.dataDirectory, memberID: Self.member(index).id, founding: founding)
             core.preVote = options.preVote && options.bug != .ignorePreVote
+            (core.recoversLog, core.knownMemberID) = (options.repairs, core.memberID)
             core.log.segmentBytes = options.segmentBytes
             core.log.retainedBytes = options.retainedBytes
             core.log.recyclesSegments = options.recyclesSegments
@@ -139,7 +143,8 @@ package final class Simulation {
             if options.restoresDisks { try runRestoration() }
             trace.note(.phase, time: now, UInt64(step), 0, 0, "end")
         } catch {
-            violation = error
+            // Without an intact quorum the cluster must wait, while the other checkers look on.
+            if error.checker != "liveness" || hasIntactQuorum { violation = error }
         }
         return report(violation)
     }

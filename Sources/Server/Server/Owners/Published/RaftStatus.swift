@@ -21,6 +21,9 @@ package final class RaftStatus: Sendable {
     let committed = Mutex(EntryID.zero)
     /// See `RaftView.hasConfirmedLeader`.
     let hasConfirmedLeader = Atomic<Bool>(false)
+    /// See `RaftView.isRecovering` and `RaftView.isEmpty`.
+    let isRecovering = Atomic<Bool>(false)
+    let isEmpty = Atomic<Bool>(true)
     /// The match index of each member, as the leader knows it; empty on other members. Written once a tick.
     package let matchIndexes = Mutex<[MemberID: LogIndex]>([:])
 
@@ -33,6 +36,8 @@ package final class RaftStatus: Sendable {
         lastIndex.store(view.lastIndex.rawValue, ordering: .relaxed)
         committed.withLock { $0 = EntryID(term: view.commitTerm, index: view.commitIndex) }
         hasConfirmedLeader.store(view.hasConfirmedLeader, ordering: .relaxed)
+        isRecovering.store(view.isRecovering, ordering: .relaxed)
+        isEmpty.store(view.isEmpty, ordering: .relaxed)
         leaderlessSince.store(view.leaderlessSince, ordering: .relaxed)
         let before = leader.exchange(view.leader.rawValue, ordering: .relaxed)
         isRevokingLeases.store(view.isRevokingLeases, ordering: .relaxed)

@@ -1,0 +1,64 @@
+package import IOInterfaces
+import Primitives
+
+/// The files of a member that has lost its log.
+///
+/// The empty file `recovering` says that the member may have forgotten votes and acknowledgements. It is durable before
+/// the log is touched, and is removed when Raft has recovered (Raft+Recovery.swift). A crash at any step therefore leaves
+/// a member that does not vote. The old log's files get the suffix `.damaged`.
+package struct LostLog {
+    /// After a recovery, the old log is kept if the disk has this much free space.
+    package static let roomBytesMin: UInt64 = 512 << 20
+    private static let suffix = ".damaged"
+
+    private let directory: String
+    private let fileSystem: any FileSystem
+
+    /// - Parameter directory: the log's.
+    package init(in directory: String, _ fileSystem: any FileSystem) {
+        self.directory = directory
+        self.fileSystem = fileSystem
+    }
+
+    private var marker: String { directory + "/recovering" }
+
+    package func isRecovering() throws(IOError) -> Bool { try fileSystem.exists(marker) }
+
+    /// Makes the member recover from its next opening on.
+    package func beginRecovery() throws(IOError) {
+        try fileSystem.createDirectory(directory)
+        try fileSystem.syncDirectory(parentDirectory(of: directory))
+        try fileSystem.open(marker, .create).close()
+        try fileSystem.syncDirectory(directory)
+    }
+
+    /// Begins the recovery, and moves the log out of the way. It replaces the log of an earlier recovery only if that one
+    /// was completed, because until then no other copy may exist.
+    package func setAside() throws(IOError) {
+        if try !isRecovering(), try fileSystem.exists(directory) { try removeOldLog() }
+        try beginRecovery()
+        let names = try fileSystem.list(directory)
+        for name in names where name.hasSuffix(".wal") || name == "synced.mark" || name == "next.spare" {
+            let path = directory + "/" + name
+            if name == "next.spare" || names.contains(name + Self.suffix) {
+                try fileSystem.remove(path)
+            } else {
+                try fileSystem.rename(path, to: path + Self.suffix)
+            }
+        }
+        try fileSystem.syncDirectory(directory)
+    }
+
+    /// Lets the member vote from its next opening on.
+    package func endRecovery() throws(IOError) {
+        guard try isRecovering() else { return }
+        try fileSystem.remove(marker)
+        try fileSystem.syncDirectory(directory)
+    }
+
+    package func removeOldLog() throws(IOError) {
+        for name in try fileSystem.list(directory) where name.hasSuffix(Self.suffix) {
+            try fileSystem.remove(directory + "/" + name)
+        }
+    }
+}

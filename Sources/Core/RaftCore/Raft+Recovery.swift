@@ -1,0 +1,57 @@
+package import Primitives
+
+/// Brings back a member that has lost its log, and with it its votes and acknowledgements.
+///
+/// Such a member follows, but does not vote. The leader counts none of its answers, and appends an empty entry: the
+/// fence. The recovery is complete when the other members have committed the fence and the member has stored it. Its log
+/// then has everything that it had acknowledged and that can still be committed. No campaign from before the loss can
+/// win with a forgotten vote either, because a quorum has an entry that the candidate lacks.
+///
+/// Sources: B. Liskov and J. Cowling, "Viewstamped Replication Revisited", 2012, section 4.3; R. Alagappan et al.,
+/// "Protocol-Aware Recovery for Consensus-Based Storage", 2018.
+extension Raft {
+    package var isRecovering: Bool { recovery != 0 }
+
+    /// Begins to recover. Call it before the first message.
+    ///
+    /// - Parameter number: differs from process to process, so that no earlier fence counts.
+    package mutating func beginRecovery(number: UInt64) {
+        invariant(role == .follower && number != 0, "only a follower that has just started recovers")
+        recovery = number
+    }
+
+    /// Votes again without a fence. A leader may then be elected that lacks acknowledged entries.
+    package mutating func abandonRecovery() { recovery = 0 }
+
+    /// Returns the commit index in a heartbeat as far as it can be trusted. Before the fence, the leader may believe
+    /// acknowledgements that were on their way when the log was lost.
+    mutating func trustedCommit(_ heartbeat: Message) -> LogIndex {
+        guard isRecovering || heartbeat.recovery != 0 else { return heartbeat.commit }
+        guard heartbeat.commit >= heartbeat.index else { return .zero }
+        if heartbeat.commit <= log.lastIndex { recovery = 0 }
+        return heartbeat.commit
+    }
+
+    /// Sets a fence for a member that has begun to recover.
+    mutating func noteRecovery(_ answer: Message, position: Int) {
+        let known = tracker.progress[at: position]
+        guard answer.recovery != 0 else { return }
+        if answer.recovery != known.recovery {
+            let fence = log.lastIndex.advanced(by: 1)
+            tracker.progress[at: position] = tracker.makeProgress(next: fence, isLearner: known.isLearner)
+            tracker.progress[at: position].recovery = answer.recovery
+            tracker.progress[at: position].fence = fence
+            if transferTarget == answer.from, !isAbdicating { transferTarget = .none }
+            appendOwn([Entry(term: term, index: fence)])
+        } else if answer.reject, answer.index <= known.match, known.match < known.fence {
+            // An acknowledgement of the earlier process has arrived late.
+            tracker.progress[at: position].match = .zero
+            tracker.progress[at: position].sentCommit = .zero
+        }
+    }
+}
+
+extension Progress {
+    /// False while the member recovers: its answers are then part of no quorum.
+    package func counts(commit: LogIndex) -> Bool { min(match, commit) >= fence }
+}

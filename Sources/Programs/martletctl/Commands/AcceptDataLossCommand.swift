@@ -1,0 +1,30 @@
+import ArgumentParser
+import DataTransfer
+import IOInterfaces
+import MemberCore
+import ToolSupport
+
+struct AcceptDataLossCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "accept-data-loss", abstract: "Let a member vote that has lost its log and cannot recover",
+        discussion: """
+            Run it on that member's host, whether the member runs or not. Acknowledged writes that none of the running \
+            members has are lost, and a member that comes back with them stops.
+            """)
+
+    @Option(help: "The member's data directory.")
+    var dataDir: String
+
+    @Option(help: "The folder of its log, if the member has that flag.")
+    var walDir = ""
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() async throws {
+        let directory = DataDirectory(dataDir, logDirectory: walDir).log
+        let log = LostLog(in: directory, SystemFileSystem())
+        guard try log.isRecovering() else { throw CommandError.failure("no member recovers its log in \(directory)") }
+        try log.endRecovery()
+        print("The member votes again. Acknowledged writes that none of the running members has are lost.")
+    }
+}

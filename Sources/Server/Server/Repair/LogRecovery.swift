@@ -1,0 +1,70 @@
+import DataTransfer
+import IOInterfaces
+import Logging
+import MemberCore
+import NIOCore
+import Primitives
+import StateMachine
+import Synchronization
+import Transport
+
+/// Accompanies a member that recovers from the loss of its log (Raft+Recovery.swift). It says what the member waits for,
+/// notices the operator's override, and records the end.
+struct LogRecovery {
+    private static let pollMilliseconds: UInt64 = 50
+    private static let reportInterval = TimeAmount.seconds(10)
+
+    let configuration: ServerConfiguration
+    let raft: RaftStatus
+    let inboxes: Inboxes
+    let logger: Logger
+
+    /// Returns when the recovery is complete or the member stops.
+    func run() async {
+        var (nextReport, isOverridden) = (NIODeadline.now() + .seconds(3), false)
+        logger.warning("recovering: this member has lost its log, and does not vote until it has caught up")
+        while !inboxes.isStopping.load(ordering: .acquiring) {
+            guard raft.isRecovering.load(ordering: .relaxed) else { return finish(isOverridden: isOverridden) }
+            if (try? configuration.lostLog.isRecovering()) == false {
+                isOverridden = true
+                inboxes.replica.push(.abandonRecovery)
+            }
+            if .now() >= nextReport {
+                nextReport = .now() + Self.reportInterval
+                report()
+            }
+            try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
+        }
+    }
+
+    private func report() {
+        let leader = MemberID(raft.leader.load(ordering: .relaxed))
+        guard leader == .none else {
+            return logger.warning(
+                "the recovery waits for the leader's entries; it needs a majority of other members, and version 0.3",
+                metadata: ["leader": "\(leader)", "last-index": "\(raft.lastIndex.load(ordering: .relaxed))"])
+        }
+        logger.error(
+            "the recovery waits for a leader: start the other members. This member does not count for their majority",
+            metadata: [
+                "if-they-are-lost":
+                    "martletctl member accept-data-loss --data-dir \(configuration.effectiveDataDirectory)"
+            ])
+    }
+
+    private func finish(isOverridden: Bool) {
+        guard !isOverridden else {
+            return logger.error("voting without a recovery, as the operator has decided: writes may be lost")
+        }
+        do {
+            try configuration.lostLog.endRecovery()
+            let room = try SystemFileSystem().freeBytes(configuration.directory.log)
+            if room < LostLog.roomBytesMin { try configuration.lostLog.removeOldLog() }
+            logger.warning("recovered: this member votes again; check this machine's disk")
+        } catch { logger.error("recovered, but the next start will recover again", metadata: ["error": "\(error)"]) }
+    }
+}
+
+extension ServerConfiguration {
+    var lostLog: LostLog { LostLog(in: directory.log, SystemFileSystem()) }
+}

@@ -1,0 +1,43 @@
+import Primitives
+import RaftCore
+
+/// Checks that a member that has lost its log neither votes nor counts too early. An entry that was made after the loss
+/// must first be committed without the member.
+struct RecoveryChecker {
+    private struct Loss {
+        /// The last entry of each term at the time of the loss.
+        let ends: [Term: LogIndex]
+        var counts = false
+        var votes = false
+
+        func isNew(_ entry: EntryID) -> Bool { entry.index > ends[entry.term] ?? LogIndex(1) }
+    }
+
+    private var ends: [Term: LogIndex] = [:]
+    private var losses: [MemberID: Loss] = [:]
+
+    mutating func led(through last: EntryID) { ends[last.term] = last.index }
+
+    mutating func forgot(_ member: MemberID) { losses[member] = Loss(ends: ends) }
+
+    /// False while the member's new log is part of no quorum.
+    func counts(_ member: MemberID) -> Bool { losses[member]?.counts ?? true }
+
+    /// Called when a quorum of members that count has the entry.
+    mutating func committed(_ entry: EntryID) {
+        for (member, loss) in losses where !loss.counts && loss.isNew(entry) { losses[member]?.counts = true }
+    }
+
+    /// Called after each turn of a member, with the last entry that it knows to be committed.
+    mutating func knows(_ member: MemberID, committed entry: EntryID) {
+        if losses[member]?.isNew(entry) == true { losses[member]?.votes = true }
+    }
+
+    /// Wiped members that have met nobody else may vote for each other.
+    func sent(_ message: Message) throws(Violation) {
+        guard message.type == .voteResponse, !message.reject, losses[message.from]?.votes == false,
+            losses[message.to]?.votes != false
+        else { return }
+        throw Violation("recovery", "member \(message.from.rawValue) votes before it has recovered")
+    }
+}
