@@ -1,7 +1,7 @@
 // The log owner's decisions: writes and syncs batches, holds batches back while the disk is full, cuts the log,
 // reserves segments ahead of need, and reads entries back for members that lag.
 //
-// Callers: `LogRunner` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `write`, hands on the
+// Callers: `LogOwner` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `write`, hands on the
 // results, then calls `lookAfterSegments` and hands those on too.
 //
 // Invariant: nothing is reported durable, and no vote or acknowledgement is sent, before the sync that covers it.
@@ -37,7 +37,7 @@ package struct LogActions: Sendable {
     }
 }
 
-/// See the head of this file. Owner: the log's owner (`LogRunner`).
+/// See the head of this file. Owner: the log's owner (`LogOwner`).
 package struct LogTurn {
     /// The delay before a write is retried on a full disk.
     private static let fullPatienceNanoseconds: UInt64 = 200_000_000

@@ -12,7 +12,7 @@ final class OwnerThreads: Sendable {
     private let backend: WorkerThread
     private let maintenance: WorkerThread
     // Each of these two is used only by its own thread, and by `stop` after that thread has ended.
-    nonisolated(unsafe) private let log: LogAccess
+    nonisolated(unsafe) private let log: LogOwner
     nonisolated(unsafe) private let backendThread: BackendThread
 
     /// Starts the threads.
@@ -24,10 +24,9 @@ final class OwnerThreads: Sendable {
         failStop: FailStop, endLife: @escaping (LifeEnd) -> Void, onMembershipChange: @escaping () -> Void
     ) {
         self.inboxes = inboxes
-        let logRunner = LogRunner(
-            writer: core.logWriter, inboxes: inboxes, disks: status.disks, metrics: metrics, logger: logger,
-            failStop: failStop)
-        log = LogAccess(log: logRunner, inboxes: inboxes, peers: peers)
+        log = LogOwner(
+            writer: core.logWriter, inboxes: inboxes, peers: peers, disks: status.disks, metrics: metrics,
+            logger: logger, failStop: failStop)
         backendThread = BackendThread(
             store: core.store, writer: core.backendWriter, inboxes: inboxes, disks: status.disks,
             metrics: metrics, dataDirectory: configuration.layout.snap, logger: logger,

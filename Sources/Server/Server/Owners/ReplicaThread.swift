@@ -8,11 +8,11 @@ import StateMachine
 import Synchronization
 
 /// Runs `ReplicaTurn`: hands clients' and peers' events to the replica, and its actions to their owners. Never waits
-/// for a client; waits for the log's disk only while there are no peers (see `LogAccess`). With peers a turn does no
+/// for a client; waits for the log's disk only while there are no peers (see `LogOwner`). With peers a turn does no
 /// I/O, so the senders of events may run it as guests (`Mailbox`).
 final class ReplicaThread {
     private let member: MemberID
-    private let log: LogAccess
+    private let log: LogOwner
     private let inboxes: Inboxes
     private let peers: PeerNetwork
     private let status: MemberStatus
@@ -28,7 +28,7 @@ final class ReplicaThread {
     private var actions = ReplicaActions()
 
     init(
-        core: MemberParts, configuration: ServerConfiguration, autoCompaction: AutoCompaction, log: LogAccess,
+        core: MemberParts, configuration: ServerConfiguration, autoCompaction: AutoCompaction, log: LogOwner,
         inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus, metrics: ServerMetrics, logger: Logger,
         failStop: FailStop, endLife: @escaping (LifeEnd) -> Void
     ) {
@@ -62,12 +62,12 @@ final class ReplicaThread {
         log.adopt()
         turn.start()
         inboxes.replica.serve(takeTurn)
-        log.close()
+        log.leave()
     }
 
     private func takeTurn(_ events: [ReplicaEvent]) -> UInt64 {
         step(events)
-        while log.take(actions.logItems, hasPeers: turn.hasPeers) { step(log.answers) }
+        while let answers = log.take(actions.logItems, hasPeers: turn.hasPeers) { step(answers) }
         guard let patience = log.patienceNanoseconds else { return turn.wakeTime }
         return min(turn.wakeTime, clock.now() + patience)
     }

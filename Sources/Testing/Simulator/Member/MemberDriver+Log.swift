@@ -3,7 +3,7 @@ import Primitives
 import RaftCore
 import WriteAheadLog
 
-/// Runs `LogTurn`, as `LogRunner` does in production. On a member with peers the log has turns of its own; without
+/// Runs `LogTurn`, as `LogOwner` does in production. On a member with peers the log has turns of its own; without
 /// peers the replica's turn writes it.
 extension MemberDriver {
     /// Takes up to `itemsMax` items of the inbox. Without items the log reserves its next segment.

@@ -6,7 +6,7 @@ import WriteAheadLog
 
 /// Runs `ReplicaTurn`, as `ReplicaThread` does in production.
 extension MemberDriver {
-    /// Hands up to `itemsMax` events to the replica. Without peers this turn writes the log too (`LogAccess`).
+    /// Hands up to `itemsMax` events to the replica. Without peers this turn writes the log too (`LogOwner`).
     func replicaTurn(_ itemsMax: Int) throws(WALError) {
         if !hasBegun {
             hasBegun = true

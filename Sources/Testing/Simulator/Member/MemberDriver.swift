@@ -18,7 +18,7 @@ package enum MemberStop: Error {
 }
 
 /// One process of a member: its parts, the inboxes between them, and the same turns as in production (`ReplicaThread`,
-/// `LogThread`, `ApplyThread`, `BackendThread`), without threads, sockets or a clock. The caller decides which owner
+/// `LogOwner`, `ApplyThread`, `BackendThread`), without threads, sockets or a clock. The caller decides which owner
 /// has the next turn and how much of its inbox the owner takes.
 ///
 /// Owner: the simulation's thread.
