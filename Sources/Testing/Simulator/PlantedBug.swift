@@ -165,7 +165,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .ignoreDifferences, .serveCorrupt: ["consistency"]
         case .keepNoSpace, .forgetHashes, .keepDiskFull: ["liveness"]
         case .lateChange: ["trap"]
-        case .voteWhileRecovering, .forgetRecovery, .trustWiped: ["recovery", "leader completeness"]
+        case .voteWhileRecovering, .forgetRecovery, .trustWiped: ["recovery", "durability", "leader completeness"]
         case .countRecovering: ["durability"]
         case .keepLeadership: ["failover"]
         case .yieldToEqual, .hastyElections: ["progress"]
