@@ -47,6 +47,15 @@ package struct BackupChain: Sendable {
 
     package var title: String { id.map { "chain \($0)" } ?? snapshots[0].text }
 
+    /// Describes the pieces that no snapshot precedes; nil if there are none, or if the chain has no snapshot at all.
+    package var missingStart: String? {
+        // A new chain may get a piece in the second or two before its first snapshot is taken.
+        guard let snapshot = snapshots.first, let piece = pieces.first, piece.end.index <= snapshot.end.index,
+            piece.end.seconds < snapshot.end.seconds - 2
+        else { return nil }
+        return "\(title) lacks the snapshot before \(piece.text), so its changes before \(start) cannot be restored"
+    }
+
     /// The spans, as far as the names tell.
     package var spans: [Span] {
         var spans: [Span] = []

@@ -6,7 +6,7 @@
 //
 //   content  number of the chain u64; its history u64; index of the first entry u64; then batches to its end.
 //   batch    time in seconds since 1970 i64; the store's revision i64 and state hash u32 after the batch; number of
-//            entries u32; the entries, whose indexes count up.
+//            entries u32, plus 2^31 if the batch is late; the entries, whose indexes count up.
 //   entry    term u64; kind u8; length u32; the payload, as in the log.
 
 import CZlib
@@ -16,17 +16,21 @@ package import Primitives
 /// Committed entries that a member applied together, and the state that they led to.
 package struct ChangeBatch: Equatable, Sendable {
     /// Consecutive, and at least one.
-    package let entries: [Entry]
+    package var entries: [Entry]
     package let seconds: Int
     package let revision: Int64
     /// See `Store.stateHash`.
     package let stateHash: UInt32
+    /// True if the member applied the entries while it caught up after a start. They were then made at some time
+    /// between the last batch that is not late and `seconds`.
+    package var isLate: Bool
 
-    package init(entries: [Entry], seconds: Int, revision: Int64, stateHash: UInt32) {
+    package init(entries: [Entry], seconds: Int, revision: Int64, stateHash: UInt32, isLate: Bool = false) {
         self.entries = entries
         self.seconds = seconds
         self.revision = revision
         self.stateHash = stateHash
+        self.isLate = isLate
     }
 
     package var end: BackupMoment {
@@ -39,6 +43,7 @@ package struct ChangeBatch: Equatable, Sendable {
 package struct ChangePiece: Equatable, Sendable {
     private static let magic = Array("MRTLCHNG".utf8)
     private static let version: UInt32 = 1
+    private static let lateBit: UInt32 = 1 << 31
     /// zlib cannot compress better than this. It limits the memory that a wrong length can claim.
     private static let ratioMax = 1032
 
@@ -66,7 +71,7 @@ package struct ChangePiece: Equatable, Sendable {
             content.append(number: Int64(batch.seconds))
             content.append(number: batch.revision)
             content.append(number: batch.stateHash)
-            content.append(number: UInt32(batch.entries.count))
+            content.append(number: UInt32(batch.entries.count) | (batch.isLate ? Self.lateBit : 0))
             for entry in batch.entries {
                 content.append(number: entry.term.rawValue)
                 content.append(entry.kind.rawValue)
@@ -103,8 +108,11 @@ package struct ChangePiece: Equatable, Sendable {
                 let payload = Bytes(Array(try input.bytes(length)))
                 entries.append(Entry(term: term, index: LogIndex(index), kind: kind, payload: payload))
                 index &+= 1
-            } while entries.count < count
-            batches.append(ChangeBatch(entries: entries, seconds: Int(seconds), revision: revision, stateHash: hash))
+            } while entries.count < count & ~Self.lateBit
+            batches.append(
+                ChangeBatch(
+                    entries: entries, seconds: Int(seconds), revision: revision, stateHash: hash,
+                    isLate: count & Self.lateBit != 0))
         } while !input.rest.isEmpty
         self.batches = batches
     }

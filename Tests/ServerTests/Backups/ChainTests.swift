@@ -86,12 +86,35 @@ extension ServerTests {
             for target in [BackupTarget.newest, .revision(35)] { #expect(chosen(target, fork).contains("--chain")) }
         }
 
+        @Test func missingFirstSnapshotIsNamed() {
+            let whole = [file(10), file(11, 15), file(16, 22), file(20), file(23, 31)]
+            // Retention leaves the piece around the oldest snapshot, and a new chain may begin with a piece.
+            for names in [whole, Array(whole[2...]), [file(19, 19), file(20)]] {
+                #expect(BackupChain.group(names)[0].missingStart == nil)
+            }
+            let cut = Array(whole[1...])
+            for target in [BackupTarget.revision(12), .revision(17), .time(17)] {
+                let text = chosen(target, cut)
+                #expect(text.contains("lacks the snapshot before \(whole[1].text)"))
+                #expect(text.contains("the oldest moment is revision 20"))
+            }
+            #expect(chosen(.revision(20), cut) == "1")
+            let earlier = [file(2, chain: 0), file(3, 5, chain: 0)]
+            for target in [BackupTarget.revision(17), .time(17)] {
+                let text = chosen(target, earlier + cut)
+                #expect(text.contains("snapshot before") && text.contains("--to-revision 5"), "\(text)")
+            }
+        }
+
         @Test func everyDamagedByteOfAPieceIsFound() throws {
             let entries = [
                 Entry(term: Term(2), index: LogIndex(5), payload: "put"), Entry(term: Term(3), index: LogIndex(6)),
             ]
             let batch = ChangeBatch(entries: entries, seconds: 9, revision: 4, stateHash: 77)
-            let piece = ChangePiece(chain: ChainID(number: 1, history: 7), batches: [batch])
+            let late = ChangeBatch(
+                entries: [Entry(term: Term(3), index: LogIndex(7))], seconds: 9, revision: 4, stateHash: 7, isLate: true
+            )
+            let piece = ChangePiece(chain: ChainID(number: 1, history: 7), batches: [batch, late])
             let bytes = piece.encoded().array
             #expect(try ChangePiece(decoding: bytes) == piece)
             for place in bytes.indices {

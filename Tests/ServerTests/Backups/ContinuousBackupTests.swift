@@ -36,6 +36,21 @@ extension ServerTests {
             }
         }
 
+        /// Restores into a new folder beside the place, and returns all that the command prints.
+        private func restoreText(_ place: String, _ more: String...) async throws -> String {
+            let directory = "\(place).\(UUID().uuidString)"
+            let result = try await Tool.run(["snapshot", "restore", place, "--data-dir", directory] + more)
+            #expect((result.exitStatus == 0) == FileManager.default.fileExists(atPath: directory))
+            return result.output + result.errors
+        }
+
+        /// Waits until the current second is over, and returns it.
+        private func endOfSecond() async throws -> Int {
+            let second = UTCTime.now
+            try await eventually("the next second begins") { UTCTime.now > second }
+            return second
+        }
+
         /// Makes random changes, and notes the state right after each new revision.
         private func change(
             _ client: EtcdClient, _ random: inout PRNG, leases: inout [Int64], _ states: inout [Int64: State]
@@ -144,22 +159,17 @@ extension ServerTests {
             try await withServer(.martlet, flags(place)) { server in
                 try await waitForBackup(of: 1, in: place)
                 for _ in 0..<3 {
-                    let second = UTCTime.now
-                    try await eventually("the next second begins") { UTCTime.now > second }
+                    _ = try await endOfSecond()
                     try await waitForBackup(of: try await server.asRoot { try await $0.put("/a", "b") }, in: place)
                 }
-            }
-            func restore(_ more: String...) async throws -> String {
-                let directory = folder.path(UUID().uuidString)
-                let result = try await Tool.run(["snapshot", "restore", place, "--data-dir", directory] + more)
-                #expect((result.exitStatus == 0) == FileManager.default.fileExists(atPath: directory))
-                return result.output + result.errors
             }
             // Nothing was sent while nothing changed.
             let pieces = backupChains(in: place)[0].pieces
             try #require(pieces.map(\.end.revision) == [2, 3, 4])
-            #expect(try await restore().contains("Restored revision 4"))
-            #expect(try await restore("--to-time", UTCTime.text(pieces[1].end.seconds)).contains("Restored revision 3"))
+            #expect(try await restoreText(place).contains("Restored revision 4"))
+            #expect(
+                try await restoreText(place, "--to-time", UTCTime.text(pieces[1].end.seconds)).contains(
+                    "Restored revision 3"))
             let path = "\(place)/\(pieces[1].text)"
             let own = try #require(FileManager.default.contents(atPath: path))
             let foreign = FileManager.default.contents(atPath: "\(place)/\(pieces[0].text)")
@@ -168,13 +178,84 @@ extension ServerTests {
             {
                 try FileManager.default.removeItem(atPath: path)
                 try content?.write(to: URL(fileURLWithPath: path))
-                for text in [try await restore(), try await Tool.run(["backup", "verify", place]).errors] {
+                for text in [try await restoreText(place), try await Tool.run(["backup", "verify", place]).errors] {
                     #expect(text.contains(word) && text.contains("--to-revision 2"), "\(text)")
                     #expect(content == nil || text.contains(pieces[1].text))
                 }
             }
-            #expect(try await restore("--to-revision", "2").contains("revision 1000000004"))
+            #expect(try await restoreText(place, "--to-revision", "2").contains("revision 1000000004"))
             #expect(try await Tool.run(["backup", "list", place]).errors.contains("is missing"))
+        }
+
+        @Test("changes that are sent only after a crash have a span for their time, and the sent ones keep theirs")
+        func crash() async throws {
+            let folder = try TemporaryFolder("crash")
+            defer { folder.remove() }
+            let (mount, place) = (folder.path("mount"), folder.path("mount/place"))
+            try FileManager.default.createDirectory(atPath: mount, withIntermediateDirectories: true)
+            var (sent, crashed, stopped) = (0, 0, 0)
+            // The store takes a minute to commit so few entries, so the restart applies them from the log.
+            try await withServer(.martlet, flags(place)) { server in
+                func put(_ key: String) async throws -> Int64 { try await server.asRoot { try await $0.put(key, "") } }
+                try await waitForBackup(of: 1, in: place)
+                try await waitForBackup(of: try await put("/first"), in: place)
+                sent = try await endOfSecond()
+                try await waitForBackup(of: try await put("/sent"), in: place)
+                try FileManager.default.moveItem(atPath: mount, toPath: mount + ".away")
+                _ = try await put("/unsent")
+                await server.killHard()
+                try FileManager.default.moveItem(atPath: mount + ".away", toPath: mount)
+                crashed = try await endOfSecond()
+                try await server.start()
+                try await waitForBackup(of: try await put("/later"), in: place)
+                await server.terminate()
+                stopped = try await endOfSecond()
+                try await server.start()
+                try await waitForBackup(of: try await put("/last"), in: place)
+            }
+            #expect(backupChains(in: place).map(\.spans.count) == [1])
+            func restore(at seconds: Int) async throws -> String {
+                try await restoreText(place, "--to-time", UTCTime.text(seconds))
+            }
+            #expect(try await restore(at: sent).contains("Restored revision 2"))
+            #expect(try await restore(at: crashed).contains("--to-revision 3 leaves them out"))
+            #expect(try await restore(at: stopped).contains("Restored revision 5"))
+            #expect(try await restoreText(place, "--to-revision", "4").contains("Restored revision 4"))
+            let log = try await Tool.run(["backup", "log", place])
+            let spans = log.output.split(separator: "\n").filter { $0.contains("Z/") }
+            #expect(spans.count == 1 && spans[0].hasSuffix(" 4 created /unsent"), "\(log.output)")
+            #expect(log.errors.contains("--to-revision"))
+        }
+
+        @Test("a missing first snapshot is named, and so is the chain of a predecessor that lost its disk")
+        func lostBeginnings() async throws {
+            let folder = try TemporaryFolder("beginnings")
+            defer { folder.remove() }
+            let place = folder.path("place")
+            try await withServer(.martlet, flags(place)) { server in
+                try await waitForBackup(of: 1, in: place)
+                try await waitForBackup(of: try await server.asRoot { try await $0.put("/a", "b") }, in: place)
+                for _ in 0..<3 { _ = try await endOfSecond() }
+                await server.terminate()
+                try server.launch(["--backup-interval=1s"])
+                try await eventually("another snapshot is made") { backupChains(in: place)[0].snapshots.count > 1 }
+            }
+            let chain = backupChains(in: place)[0]
+            try FileManager.default.removeItem(atPath: "\(place)/\(chain.snapshots[0].text)")
+            let warning = "\(chain.title) lacks the snapshot before \(chain.pieces[0].text)"
+            for command in ["list", "verify", "log"] {
+                let result = try await Tool.run(["backup", command, place])
+                #expect(result.exitStatus == 0 && result.errors.contains(warning), "\(command): \(result.errors)")
+            }
+            #expect(try await restoreText(place, "--to-revision", "1").contains(warning))
+
+            try await withServer(.martlet, flags(place)) { _ in
+                try await eventually("a chain begins") { backupChains(in: place).count { !$0.spans.isEmpty } == 2 }
+            }
+            let newest = try await restoreText(place)
+            #expect(newest.contains("does not continue \(chain.title)") && newest.contains("Restored revision 1 "))
+            let chosen = try await restoreText(place, "--chain", "1")
+            #expect(chosen.contains("Restored revision 2 ") && !chosen.contains("Warning"))
         }
 
         @Test("without its place a member goes on, shows the lag, and begins a new chain after an overflow")

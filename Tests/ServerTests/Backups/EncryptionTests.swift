@@ -70,6 +70,18 @@ extension ServerTests {
             }
         }
 
+        @Test func keyGivenAsIdentityIsRefusedAndNotQuoted() async throws {
+            let folder = try TemporaryFolder("age")
+            defer { folder.remove() }
+            let content = Shell.read(try await AgeKeyPair(folder.path("key")).file)
+            let secret = String(try #require(content.split(separator: "\n").last))
+            for text in [secret, secret.lowercased(), content] {
+                let result = try await Tool.run(["backup", "verify", folder.root, "--identity", text])
+                #expect(result.exitStatus != 0 && result.errors.contains("--identity takes the name of a file"))
+                #expect(!(result.output + result.errors).uppercased().contains(secret))
+            }
+        }
+
         @Test func wrongRecipientsAreRefusedAndNotQuoted() async throws {
             let folder = try TemporaryFolder("age")
             defer { folder.remove() }

@@ -52,7 +52,9 @@ struct BackupListCommand: ParsableCommand {
         }
         guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported }
         Output.write(Array((printer.format == .json ? json.text + "\n" : table.render()).utf8))
-        for gap in spans.compactMap({ $0.span.gap }) { Output.error("Warning: \(gap)") }
+        for gap in chains.compactMap(\.missingStart) + spans.compactMap({ $0.span.gap }) {
+            Output.error("Warning: \(gap)")
+        }
         for chain in chains where chain.snapshots.isEmpty { Output.error("Warning: \(chain.title) has no snapshot") }
     }
 }
@@ -73,6 +75,8 @@ struct WalkOptions: ParsableArguments {
         let archive = try options.open(place)
         var count = 0
         for chain in archive.chains {
+            // This is no problem, because a bucket's rule that expires old objects leaves such pieces all the time.
+            if let text = chain.missingStart, chain.start.seconds >= seconds { Output.error("Warning: \(text)") }
             body(archive, chain, seconds) { problem in
                 Output.error(problem)
                 count += 1
@@ -113,7 +117,8 @@ struct BackupLogCommand: ParsableCommand {
         commandName: "log", abstract: "Show when keys were created, changed and deleted",
         discussion: """
             Each line has the time, the revision, the kind of change and the key. To undo a change, restore the \
-            revision before it. The command needs room for a temporary copy of the store in TMPDIR.
+            revision before it. A change that was saved only after a restart has a span, FROM/TO, for its time. \
+            The command needs room for a temporary copy of the store in TMPDIR.
             """)
 
     @OptionGroup var walk: WalkOptions
@@ -126,11 +131,21 @@ struct BackupLogCommand: ParsableCommand {
     func run() throws {
         let printer = try global.printer()
         guard [.simple, .json].contains(printer.format) else { throw printer.unsupported }
+        var hasSpans = false
+        defer {
+            if hasSpans {
+                Output.error(
+                    "Warning: the changes with a span for their time were saved only after a restart. "
+                        + "Restore them with --to-revision, not with --to-time")
+            }
+        }
         let archive = try walk.forEachChain { archive, chain, since, onProblem in
             archive.forEachChange(
                 in: chain, prefix: RawText.bytes(prefix), since: since,
-                { Output.write(Array((Self.line($0, isJSON: printer.format == .json) + "\n").utf8)) },
-                onProblem: onProblem)
+                { change in
+                    if change.earliestSeconds < change.moment.seconds { hasSpans = true }
+                    Output.write(Array((Self.line(change, isJSON: printer.format == .json) + "\n").utf8))
+                }, onProblem: onProblem)
         }
         guard archive.chains.contains(where: { $0.id != nil }) else {
             throw CommandError.failure("\(walk.place) has only snapshots: changes need --backup-changes-interval")
@@ -139,10 +154,15 @@ struct BackupLogCommand: ParsableCommand {
 
     private static func line(_ change: KeyChange, isJSON: Bool) -> String {
         let time = UTCTime.text(change.moment.seconds)
-        guard isJSON else { return "\(time) \(change.moment.revision) \(change.kind.rawValue) \(change.key)" }
+        let earliest = change.earliestSeconds < change.moment.seconds ? UTCTime.text(change.earliestSeconds) : ""
+        guard isJSON else {
+            let span = earliest.isEmpty ? time : "\(earliest)/\(time)"
+            return "\(span) \(change.moment.revision) \(change.kind.rawValue) \(change.key)"
+        }
         var json = JSONText()
         json.object { json in
             json.field("time", time)
+            json.field("earliestTime", unlessEmpty: earliest)
             json.field("revision", change.moment.revision)
             json.field("change", change.kind.rawValue)
             json.field("key", change.key.description)

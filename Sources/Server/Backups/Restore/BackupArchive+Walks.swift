@@ -11,6 +11,8 @@ package struct KeyChange {
     }
 
     package let moment: BackupMoment
+    /// The earliest time of the change. It is before that of `moment` if the change was saved only after a restart.
+    package let earliestSeconds: Int
     package let kind: Kind
     package let key: Bytes
 }
@@ -70,7 +72,8 @@ extension BackupArchive {
                     for event in news.flatMap(\.events) where event.withKey({ $0.starts(with: prefix) }) {
                         let version = try event.withRecord { try KeyValueView(decoding: $0).version }
                         let kind: KeyChange.Kind = event.isDelete ? .deleted : version == 1 ? .created : .changed
-                        body(KeyChange(moment: moment, kind: kind, key: event.withKey { Bytes(copying: $0) }))
+                        let key = event.withKey { Bytes(copying: $0) }
+                        body(KeyChange(moment: moment, earliestSeconds: replay.earliestSeconds, kind: kind, key: key))
                     }
                 }
             } catch { onProblem("\(error)") }

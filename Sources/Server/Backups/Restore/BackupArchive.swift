@@ -102,10 +102,10 @@ package final class BackupArchive {
         onEntry: () throws -> Void = {}
     ) throws {
         let last = last ?? chain.end.index
-        var isLate = false
+        var isPast = false
         func isDone() -> Bool {
             if case .revision(let revision) = target, replay.moment.revision >= revision { return true }
-            return isLate || replay.moment.index >= last
+            return isPast || replay.moment.index >= last
         }
         // A piece that cannot be read matters only if no other has its entries.
         var problem: String?
@@ -120,7 +120,8 @@ package final class BackupArchive {
             let before = replay.moment
             for batch in piece.batches where batch.end.index > replay.moment.index && !isDone() {
                 if case .time(let seconds) = target, batch.seconds > seconds {
-                    isLate = true
+                    if batch.isLate { throw Self.unknownTime(of: batch, after: replay) }
+                    isPast = true
                     break
                 }
                 do {
@@ -137,6 +138,15 @@ package final class BackupArchive {
             .min { $0.first < $1.first }
         let missing = next.map { BackupChain.missing(after: replay.moment, before: $0) }
         throw BackupTarget.gap(problem ?? missing ?? "\(chain.title) ends early", last: replay.moment)
+    }
+
+    private static func unknownTime(of batch: ChangeBatch, after replay: Replay) -> TransferError {
+        let revision = replay.moment.revision
+        return TransferError(
+            "the changes after revision \(revision) were saved only after a restart, and may be before or after that "
+                + "time: they were made between \(UTCTime.text(replay.earliestSeconds)) and "
+                + "\(UTCTime.text(batch.seconds)). --to-revision \(revision) leaves them out, and `backup log` shows "
+                + "their revisions")
     }
 
     private func read(_ name: BackupName) throws -> ChangePiece {

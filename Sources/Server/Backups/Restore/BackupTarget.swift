@@ -23,14 +23,20 @@ package enum BackupTarget: Equatable, Sendable {
             }
             return last
         }
+        // The first piece has changes from before its end, so a target that no chain precedes may lie in it.
+        let cut = chains.first { chain in
+            chain.missingStart != nil && compare(chain.start) > 0
+                && (begun.isEmpty || compare(chain.pieces[0].end) <= 0)
+        }
+        let cause = cut?.missingStart.map { "\($0); " } ?? ""
         guard !begun.isEmpty else {
             let oldest = chains.map(\.start).min { $0.seconds < $1.seconds } ?? chains[0].start
-            throw TransferError("the backups do not reach back that far: the oldest moment is \(oldest)")
+            throw TransferError(cause + "the backups do not reach back that far: the oldest moment is \(oldest)")
         }
         if case .revision(let revision) = self {
             if let single = begun.last(where: { $0.id == nil && $0.end.revision == revision }) { return single }
             let before = begun.filter { !$0.snapshots.isEmpty }.map(\.end).max { $0.revision < $1.revision }
-            throw Self.gap("no backup has revision \(revision)", last: before)
+            throw Self.gap(cause + "no backup has revision \(revision)", last: before)
         }
         let chain = try Self.newest(among: begun)
         // Pieces from before the first snapshot of a later chain show that `chain` was no longer the newest state.

@@ -13,6 +13,8 @@ final class Replay {
 
     let header: SnapshotHeader
     private(set) var moment: BackupMoment
+    /// The earliest time at which the last entry can have been made. It is before `moment` in a late batch.
+    private(set) var earliestSeconds: Int
     private let backend: LMDBBackend
     private let state: StateMachine
 
@@ -44,12 +46,14 @@ final class Replay {
             store: store, lessor: Lessor(configuration: .init()),
             identity: .init(clusterID: header.clusterID, memberID: header.memberID))
         (self.backend, self.header, self.moment) = (backend, header, moment)
+        earliestSeconds = moment.seconds
     }
 
     /// Applies the entries of a batch that are new, and compares the state with the one that the member had.
     ///
     /// - Parameter isDone: Called after each entry. It returns true to stop there.
     func apply(_ batch: ChangeBatch, until isDone: () throws -> Bool) throws {
+        earliestSeconds = batch.isLate ? min(earliestSeconds, batch.seconds) : batch.seconds
         for entry in batch.entries where entry.index > moment.index {
             if entry.kind == .normal {
                 _ = try state.apply(index: entry.index, term: entry.term, payload: entry.payload, now: 0)

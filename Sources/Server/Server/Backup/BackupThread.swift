@@ -1,6 +1,7 @@
 import Backups
 import DataTransfer
 import Logging
+import MVCC
 import Primitives
 import StateMachine
 import Synchronization
@@ -55,6 +56,8 @@ final class BackupThread: Sendable {
     /// Call this when the member serves clients. Before that, its store may lack acknowledged writes.
     func start(_ state: StateMachine, _ inboxes: Inboxes, _ raft: RaftStatus, _ metrics: BackupMetrics) {
         let member = BackedUpMember(state: state, inboxes: inboxes, raft: raft, metrics: metrics)
+        let committed = LogIndex(raft.commitIndex.load(ordering: .relaxed))
+        member.journal.noteCaughtUp(with: max(committed, state.store.numbers().appliedIndex))
         if sender == nil { metrics.intervalSeconds.store(Int(settings.intervalSeconds), ordering: .relaxed) }
         running.withLock { [schedule, sender] running in
             var threads = [WorkerThread.start("martlet-backup") { schedule.run(member, sender: sender) }]

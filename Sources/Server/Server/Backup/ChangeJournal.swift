@@ -22,6 +22,8 @@ final class ChangeJournal: Sendable {
         var bytesSinceSignal = 0
         /// The time of the oldest entry that was not forgotten on purpose.
         var oldestSeconds: Int?
+        /// The entries up to this one may be older than the member's start.
+        var caughtUp = LogIndex.zero
 
         var last: EntryID { batches.last?.end.entry ?? base }
 
@@ -42,6 +44,9 @@ final class ChangeJournal: Sendable {
         content.withLock { $0.base = EntryID(term: store.appliedTerm, index: store.appliedIndex) }
         isOn.store(true, ordering: .releasing)
     }
+
+    /// Notes that the entries after `index` are applied when they are made. Call this before the first `piece`.
+    func noteCaughtUp(with index: LogIndex) { content.withLock { $0.caughtUp = index } }
 
     /// Records the entries that a turn has applied to the store. Apply thread.
     func record(_ items: [ApplyItem], appliedTo store: Store) {
@@ -78,15 +83,21 @@ final class ChangeJournal: Sendable {
         }
     }
 
-    /// Returns the first batches, for one piece. Returns nil if the entries right after `index` are gone.
+    /// Returns the next batches, for one piece. Returns nil if the entries right after `index` are gone.
     ///
     /// - Parameter term: Batches that begin in a later term are left to their leader.
     func piece(after index: LogIndex, through term: Term) -> [ChangeBatch]? {
         content.withLock { content in
             guard content.base.index <= index else { return nil }
             var (piece, bytes) = ([ChangeBatch](), 0)
-            for batch in content.batches {
+            for var batch in content.batches where batch.end.entry.index > index {
+                // The place has the earlier entries, with their true times. A restart gives them a later one.
+                if batch.entries[0].index <= index { batch.entries.removeAll { $0.index <= index } }
                 guard bytes < Self.pieceBytes, batch.entries[0].term <= term else { break }
+                // This member won `term` after its start. An empty entry changes nothing.
+                batch.isLate = batch.entries.contains {
+                    $0.index <= content.caughtUp && $0.term < term && !$0.payload.isEmpty
+                }
                 piece.append(batch)
                 bytes += batch.footprintBytes
             }
