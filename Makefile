@@ -144,6 +144,11 @@ bench: reference build bench-program
 bench-cluster: reference build bench-program
 	$(BENCH) compare-cluster $(BENCHED)
 
+.PHONY: bench-backup
+bench-backup: build bench-program
+	@./scripts/dependencies python3 age
+	./scripts/bench-backup $(RELEASE) .build/bench
+
 # An older etcd, from Debian's package, for the conformance report.
 $(OLD_REFERENCE)/usr/bin/etcd:
 	mkdir -p $(OLD_REFERENCE)
