@@ -16,20 +16,40 @@ TESTED         := .build/tested
 # swift-protobuf, and all that imports it, again. Only the compiler gets it: servers and tests keep random hashing.
 SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
+# ARCH=arm64 on an x86 host is a cross build, with a toolchain and a folder of its own.
+HOST_ARCH := $(patsubst x86_64,amd64,$(patsubst aarch64,arm64,$(shell uname -m)))
+ARCH      := $(HOST_ARCH)
+ifeq ($(ARCH),$(HOST_ARCH))
+SCRATCH       := .build
+RELEASE_BUILD := $(SWIFT_BUILD)
+else ifeq ($(HOST_ARCH) $(ARCH),amd64 arm64)
+$(if $(filter-out build package image,$(or $(MAKECMDGOALS),run)),$(error ARCH=arm64 works here with build, package and image))
+SCRATCH       := .build-arm64
+RELEASE_BUILD := SWIFT_DETERMINISTIC_HASHING=1 ./scripts/arm64-swift build
+CROSS_CFLAGS  := -DCROSS_BUILD --target=aarch64-linux-gnu --sysroot=$(SCRATCH)/target
+CROSS_TOOLS   := qemu-user-static binutils-aarch64-linux-gnu
+else
+$(error ARCH=$(ARCH) cannot be built on $(HOST_ARCH); the only cross build is arm64 on amd64)
+endif
+
 .PHONY: libraries screenshots run build install package image cluster kubernetes check test upgrade test-programs downloads format lint bench bench-program bench-cluster conformance soak fuzz reference clean
 
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
 # SMALL lets the linker drop unused functions and symbols, and merge equal functions. Line tables suffice for backtraces.
 SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables-only -function-sections -internalize-at-link)) \
-    $(addprefix -Xlinker ,--no-export-dynamic --icf=all -O2 --build-id=sha1 -z pack-relative-relocs)
+    $(addprefix -Xlinker ,--no-export-dynamic --icf=all -O2 --build-id=sha1 -T $(CURDIR)/scripts/link/unused.ld)
+# PORTABLE lets the programs start on a bare host with glibc 2.34. It has no -z pack-relative-relocs, which needs 2.36.
+LINK     := $(CURDIR)/$(SCRATCH)/link
+REPLACED := hypot hypotf _ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE _swift_stdlib_getScalarName
+PORTABLE := $(addprefix -Xlinker ,-L $(LINK) $(LINK)/replacements.o $(addprefix --wrap=,$(REPLACED)))
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
-BUILD := $(SWIFT_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) --product
+BUILD := $(RELEASE_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) $(PORTABLE) --product
 
-run: libraries
+run: libraries $(LINK)/replacements.o
 	$(BUILD) martlet
 	@./scripts/start
 
-build: libraries
+build: libraries $(LINK)/replacements.o
 	$(BUILD) martlet
 	$(BUILD) martletctl
 
@@ -39,18 +59,27 @@ libraries:
 	@./scripts/dependencies $(PACKAGES)
 	@find /usr/share/javascript/dygraphs/dygraph.min.js -cnewer $(EMBEDDER) -exec touch $(EMBEDDER) \;
 
+# The linker finds three libraries in $(LINK) first, where a line of text leads it to the static one.
+# SwiftPM does not know these inputs, so the programs are removed for it to link them again.
+$(LINK)/replacements.o: scripts/link/replacements.c scripts/link/unused.ld | libraries
+	@$(if $(CROSS_CFLAGS),./scripts/arm64-swift --prepare)
+	@mkdir -p $(LINK)
+	@for name in lmdb nghttp2 yaml; do echo "INPUT(-l:lib$$name.a)" >$(LINK)/lib$$name.so; done
+	@rm -f $(addprefix $(SCRATCH)/release/,martlet martletctl martlet-bench)
+	clang $(CROSS_CFLAGS) -O2 -Wall -fPIC -fno-builtin -ffunction-sections -c $< -o $@
+
 PREFIX := /usr/local
 install: build bench-program
 	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(RELEASE)/,martlet martletctl martlet-bench)
 
-# A Debian package, a tarball and an image in .build/packages.
+# A Debian package, a tarball and an image in .build/packages, or from a cross build in .build-arm64/packages.
 package: build bench-program
-	@./scripts/dependencies build-essential debhelper help2man python3
-	@./scripts/package .build/packages
+	@./scripts/dependencies build-essential debhelper help2man python3 $(CROSS_TOOLS)
+	@./scripts/package $(SCRATCH)/packages $(ARCH)
 
 image: build
-	@./scripts/dependencies umoci skopeo libcurl4 ca-certificates
-	@./scripts/image .build/packages
+	@./scripts/dependencies umoci skopeo libcurl4 ca-certificates $(CROSS_TOOLS)
+	@./scripts/image $(SCRATCH)/packages $(ARCH)
 
 # Three members with TLS on loopback. CHECK=1 writes and reads once and stops.
 cluster: build
@@ -135,7 +164,7 @@ BENCH = $(RELEASE)/martlet-bench
 ETCD := $(REFERENCE)/etcd
 BENCHED := --martlet $(RELEASE)/martlet --etcd $(ETCD) --work .build/bench
 
-bench-program:
+bench-program: $(LINK)/replacements.o
 	$(BUILD) martlet-bench
 
 bench: reference build bench-program
@@ -177,7 +206,7 @@ conformance: reference $(OLD_REFERENCE)/usr/bin/etcd build
 # A cluster of the previous release is upgraded one member at a time. Building that release takes minutes.
 PREVIOUS_COMMIT := 19a6115
 PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
-.build-previous/$(PREVIOUS_COMMIT)/.build/release/martlet:
+.build-previous/$(PREVIOUS_COMMIT)/.build/release/martlet: | $(LINK)/replacements.o
 	mkdir -p .build-previous/$(PREVIOUS_COMMIT)
 	git archive $(PREVIOUS_COMMIT) | tar -x -C .build-previous/$(PREVIOUS_COMMIT)
 	cd .build-previous/$(PREVIOUS_COMMIT) && $(BUILD) martlet

@@ -1,9 +1,10 @@
 """The Debian package and the guides, on clean machines with systemd."""
 import json
+import re
 import time
 
 from hosts import NAMES, Host
-from support import PACKAGES, Case, blocks, run
+from support import PACKAGES, ROOT, Case, blocks, run
 from waiting import eventually
 
 
@@ -16,6 +17,32 @@ class Files(Case):
         self.assertLessEqual({"swift", "swift-nio", "liblmdb0", "libjs-dygraphs"},
                              {component["name"] for component in components})
         self.assertIn("dygraphs", (self.folder / "LICENSE.dygraphs").read_text())
+
+    def test_programs_need_only_the_declared_libraries(self):
+        # The newest versions of symbols in RHEL 9.
+        limits = {"GLIBC": "2.34", "GLIBCXX": "3.4.29", "CXXABI": "1.3.13", "GCC": "7.0.0", "OPENSSL": "3.0.0",
+                  "XCRYPT": "2.0", "ZLIB": "1.2.9"}
+        owners = {"libc.so.6": "libc6", "libm.so.6": "libc6", "libcrypt.so.1": "libcrypt1", "libz.so.1": "zlib1g",
+                  "libgcc_s.so.1": "libgcc-s1", "libssl.so.3": "libssl3", "libcrypto.so.3": "libssl3",
+                  "libstdc++.so.6": "libstdc++6"}
+        self.run_here(f"tar --strip-components 1 -xf {PACKAGES}/*.tar.gz")
+        text = self.run_here("readelf --wide --dynamic --version-info martlet martletctl martlet-bench")
+        self.assertNotIn("RELR", text)
+        versions = set(re.findall(r"Name: (\S+)_(\S+)", text))
+        self.assertIn(("GLIBC", "2.34"), versions)
+        for family, version in versions:
+            self.assertLessEqual(*([int(part) for part in each.split(".")] for each in [version, limits[family]]), family)
+        needed = {owners[name] for name in re.findall(r"Shared library: \[(lib.*)\]", text)}
+        declared = run(f"dpkg-deb --field {PACKAGES}/martlet_*.deb Depends")
+        self.assertEqual(set(re.findall(r"\bz?lib[^ ,]*", declared)), needed)
+
+    def test_tarball_on_a_bare_host(self):
+        host = Host(self, NAMES[0])
+        run(f"tar -C {host.home} --strip-components 1 -xf {PACKAGES}/*.tar.gz")
+        self.assertEqual((host.home / "README.md").read_text(), (ROOT / "scripts/tarball-readme.md").read_text())
+        [install] = blocks("scripts/tarball-readme.md", "Install")
+        host.run("rm -f /usr/lib/*/lib{lmdb,nghttp2,yaml}*\n" + install)
+        self.assertEqual(host.run("martletctl get --print-value-only /registry/hello"), "world")
 
 
 class OneHost(Case):

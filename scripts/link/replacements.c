@@ -1,0 +1,51 @@
+// Stands in for functions that Swift's runtime libraries refer to. The Makefile links it into the release programs, where
+// --wrap=NAME leads every call of NAME to __wrap_NAME.
+#include <complex.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+// glibc 2.35 has new versions of these two. The absolute value of a complex number is the same function.
+float __wrap_hypotf(float x, float y) { return cabsf(__builtin_complex(x, y)); }
+double __wrap_hypot(double x, double y) { return cabs(__builtin_complex(x, y)); }
+
+// std::condition_variable::wait, which GCC 12's library has in a new version. The old one differs only for cancelled threads.
+void old_wait(void *variable, void *lock);
+#define WAIT "_ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE"
+__asm__(".symver old_wait, " WAIT "@GLIBCXX_3.4.11");
+void wrapped_wait(void *variable, void *lock) __asm__("__wrap_" WAIT);
+void wrapped_wait(void *variable, void *lock) { old_wait(variable, lock); }
+
+// The names of all Unicode characters take 550 kB, and no program asks for one.
+intptr_t __wrap__swift_stdlib_getScalarName(uint32_t scalar, uint8_t *buffer, intptr_t capacity) {
+    fputs("the names of Unicode characters are not linked in: see scripts/link/replacements.c\n", stderr);
+    abort();
+}
+
+// The runtime of the cross build was compiled for glibc 2.38. Its number parsers differ only in accepting the prefix 0b.
+#ifdef CROSS_BUILD
+long __isoc23_strtol(const char *text, char **end, int base) { return strtol(text, end, base); }
+long long __isoc23_strtoll(const char *text, char **end, int base) { return strtoll(text, end, base); }
+unsigned long __isoc23_strtoul(const char *text, char **end, int base) { return strtoul(text, end, base); }
+unsigned long long __isoc23_strtoull(const char *text, char **end, int base) { return strtoull(text, end, base); }
+
+int __isoc23_sscanf(const char *text, const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    int count = vsscanf(text, format, arguments);
+    va_end(arguments);
+    return count;
+}
+
+size_t strlcpy(char *to, const char *from, size_t capacity) {
+    size_t length = strlen(from);
+    if (capacity > 0) {
+        size_t count = length < capacity ? length : capacity - 1;
+        memcpy(to, from, count);
+        to[count] = 0;
+    }
+    return length;
+}
+#endif
