@@ -167,6 +167,12 @@ BENCHED := --martlet $(RELEASE)/martlet --etcd $(ETCD) --work .build/bench
 bench-program: $(LINK)/replacements.o
 	$(BUILD) martlet-bench
 
+# Flash wear, CPU and memory under real control planes. KINE=PATH adds kine. It needs root.
+.PHONY: bench-kubernetes
+bench-kubernetes: reference build
+	@./scripts/dependencies openssl python3 iproute2 e2fsprogs strace
+	./scripts/bench-kubernetes --martlet $(RELEASE)/martlet --etcd $(ETCD) $(if $(KINE),--kine $(KINE))
+
 bench: reference build bench-program
 	$(BENCH) compare $(BENCHED) --samples manifests/samples
 
