@@ -65,7 +65,7 @@ extension StateMachine {
             return changed
         }
         guard let changed else { return Bytes() }
-        table.publish(changed.id, name: changed.name, clientURLs: changed.clientURLs)
+        table.publish(changed.id, name: changed.name, clientURLs: changed.clientURLs, key: changed.key)
         store.setMeta(MetaKeys.member(changed.id), MemberCodec.encode(changed))
         publish()
         return Bytes()

@@ -46,7 +46,7 @@ final class ConnectionLoans: @unchecked Sendable {
             lendingsBegun += 1
             let number = lendingsBegun
             lendings[number] = .some(nil)
-            core.dialer.dial(url, on: link.eventLoop) { result in
+            core.dialer.dial(link.member, at: url, on: link.eventLoop) { result in
                 guard case .success(let connection) = result, !link.isStopped else {
                     if case .success(let connection) = result { connection.close() }
                     self.lendings[number] = nil
@@ -68,7 +68,7 @@ final class ConnectionLoans: @unchecked Sendable {
         guard .now() >= nextRedial else { return }
         nextRedial = .now() + Self.redialInterval
         for url in link.urls {
-            link.core.dialer.dial(url, on: link.eventLoop) { result in
+            link.core.dialer.dial(link.member, at: url, on: link.eventLoop) { result in
                 guard case .success(let connection) = result else { return }
                 link.sendProbe(over: connection) { $0.status.isOK ? use(connection) : connection.close() }
             }

@@ -23,6 +23,8 @@ final class PeerCore: Sendable {
     let configuration: PeerConfiguration
     let logger: Logger
     let dialer: PeerDialer
+    /// Nil unless members are admitted by their keys.
+    let keys: MemberKeys?
     /// Suppresses repeated log lines about the same failure of a peer.
     let reasons = ReasonLog()
     let server = StartedServer()
@@ -33,8 +35,9 @@ final class PeerCore: Sendable {
     init(configuration: PeerConfiguration, security: PeerSecurity, delegate: any PeerDelegate, logger: Logger) {
         self.configuration = configuration
         self.logger = logger
+        keys = configuration.tls?.admitsByKey == true ? MemberKeys() : nil
         dialer = PeerDialer(
-            security: security, limits: configuration.limits, localAddress: configuration.localAddress)
+            security: security, limits: configuration.limits, localAddress: configuration.localAddress, keys: keys)
         state = NIOLockedValueBox(State(delegate: delegate))
     }
 

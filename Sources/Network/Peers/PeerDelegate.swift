@@ -55,6 +55,15 @@ package protocol PeerDelegate: AnyObject, Sendable {
     func answer(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
+
+    /// Answers a server that wants to become a member. The caller is not authenticated. `reply` is as for `answer`.
+    func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
+}
+
+extension PeerDelegate {
+    package func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
+        reply(.failure(RPCStatus(.unavailable, "the member does not serve yet")))
+    }
 }
 
 /// A snapshot to be sent: its raft message and the source of its bytes.

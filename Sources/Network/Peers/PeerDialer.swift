@@ -1,5 +1,6 @@
 import NIOConcurrencyHelpers
 import NIOCore
+import Primitives
 import Transport
 import TransportSecurity
 
@@ -16,12 +17,14 @@ final class PeerDialer: Sendable {
     let limits: PeerLimits
     /// The IP address to connect from; nil for the system's choice.
     private let localAddress: String?
+    private let keys: MemberKeys?
     private let state = NIOLockedValueBox(State())
 
-    init(security: PeerSecurity, limits: PeerLimits, localAddress: String? = nil) {
+    init(security: PeerSecurity, limits: PeerLimits, localAddress: String? = nil, keys: MemberKeys? = nil) {
         self.security = security
         self.limits = limits
         self.localAddress = localAddress
+        self.keys = keys
     }
 
     /// Cancels pending attempts to connect. After this method returns, no completion of `dial` is called, and no work
@@ -38,7 +41,7 @@ final class PeerDialer: Sendable {
     /// Connects on `eventLoop`. `completion` is called there, once, with a connection that is ready for calls or with
     /// the error. It is not called after `stop`.
     func dial(
-        _ url: ServerURL, on eventLoop: any EventLoop,
+        _ member: MemberID, at url: ServerURL, on eventLoop: any EventLoop,
         completion: @escaping @Sendable (Result<PeerConnection, RPCStatus>) -> Void
     ) {
         state.withLockedValue { state in
@@ -48,7 +51,7 @@ final class PeerDialer: Sendable {
             state.tasks[number] = Task {
                 let result: Result<PeerConnection, RPCStatus>
                 do throws(RPCStatus) {
-                    result = .success(try await connect(url, on: eventLoop))
+                    result = .success(try await connect(url, on: eventLoop, member: member))
                 } catch { result = .failure(error) }
                 if !Task.isCancelled {
                     eventLoop.execute { completion(result) }
@@ -61,7 +64,11 @@ final class PeerDialer: Sendable {
     }
 
     /// Connects on `eventLoop`, for callers that are tasks.
-    func connect(_ url: ServerURL, on eventLoop: any EventLoop) async throws(RPCStatus) -> PeerConnection {
+    ///
+    /// - Parameter member: The member whose key the server must have, if members are admitted by their keys.
+    func connect(_ url: ServerURL, on eventLoop: any EventLoop, member: MemberID = .none) async throws(RPCStatus)
+        -> PeerConnection
+    {
         let failure = NIOLockedValueBox<TLSError?>(nil)
         let pipeline =
             !url.isSecure
@@ -69,12 +76,26 @@ final class PeerDialer: Sendable {
             : security.dialling(host: url.host) { error in
                 failure.withLockedValue { if $0 == nil { $0 = error } }
             }
+        let server = NIOLockedValueBox<PeerCertificate?>(nil)
+        let observed = pipeline.map { pipeline in
+            PipelineSecurity(install: pipeline.install) { event in
+                if let done = event as? TLSHandshakeCompleted { server.withLockedValue { $0 = done.peer } }
+                return pipeline.inspect(event)
+            }
+        }
         do throws(RPCStatus) {
             let channel = try await RPCChannel.connect(
-                to: url.address, from: localAddress, on: eventLoop, configuration: configuration, security: pipeline)
-            return PeerConnection(channel: channel, url: url, failure: failure)
+                to: url.address, from: localAddress, on: eventLoop, configuration: configuration, security: observed)
+            let connection = PeerConnection(channel: channel, url: url, failure: failure)
+            do throws(RPCStatus) { try keys?.check(server.withLockedValue { $0 }, of: member) } catch {
+                connection.close()
+                throw error
+            }
+            return connection
         } catch {
-            if let failure = failure.withLockedValue({ $0 }) { throw RPCStatus(.unavailable, "\(failure)") }
+            if let failure = failure.withLockedValue({ $0 }) {
+                throw RPCStatus(failure.code == .peerCertificate ? .unauthenticated : .unavailable, "\(failure)")
+            }
             throw error
         }
     }

@@ -33,13 +33,22 @@ final class PeerDispatcher: RPCDispatcher {
         case .probe: return ProbeAnswer(call: call, member: member, core: core)
         case .call: return CallAnswer(call: call, member: member, core: core)
         case .lend: return Borrowing.begin(call, from: member, core: core)
-        case .members: return nil
+        case .members, .join: return nil
         }
     }
 
-    /// Answers `Members`, the only method whose caller is not checked.
+    /// Answers `Members` and `Join`, whose callers name no member.
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
+        if call.method.index == PeerProtocol.Method.join.rawValue {
+            guard core.keys != nil else { return call.fail(RPCStatus(.unimplemented, "the cluster takes no tokens")) }
+            return delegate.answerJoin(Bytes(copying: message)) { result in
+                call.eventLoop.execute { call.answer(result) }
+            }
+        }
+        if let keys = core.keys, !keys.admits(call.connection?.peerIdentity as? PeerCertificate) {
+            return call.fail(RPCStatus(.permissionDenied, "the caller's key is not that of a member"))
+        }
         let answer = FetchedMembers(
             clusterID: core.configuration.clusterID, memberID: core.configuration.memberID,
             members: delegate.membersBytes())
@@ -57,6 +66,9 @@ final class PeerDispatcher: RPCDispatcher {
         let from = PeerProtocol.number(call.metadata(PeerProtocol.Header.from))
         do throws(RPCStatus) {
             guard let delegate = core.delegate else { throw PeerProtocol.stopping }
+            if core.keys != nil, call.connection?.peerIdentity == nil, LentListener.borrower(call.connection) == nil {
+                throw RPCStatus(.permissionDenied, "the caller has no certificate")
+            }
             let member = try checkHeaders(call, from: from)
             if delegate.isRemoved(member) { throw RPCStatus(.failedPrecondition, PeerProtocol.removedText) }
             try checkCertificate(call, member)
@@ -78,7 +90,9 @@ final class PeerDispatcher: RPCDispatcher {
     /// for the host of one of that member's peer URLs. One that belongs to no member is accepted, because it may be a
     /// certificate for clients only.
     private func checkCertificate(_ call: RPCCall, _ member: MemberID) throws(RPCStatus) {
+        // A lent connection has no certificate. The borrower's key was checked when this member dialled it.
         guard let certificate = call.connection?.peerIdentity as? PeerCertificate else { return }
+        if let keys = core.keys { return try keys.check(certificate, of: member) }
         let owners = core.links.values.filter { link in
             link.status.urls.contains { text in
                 guard let host = (try? ServerURL(text))?.host else { return false }
@@ -262,14 +276,7 @@ private final class CallAnswer: RPCStreamHandler {
         isAsked = true
         let call = call
         delegate.answer(method: request.method, body: request.body, from: member) { result in
-            call.eventLoop.execute {
-                switch result {
-                case .success(let body):
-                    call.reply(size: body.count) { target in body.withUnsafeBytes { target.copyMemory(from: $0) } }
-                case .failure(let status):
-                    call.fail(status.isOK ? RPCStatus(.internal, "a call failed with OK") : status)
-                }
-            }
+            call.eventLoop.execute { call.answer(result) }
         }
     }
 
@@ -278,4 +285,14 @@ private final class CallAnswer: RPCStreamHandler {
     }
 
     func cancelled() {}
+}
+
+extension RPCCall {
+    fileprivate func answer(_ result: Result<Bytes, RPCStatus>) {
+        switch result {
+        case .success(let body):
+            reply(size: body.count) { target in body.withUnsafeBytes { target.copyMemory(from: $0) } }
+        case .failure(let status): fail(status.isOK ? RPCStatus(.internal, "a call failed with OK") : status)
+        }
+    }
 }

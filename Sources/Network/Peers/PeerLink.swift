@@ -182,7 +182,7 @@ final class PeerLink: @unchecked Sendable {
     /// Passes a connection that the member has lent to `completion`, or dials `url` if there is none.
     func dial(_ url: ServerURL, completion: @escaping @Sendable (Result<PeerConnection, RPCStatus>) -> Void) {
         guard let connection = loans.takeBorrowed() else {
-            return core.dialer.dial(url, on: eventLoop, completion: completion)
+            return core.dialer.dial(member, at: url, on: eventLoop, completion: completion)
         }
         completion(.success(connection))
     }

@@ -31,6 +31,19 @@ extension PeerNetwork {
         return try result.mapError(\.status).get()
     }
 
+    /// Calls `Join` at a member. Throws the member's refusal, UNAUTHENTICATED if its certificate is not accepted, or
+    /// UNAVAILABLE.
+    package static func join(
+        at url: ServerURL, body: Bytes, tls: PeerTLS, timeout: TimeAmount, group: any EventLoopGroup
+    ) async throws -> Bytes {
+        let silent = Logger(label: "peers", factory: { _ in SwiftLogNoOpLogHandler() })
+        let dialer = PeerDialer(security: try PeerSecurity(tls, logger: silent), limits: PeerLimits())
+        let connection = try await dialer.connect(url, on: group.next())
+        defer { connection.close() }
+        let answer = try await connection.channel.unary(PeerProtocol.joinPath, body.array, deadline: .now() + timeout)
+        return answer.withUnsafeBytes { Bytes(copying: $0) }
+    }
+
     /// Returns the cluster ID and the members from the first of `urls` that answers. Throws `unreachable` with the
     /// reason for each URL.
     package static func fetchMembers(

@@ -149,6 +149,10 @@ package final class PeerNetwork: Sendable {
         for stream in core.streams where wanted[stream.member] == nil { stream.checkRemoved() }
     }
 
+    /// Sets the digests of the members' public keys, which count if `PeerTLS.admitsByKey` is set. Call it before
+    /// `setMembers`. May be called on any thread.
+    package func setKeys(_ keys: [MemberID: [UInt8]]) { core.keys?.set(keys) }
+
     /// Returns the status of each other member, ordered by ID. May be called on any thread.
     package func statuses() -> [PeerStatus] {
         core.links.values.map(\.status).sorted { $0.member < $1.member }

@@ -11,7 +11,7 @@ enum PeerProtocol {
     static let version = "2"
 
     enum Method: Int, CaseIterable {
-        case messages, snapshot, probe, members, call, lend
+        case messages, snapshot, probe, members, call, lend, join
     }
 
     static let messagesPath = RPCPath("/martlet.Peer/Messages")
@@ -20,12 +20,14 @@ enum PeerProtocol {
     static let membersPath = RPCPath("/martlet.Peer/Members")
     static let callPath = RPCPath("/martlet.Peer/Call")
     static let lendPath = RPCPath("/martlet.Peer/Lend")
+    static let joinPath = RPCPath("/martlet.Peer/Join")
 
     /// The largest size in bytes of a probe, of a part of a snapshot including its raft message, and of a request for
     /// the members.
     static let probeBytesMax = 1 << 20
     static let snapshotPartBytesMax = (1 << 20) + (64 << 10)
     static let membersRequestBytesMax = 1 << 10
+    static let joinRequestBytesMax = 16 << 10
     /// The largest size in bytes of a message on a lent connection. It exceeds the size of any single socket read.
     static let lentBytesMax = 1 << 20
     /// The most bytes of data in one part of a snapshot; the size of a usual chunk.
@@ -39,10 +41,11 @@ enum PeerProtocol {
                 ("/martlet.Peer/Messages", .clientStreaming), ("/martlet.Peer/Snapshot", .bidirectional),
                 ("/martlet.Peer/Probe", .clientStreaming), ("/martlet.Peer/Members", .unary),
                 ("/martlet.Peer/Call", .clientStreaming), ("/martlet.Peer/Lend", .bidirectional),
+                ("/martlet.Peer/Join", .unary),
             ],
             messageBytesMax: [
                 limits.receivedBatchBytesMax, snapshotPartBytesMax, probeBytesMax, membersRequestBytesMax,
-                limits.callBytesMax + 64, lentBytesMax,
+                limits.callBytesMax + 64, lentBytesMax, joinRequestBytesMax,
             ])
     }
 
@@ -55,7 +58,7 @@ enum PeerProtocol {
         static let version: StaticString = "martlet-peer-version"
     }
 
-    /// The metadata of every call except `Members`.
+    /// The metadata of every call except `Members` and `Join`.
     static func metadata(cluster: UInt64, from: MemberID, to: MemberID) -> [(name: String, value: String)] {
         [
             ("\(Header.cluster)", cluster.hex()), ("\(Header.from)", "\(from)"),

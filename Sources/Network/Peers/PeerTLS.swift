@@ -25,6 +25,9 @@ package struct PeerTLS: Sendable, Equatable {
     package var skipsClientSANVerification = false
     /// `--peer-auto-tls`: does not verify the certificates of other members.
     package var isAutomatic = false
+    /// True if members are admitted by their keys (`PeerNetwork.setKeys`). A caller without a certificate may then
+    /// connect, and call `Join` only.
+    package var admitsByKey = false
     /// The certificates of dialled members must be valid for this name; nil for the host of their URL.
     package var serverName: String?
     package var cipherSuites: [String] = []
@@ -58,6 +61,7 @@ package struct PeerTLS: Sendable, Equatable {
         var server = TLSConfiguration.server(
             certificateFile: certificateFile, keyFile: keyFile, trustedCAFile: isAutomatic ? nil : trustedCAFile)
         if requiresClientCertificate, !isAutomatic { server.verification = .requireClientCertificate }
+        if admitsByKey { server.verification = .optionalClientCertificate }
         server.applicationProtocols = ["h2"]
         restrict(&server)
         // `ClientCertificateCheck` checks the names after the handshake, so that the client can be told the reason of a

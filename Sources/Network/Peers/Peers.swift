@@ -11,6 +11,7 @@
 //   /martlet.Peer/Members    unary: returns cluster ID and members to a server that wants to join
 //   /martlet.Peer/Call       unary: a call that a follower forwards to another member
 //   /martlet.Peer/Lend       bidirectional: the bytes of a connection that the called member uses as a client
+//   /martlet.Peer/Join       unary: a server without a certificate shows a join token
 //
 // Threads: the state of a link (`PeerLink`, `SnapshotSending`) belongs to its event loop, an incoming stream to the
 // event loop of its connection. One thread receives snapshots, because their commits block, and another produces the
@@ -21,8 +22,8 @@
 // - A slow, dead or hostile member costs at most the memory and connections that `PeerLimits` allows.
 // - A snapshot never delays a heartbeat, because it has a connection of its own.
 // - The delegate is told exactly once, for each snapshot message given to `send`, whether the snapshot was sent.
-// - The message of a call, except `Members`, is processed only after the cluster, receiver, sender and protocol version
-//   in its headers were checked.
+// - The message of a call, except `Members` and `Join`, is processed only after the cluster, receiver, sender and
+//   protocol version in its headers were checked.
 
 package import NIOCore
 package import Primitives

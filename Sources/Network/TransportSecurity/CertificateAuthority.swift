@@ -1,5 +1,6 @@
 import COpenSSL
 import Glibc
+import Primitives
 
 /// The contents of a certificate to issue.
 package struct CertificateRequest: Sendable {
@@ -37,7 +38,7 @@ package struct IssuedCertificate: Sendable {
     }
 }
 
-/// A small certificate authority for demonstration clusters and tests. It uses ECDSA P-256 and SHA-256. Not
+/// A small certificate authority for clusters and tests. It uses ECDSA P-256 and SHA-256. Not
 /// thread-safe.
 package final class CertificateAuthority {
     /// The authority's own certificate, in PEM form.
@@ -46,9 +47,24 @@ package final class CertificateAuthority {
     private let key: OpaquePointer
 
     /// Makes a new key and a self-signed CA certificate. Throws `library`, or `configuration` for a bad name.
-    package init(commonName: String, validitySeconds: Int64 = 10 * 365 * 86_400) throws(TLSError) {
+    package convenience init(commonName: String, validitySeconds: Int64 = 10 * 365 * 86_400) throws(TLSError) {
         let request = CertificateRequest(commonName: commonName, validitySeconds: validitySeconds)
-        let key = try CertificateBuilder.newKey()
+        try self.init(request, key: try CertificateBuilder.newKey())
+    }
+
+    /// Loads a key, and makes a root for it that is valid at any time. All roots with the same key and name verify the
+    /// same certificates. Throws `file` or `key`.
+    package convenience init(commonName: String, keyFile: String) throws(TLSError) {
+        var request = CertificateRequest(commonName: commonName, validitySeconds: 0)
+        // RFC 5280, 4.1.2.5: the last second of 9999 means that there is no end.
+        (request.notBefore, request.notAfter) = (0, 253_402_300_799)
+        try self.init(request, key: try TLSContext.privateKey(inFile: keyFile))
+        // A damaged private half still loads, and makes signatures that nobody accepts.
+        guard X509_verify(certificate, key) == 1 else { throw .fromLibrary(.key, "the key in \(keyFile) is damaged") }
+    }
+
+    /// Takes ownership of the key.
+    private init(_ request: CertificateRequest, key: OpaquePointer) throws(TLSError) {
         let extensions = [
             (NID_basic_constraints, "critical,CA:TRUE"), (NID_key_usage, "critical,keyCertSign,cRLSign"),
             (NID_subject_key_identifier, "hash"),
@@ -73,6 +89,36 @@ package final class CertificateAuthority {
     /// Makes a new key and a certificate for it, signed by this authority. Throws the errors of `init`.
     package func issue(_ request: CertificateRequest) throws(TLSError) -> IssuedCertificate {
         try CertificateBuilder.issue(request, issuer: (certificate, key))
+    }
+
+    /// The authority's public key in DER form.
+    package var publicKey: [UInt8] { CertificateBuilder.der { i2d_PUBKEY(key, $0) } }
+
+    /// Makes a certificate for a public key in DER form. `keyPEM` of the result is empty. Throws `key`, or the errors of
+    /// `issue`.
+    package func sign(_ request: CertificateRequest, publicKey: [UInt8]) throws(TLSError) -> IssuedCertificate {
+        let subject = publicKey.withUnsafeBufferPointer { bytes in
+            var cursor = bytes.baseAddress
+            return bytes.isEmpty ? nil : d2i_PUBKEY(nil, &cursor, bytes.count)
+        }
+        guard let subject else { throw .fromLibrary(.key, "the public key cannot be read") }
+        defer { EVP_PKEY_free(subject) }
+        return try CertificateBuilder.sign(request, key: subject, issuer: (certificate, key))
+    }
+
+    /// An HMAC-SHA256 of `message` that only holders of the authority's key can compute.
+    package func seal(of message: [UInt8]) -> [UInt8] {
+        let secret = CertificateBuilder.pem(ofKey: key)
+        var seal = [UInt8](repeating: 0, count: 32)
+        let isDone = HMAC(EVP_sha256(), secret, Int32(secret.count), message, message.count, &seal, nil) != nil
+        invariant(isDone && !secret.isEmpty, "OpenSSL cannot compute an HMAC")
+        return seal
+    }
+
+    /// Compares in constant time.
+    package func isSeal(_ given: [UInt8], of message: [UInt8]) -> Bool {
+        let seal = seal(of: message)
+        return given.count == seal.count && CRYPTO_memcmp(given, seal, seal.count) == 0
     }
 
     /// Makes a signed revocation list for these certificates, in PEM form. Throws `library`.

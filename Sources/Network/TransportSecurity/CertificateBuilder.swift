@@ -14,6 +14,15 @@ enum CertificateBuilder {
     static func issue(_ request: CertificateRequest, issuer: Issuer?) throws(TLSError) -> IssuedCertificate {
         let key = try newKey()
         defer { EVP_PKEY_free(key) }
+        var issued = try sign(request, key: key, issuer: issuer)
+        issued.keyPEM = pem(ofKey: key)
+        return issued
+    }
+
+    /// Makes an end-entity certificate for a key, whose public half suffices with an issuer. `keyPEM` stays empty.
+    static func sign(_ request: CertificateRequest, key: OpaquePointer, issuer: Issuer?) throws(TLSError)
+        -> IssuedCertificate
+    {
         var usages: [String] = []
         if request.isForServers { usages.append("serverAuth") }
         if request.isForClients { usages.append("clientAuth") }
@@ -30,7 +39,7 @@ enum CertificateBuilder {
         defer { X509_free(certificate) }
         return IssuedCertificate(
             certificatePEM: pem { PEM_write_bio_X509($0, certificate) },
-            keyPEM: pem { PEM_write_bio_PrivateKey($0, key, nil, nil, 0, nil, nil) },
+            keyPEM: [],
             certificate: try PeerCertificate(certificate))
     }
 
@@ -113,6 +122,18 @@ enum CertificateBuilder {
         let number = BN_bin2bn(bytes, Int32(bytes.count), nil)
         defer { BN_free(number) }
         return BN_to_ASN1_INTEGER(number, nil)
+    }
+
+    /// Returns what one of OpenSSL's `i2d` functions encodes. Empty if it fails.
+    static func der(_ encode: (UnsafeMutablePointer<UnsafeMutablePointer<UInt8>?>) -> Int32) -> [UInt8] {
+        var start: UnsafeMutablePointer<UInt8>?
+        let count = encode(&start)
+        defer { CRYPTO_free(start, #fileID, #line) }
+        return Array(UnsafeBufferPointer(start: start, count: Int(max(0, count))))
+    }
+
+    static func pem(ofKey key: OpaquePointer) -> [UInt8] {
+        pem { PEM_write_bio_PrivateKey($0, key, nil, nil, 0, nil, nil) }
     }
 
     /// Returns what `write` writes into a BIO. Empty if it fails, which happens only without memory.

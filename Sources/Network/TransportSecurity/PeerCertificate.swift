@@ -17,6 +17,11 @@ package struct PeerCertificate: Sendable, Equatable {
     package var notAfter: Int64
     /// The whole certificate in DER form.
     package var der: [UInt8]
+    /// The subject's public key in DER form.
+    package var publicKey: [UInt8]
+
+    /// The SHA-256 of `publicKey`.
+    package var keyDigest: [UInt8] { publicKey.withUnsafeBytes(Digest.sha256) }
 
     /// The addresses among the subject alternative names, as text.
     package var addresses: [String] { addressBytes.map(HostName.text) }
@@ -40,6 +45,13 @@ package struct PeerCertificate: Sendable, Equatable {
         return certificates.compactMap { seconds(X509_get0_notAfter($0)) }
     }
 
+    /// Reads the first certificate of a PEM file. Throws `file` or `certificate`.
+    package init(file path: String) throws(TLSError) {
+        let certificates = try TLSContext.certificates(inFile: path)
+        defer { certificates.forEach { X509_free($0) } }
+        try self.init(certificates[0])
+    }
+
     /// Copies a certificate that OpenSSL owns. Throws `certificate` if its dates or its encoding cannot be read.
     init(_ certificate: OpaquePointer) throws(TLSError) {
         commonName = Self.commonName(of: certificate)
@@ -50,6 +62,7 @@ package struct PeerCertificate: Sendable, Equatable {
         else { throw TLSError(.certificate, "certificate of \"\(commonName)\" has no readable dates") }
         self.notBefore = notBefore
         self.notAfter = notAfter
+        publicKey = CertificateBuilder.der { i2d_X509_PUBKEY(X509_get_X509_PUBKEY(certificate), $0) }
         let count = i2d_X509(certificate, nil)
         guard count > 0 else { throw .fromLibrary(.certificate, "certificate of \"\(commonName)\" cannot be encoded") }
         der = [UInt8](unsafeUninitializedCapacity: Int(count)) { memory, initialized in

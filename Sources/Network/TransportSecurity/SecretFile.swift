@@ -2,7 +2,7 @@ import COpenSSL
 import Glibc
 
 /// Reads and writes certificate and key files, and detects changes of them.
-enum SecretFile {
+package enum SecretFile {
     /// Identifies a state of a file without reading it. Follows symbolic links, because Kubernetes replaces mounted
     /// secrets by changing a link. All zero if the file does not exist.
     struct Signature: Sendable, Equatable {
@@ -25,7 +25,7 @@ enum SecretFile {
 
     /// Reads a file. Throws `file` with the path if it cannot be read, or if it is larger than
     /// `TLSLimits.fileBytesMax`.
-    static func read(_ path: String) throws(TLSError) -> [UInt8] {
+    package static func read(_ path: String) throws(TLSError) -> [UInt8] {
         // The message omits the text, which can be a private key.
         if FileForm.isContent(path) {
             throw TLSError(.file, "a setting has the contents of a file instead of its name")
@@ -47,6 +47,11 @@ enum SecretFile {
                 throw TLSError(.file, "\(path) is larger than \(TLSLimits.fileBytesMax) bytes")
             }
         }
+    }
+
+    /// Writes a file atomically, for its owner alone if it is secret. Throws `file`.
+    package static func write(_ content: [UInt8], to path: String, isSecret: Bool) throws(TLSError) {
+        try write(content, to: path, mode: isSecret ? 0o600 : 0o644)
     }
 
     /// Writes a file atomically. It has `mode` from the beginning. Throws `file`.

@@ -24,6 +24,8 @@ package struct TLSConfiguration: Sendable, Equatable {
         case none
         /// The server refuses clients without a certificate of its CA.
         case requireClientCertificate
+        /// The server accepts clients without a certificate, and refuses those with one of another CA.
+        case optionalClientCertificate
     }
 
     package var role: TLSRole
@@ -117,7 +119,7 @@ package struct TLSConfiguration: Sendable, Equatable {
         if role == .server, certificateFile == nil {
             throw TLSError(.configuration, "a TLS server needs a certificate file and a key file")
         }
-        if role == .server, verification == .requireClientCertificate, trustedCAFile == nil {
+        if role == .server, verification != .none, trustedCAFile == nil {
             throw TLSError(.configuration, "client certificates cannot be verified without a trusted CA file")
         }
         if !allowedHostnames.isEmpty, !allowedCommonNames.isEmpty {

@@ -74,6 +74,7 @@ package final class TLSContext: @unchecked Sendable {
         SSL_CTX_set_security_level(context, 1)
         var mode = SSL_VERIFY_NONE
         if configuration.verifiesPeer { mode = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT }
+        if configuration.verification == .optionalClientCertificate { mode |= SSL_VERIFY_PEER }
         SSL_CTX_set_verify(context, mode, PeerVerifier.callback)
         if let parameters = SSL_CTX_get0_param(context) {
             // As in Go, the CA file may have an intermediate CA. Its own issuer is then not needed.

@@ -25,6 +25,7 @@ struct Martletctl: AsyncParsableCommand {
             OptionsCommand.self, DoctorCommand.self, BackupCommand.self, BenchCommand.self,
             ResourceCommand.self, ApplyCommand.self, DiffCommand.self, ResourceDeleteCommand.self,
             DescribeCommand.self, DuCommand.self, MigrateCommand.self, FileHashCommand.self,
+            TokenCommand.self, CertificateCommand.self,
         ])
 
     /// Runs the command of the process's arguments and returns its exit code. Prints an error as one line.

@@ -13,6 +13,8 @@ package enum LeaderRequest: Sendable {
     case memberRemove
     case memberUpdate
     case memberPromote
+    /// Adds a learner that has shown a join token. The body is the member with its ID and key (`MemberCodec`).
+    case memberJoin
 
     /// The TTL in the answer for a lease whose renewal waits for the log. The caller must ask again.
     package static let pendingRenewal: Int64 = -2
@@ -21,7 +23,7 @@ package enum LeaderRequest: Sendable {
     package var changesMembers: Bool {
         switch self {
         case .leaseRenew, .leaseTimeToLive, .leaseLeases: false
-        case .memberAdd, .memberRemove, .memberUpdate, .memberPromote: true
+        case .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .memberJoin: true
         }
     }
 

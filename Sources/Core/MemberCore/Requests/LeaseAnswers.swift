@@ -41,7 +41,7 @@ package struct LeaseAnswers {
         case .leaseRenew: try renew(body, now: now)
         case .leaseTimeToLive: try timeToLive(body, header: header, now: now)
         case .leaseLeases: LeaseLeasesResponse(header: header, leases: lessor.leases().map(\.rawValue)).encoded()
-        case .memberAdd, .memberRemove, .memberUpdate, .memberPromote:
+        case .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .memberJoin:
             invariantFailed("a change of the membership is no question about leases")
         }
     }

@@ -39,6 +39,8 @@ package struct MembershipProposal {
     private let message: MemberRequest
     private let addresses: Addresses
     private var mayLookAgain = true
+    /// The key of a member that joins.
+    private var key: [UInt8] = []
 
     package init(_ request: LeaderRequest, _ message: MemberRequest, addresses: Addresses) {
         self.request = request
@@ -48,6 +50,12 @@ package struct MembershipProposal {
 
     /// - Parameter body: the API's message.
     package init(_ request: LeaderRequest, decoding body: Bytes, addresses: Addresses) throws(RequestError) {
+        if request == .memberJoin {
+            guard let member = try? MemberCodec.decode(body) else { throw .malformed }
+            self.init(request, MemberRequest(id: member.id.rawValue, peerURLs: member.peerURLs), addresses: addresses)
+            key = member.key
+            return
+        }
         let message = try? body.withUnsafeBytes { (bytes) throws(WireError) in
             try request == .memberAdd ? MemberRequest.add(decoding: bytes) : .naming(decoding: bytes)
         }
@@ -83,6 +91,11 @@ package struct MembershipProposal {
             let urls = try normalized(message.peerURLs)
             let member = ClusterMember(
                 id: addresses.makeIdentity(urls), name: "", peerURLs: urls, isLearner: message.isLearner)
+            try MembershipChecks.add(member, situation)
+            return .add(member, learnersMax: situation.learnersMax)
+        case .memberJoin:
+            var member = ClusterMember(id: id, name: "", peerURLs: try normalized(message.peerURLs), isLearner: true)
+            member.key = key
             try MembershipChecks.add(member, situation)
             return .add(member, learnersMax: situation.learnersMax)
         case .memberRemove:

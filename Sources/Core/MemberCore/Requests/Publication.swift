@@ -24,11 +24,14 @@ package struct Publication {
     private let stateMachine: StateMachine
     private let name: String
     private let clientURLs: [String]
+    private let key: [UInt8]
 
-    package init(stateMachine: StateMachine, name: String, clientURLs: [String]) {
+    /// - Parameter key: see `ClusterMember.key`.
+    package init(stateMachine: StateMachine, name: String, clientURLs: [String], key: [UInt8] = []) {
         self.stateMachine = stateMachine
         self.name = name
         self.clientURLs = clientURLs
+        self.key = key
     }
 
     package func begin() -> Step { .read }
@@ -41,6 +44,7 @@ package struct Publication {
         var own = stored
         own.name = name
         own.clientURLs = clientURLs
+        own.key = key
         // Strings are equal if they look the same, and a name may have changed only in its bytes.
         guard own != stored || !name.utf8.elementsEqual(stored.name.utf8) else { return .serve }
         return .propose(

@@ -12,6 +12,8 @@ package struct ClusterMember: Sendable, Equatable {
     /// The member's client URLs; empty until the member has published itself.
     package var clientURLs: [String]
     package var isLearner: Bool
+    /// The SHA-256 of the public key by which peers admit the member; empty unless the cluster has a CA of its own.
+    package var key: [UInt8] = []
 
     package init(id: MemberID, name: String, peerURLs: [String], clientURLs: [String] = [], isLearner: Bool = false) {
         self.id = id

@@ -2,11 +2,16 @@ package import Primitives
 package import Wire
 
 /// Encodes a member for the store: the protobuf message `membershippb.Member`. Its nested messages are `RaftAttributes`
-/// (field 2: peer URLs, learner) and `Attributes` (field 3: name, client URLs).
+/// (field 2: peer URLs, learner) and `Attributes` (field 3: name, client URLs). Martlet adds the member's key
+/// to `Attributes`, and omits it if it is empty.
 package enum MemberCodec {
+    /// Far from etcd's numbers.
+    private static let keyField: UInt32 = 100
+
     package static func encode(_ member: ClusterMember) -> Bytes {
         let raft = attributes(texts: [(1, member.peerURLs)], flag: member.isLearner ? 2 : nil)
-        let own = attributes(texts: [(1, member.name.isEmpty ? [] : [member.name]), (2, member.clientURLs)], flag: nil)
+        let own = attributes(
+            texts: [(1, member.name.isEmpty ? [] : [member.name]), (2, member.clientURLs)], flag: nil, key: member.key)
         let size =
             ProtoSize.uint64(1, member.id.rawValue) + ProtoSize.message(2, count: raft.count)
             + ProtoSize.message(3, count: own.count)
@@ -35,17 +40,19 @@ package enum MemberCodec {
         }
     }
 
-    /// Decodes `membershippb.Attributes`, and replaces the member's name and client URLs by them.
+    /// Decodes `membershippb.Attributes`, and replaces the member's name, client URLs and key by them.
     package static func decodeAttributes(_ bytes: UnsafeRawBufferPointer, into member: inout ClusterMember)
         throws(WireError)
     {
         member.name = ""
         member.clientURLs = []
+        member.key = []
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {
             case .bytes(1): member.name = String(decoding: try reader.bytes(), as: UTF8.self)
             case .bytes(2): member.clientURLs.append(String(decoding: try reader.bytes(), as: UTF8.self))
+            case .bytes(keyField): member.key = Array(try reader.bytes())
             default: try reader.skip(tag)
             }
         }
@@ -53,7 +60,7 @@ package enum MemberCodec {
 
     /// Encodes `membershippb.ClusterMemberAttrSetRequest`, with which a member publishes its name and client URLs.
     package static func encodeAttributesRequest(_ member: ClusterMember) -> Bytes {
-        let own = attributes(texts: [(1, [member.name]), (2, member.clientURLs)], flag: nil)
+        let own = attributes(texts: [(1, [member.name]), (2, member.clientURLs)], flag: nil, key: member.key)
         let size = ProtoSize.uint64(1, member.id.rawValue) + ProtoSize.message(2, count: own.count)
         return Bytes(count: size) { buffer in
             var writer = ProtoWriter(buffer)
@@ -77,8 +84,11 @@ package enum MemberCodec {
     }
 
     /// Encodes a message of repeated strings, and of one flag with value true if `flag` is a field number.
-    private static func attributes(texts: [(number: UInt32, values: [String])], flag: UInt32?) -> Bytes {
+    private static func attributes(texts: [(number: UInt32, values: [String])], flag: UInt32?, key: [UInt8] = [])
+        -> Bytes
+    {
         var size = flag.map { ProtoSize.bool($0, true) } ?? 0
+        size += ProtoSize.bytes(keyField, count: key.count)
         for (number, values) in texts {
             for value in values { size += ProtoSize.message(number, count: value.utf8.count) }
         }
@@ -88,6 +98,7 @@ package enum MemberCodec {
                 for value in values { writer.stringAlways(number, value) }
             }
             if let flag { writer.bool(flag, true) }
+            writer.bytes(keyField, Bytes(key))
             writer.finish()
         }
     }

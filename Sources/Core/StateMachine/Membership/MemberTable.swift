@@ -51,11 +51,12 @@ package struct MemberTable: Sendable, Equatable {
         }
     }
 
-    /// Sets the name and the client URLs that a member has published. Ignores an unknown member.
-    package mutating func publish(_ id: MemberID, name: String, clientURLs: [String]) {
+    /// Sets the name, the client URLs and the key that a member has published. Ignores an unknown member.
+    package mutating func publish(_ id: MemberID, name: String, clientURLs: [String], key: [UInt8] = []) {
         guard let position = members.firstIndex(where: { $0.id == id }) else { return }
         members[position].name = name
         members[position].clientURLs = clientURLs
+        members[position].key = key
     }
 
     private mutating func add(_ member: ClusterMember, learnersMax: Int) throws(MembershipError) {

@@ -6,10 +6,10 @@ import Transport
 
 struct MemberCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "member", abstract: "List, add, promote, update and remove members",
+        commandName: "member", abstract: "List, add, promote, update, replace and remove members",
         subcommands: [
             MemberListCommand.self, MemberAddCommand.self, MemberRemoveCommand.self, MemberUpdateCommand.self,
-            MemberPromoteCommand.self, AcceptDataLossCommand.self,
+            MemberPromoteCommand.self, MemberReplaceCommand.self, AcceptDataLossCommand.self,
         ])
 }
 

@@ -2,6 +2,7 @@
 extension Flag {
     private static let secretNames: Set<String> = [
         "auth-token", "discovery", "discovery-password", "discovery-token", "discovery-user", "initial-cluster-token",
+        "join",
     ]
 
     /// True if the value is a secret, or if people put one there by mistake.

@@ -41,6 +41,15 @@ enum FlagTable {
         .advertisedURLs("initial-advertise-peer-urls", "peer URLs told to the cluster", \.initialAdvertisePeerURLs),
         .urls("listen-metrics-urls", "metrics and health without gRPC", \.listenMetricsURLs),
         .urls("listen-client-http-urls", "plain HTTP for clients, away from the gRPC port", \.listenClientHTTPURLs),
+        .boolean("cluster-init", "found a cluster with mutual TLS and a CA of its own", \.foundsAuthority),
+        .custom("join", "TOKEN", "join the cluster that made this token (martletctl token create)") {
+            (configuration, text) throws(ConfigurationError) in
+            configuration.joinToken = JoinToken(text.trimmed)
+            guard configuration.joinToken != nil else {
+                throw ConfigurationError(
+                    "not a join token, or a damaged one: copy the whole last line of `martletctl token create`")
+            }
+        },
         .custom("initial-cluster", "NAME=URL,...", "members at first start", default: "this member") {
             (configuration, text) throws(ConfigurationError) in
             configuration.initialCluster = Flag.tidy(urls: text, emptyHost: "0.0.0.0")

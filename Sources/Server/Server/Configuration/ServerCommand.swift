@@ -88,8 +88,12 @@ extension ServerCommand {
                     "--advertise-client-urls is required when --listen-client-urls is set explicitly")
             }
         }
+        let choice = DataDirectoryChoice(applied: applied, overridden: overridden, fallback: fallback)
+        var settled = configuration
+        try? choice.settle(&settled)
+        try configuration.adoptOwnAuthority(in: settled.effectiveDataDirectory, given: Set(applied.map(\.name)))
         try configuration.validate()
-        try DataDirectoryChoice(applied: applied, overridden: overridden, fallback: fallback).settle(&configuration)
+        try choice.settle(&configuration)
         self = .run(configuration)
     }
 

@@ -8,7 +8,8 @@ import TransportSecurity
 extension ServerConfiguration {
     /// How a client can pass for a member; nil if it cannot. Reads the CA files.
     var peerPortGap: PeerPortGap? {
-        guard !trustedCAFile.isEmpty, listenClientURLs.contains(where: \.isSecure) else { return nil }
+        // With a CA of the cluster's own, peers are admitted by their keys.
+        guard pki == nil, !trustedCAFile.isEmpty, listenClientURLs.contains(where: \.isSecure) else { return nil }
         let needsNoCertificate = listenPeerURLs.contains { !$0.isLocal && !($0.isSecure && verifiesPeers) }
         if needsNoCertificate { return .noCertificate }
         guard verifiesPeers, listenPeerURLs.contains(where: \.isSecure), peerTLS.allowedCommonNames.isEmpty,

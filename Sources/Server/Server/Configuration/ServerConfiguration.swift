@@ -30,6 +30,11 @@ package struct ServerConfiguration: Sendable {
     var featureGates = FeatureGates()
     package var discovery = DiscoveryFlags()
     package var proxy = ProxyFlags()
+    /// `--cluster-init` and `--join`.
+    var foundsAuthority = false
+    var joinToken: JoinToken?
+    /// Set if the cluster has a CA of its own.
+    var pki: MemberPKI?
 
     // Raft.
     /// Milliseconds between two heartbeats of a leader; one Raft tick.

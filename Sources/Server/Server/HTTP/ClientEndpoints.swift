@@ -7,8 +7,14 @@ final class ClientEndpoints: HTTPResponder {
     private let gateway: Gateway?
     /// Answers requests for paths outside the gateway.
     private let endpoints: HTTPEndpoints
+    /// Nil unless the cluster has a CA of its own.
+    private let issuing: IssuingEndpoints?
 
-    init(configuration: ServerConfiguration, dispatcher: any RPCDispatcher, endpoints: HTTPEndpoints) {
+    init(
+        configuration: ServerConfiguration, dispatcher: any RPCDispatcher, endpoints: HTTPEndpoints,
+        issuing: IssuingEndpoints?
+    ) {
+        self.issuing = issuing
         access = HTTPAccess(configuration)
         gateway = configuration.servesJSON ? Gateway(dispatcher: dispatcher) : nil
         self.endpoints = endpoints
@@ -16,6 +22,7 @@ final class ClientEndpoints: HTTPResponder {
 
     func respond(to request: HTTPRequest, reply: HTTPReply) {
         guard access.admits(request, reply) else { return }
+        if let response = issuing?.response(to: request) { return reply.send(response) }
         // OPTIONS gets the same answer on every path, so it bypasses the gateway.
         if let gateway, request.method != "OPTIONS" {
             if let redirect = Gateway.redirect(request) { return reply.send(redirect) }

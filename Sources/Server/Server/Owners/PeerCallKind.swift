@@ -10,6 +10,10 @@ enum PeerCallKind: Equatable {
     /// Asks for a snapshot that repairs the caller's store. The body is the lowest index that will do
     /// (`LeaderRequest.pack`).
     case repair
+    /// Asks for the key of the cluster's CA, which only voters get.
+    case authorityKey
+    /// Asks for the members (`MemberList`).
+    case members
 
     /// The numbers go over the wire, so none of them changes or is used again.
     private static let table: [(number: UInt32, kind: PeerCallKind)] = [
@@ -17,6 +21,7 @@ enum PeerCallKind: Equatable {
         (4, .leader(.memberAdd)), (5, .leader(.memberRemove)), (6, .leader(.memberUpdate)),
         (7, .leader(.memberPromote)), (100, .storedHash(.compactions)), (101, .report), (102, .storedHash(.records)),
         (110, .repair),
+        (120, .leader(.memberJoin)), (121, .authorityKey), (122, .members),
     ]
 
     /// Returns nil for a call of a later release.

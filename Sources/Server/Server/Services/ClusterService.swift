@@ -17,10 +17,12 @@ final class ClusterService {
     private let raft: RaftStatus
     private let replica: Mailbox<ReplicaEvent>
     private let membership: MembershipChanges
+    private let addsByTokenOnly: Bool
 
     init(
         requests: LoopRequests, leader: LeaderRequests, leaderWaiters: LeaderWaiters, headers: ResponseHeaders,
-        stateMachine: StateMachine, raft: RaftStatus, replica: Mailbox<ReplicaEvent>, membership: MembershipChanges
+        stateMachine: StateMachine, raft: RaftStatus, replica: Mailbox<ReplicaEvent>, membership: MembershipChanges,
+        addsByTokenOnly: Bool
     ) {
         self.requests = requests
         self.leader = leader
@@ -30,6 +32,7 @@ final class ClusterService {
         self.raft = raft
         self.replica = replica
         self.membership = membership
+        self.addsByTokenOnly = addsByTokenOnly
     }
 
     private var own: MemberID { stateMachine.identity.memberID }
@@ -53,6 +56,10 @@ final class ClusterService {
 
     /// Adds, removes, updates or promotes a member. The leader checks whether the change is allowed.
     func change(_ call: RPCCall, _ request: LeaderRequest, _ message: UnsafeRawBufferPointer) {
+        if request == .memberAdd, addsByTokenOnly {
+            let advice = "run `martletctl token create`, and start the new member with --join"
+            return call.fail(RPCStatus(.failedPrecondition, "this cluster admits members by token: " + advice))
+        }
         let isOwnEnd = request == .memberRemove && (try? MemberRequest.naming(decoding: message))?.id == own.rawValue
         let body = Bytes(copying: message)
         if let error = membership.refusalWithoutLeader(request, body) { return call.fail(RPCStatus(error)) }

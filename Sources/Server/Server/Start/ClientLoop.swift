@@ -35,6 +35,9 @@ final class ClientLoop {
     let watches: LoopWatches
     let dispatcher: LoopDispatcher
     let endpoints: HTTPEndpoints
+    /// Both nil unless the cluster has a CA of its own.
+    let issuing: IssuingEndpoints?
+    let joins: JoinService?
     let consoleKeys: ConsoleEndpoints.KeyAccess
     /// Nil without the console.
     let activity: LoopActivity?
@@ -95,6 +98,10 @@ final class ClientLoop {
         let leader = LeaderRequests(
             eventLoop: inbox.eventLoop, own: identity.memberID, raft: raft, peers: peers, answers: leaderAnswers,
             timeout: requests.timeout)
+        issuing = configuration.pki.map { IssuingEndpoints(pki: $0, stateMachine: stateMachine, logger: logger) }
+        joins = configuration.pki.map { [requests] in
+            JoinService(pki: $0, requests: requests, leader: leader, stateMachine: stateMachine, logger: logger)
+        }
         let admission = WriteAdmission(
             requests: requests, member: identity.memberID, quota: SpaceQuota(bytes: configuration.quotaBytes),
             status: status, refusals: metrics.proposalsFailed, logger: logger)
@@ -111,7 +118,8 @@ final class ClientLoop {
                 headers: headers),
             cluster: ClusterService(
                 requests: requests, leader: leader, leaderWaiters: leaderWaiters, headers: headers,
-                stateMachine: stateMachine, raft: raft, replica: inboxes.replica, membership: membership),
+                stateMachine: stateMachine, raft: raft, replica: inboxes.replica, membership: membership,
+                addsByTokenOnly: configuration.pki != nil),
             watch: WatchService(watches: watches, authorization: authorization),
             maintenance: MaintenanceService(
                 requests: requests, headers: headers, store: store, raft: raft, applied: applied, disks: disks,

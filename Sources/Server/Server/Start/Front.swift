@@ -90,7 +90,9 @@ struct Front {
         let endpoints: any HTTPResponder =
             listener == ListenerName.metrics
             ? loop.endpoints
-            : ClientEndpoints(configuration: configuration, dispatcher: loop.dispatcher, endpoints: loop.endpoints)
+            : ClientEndpoints(
+                configuration: configuration, dispatcher: loop.dispatcher, endpoints: loop.endpoints,
+                issuing: loop.issuing)
         guard let monitor else { return endpoints }
         // The console shows keys only where gRPC or the gateway would show them too.
         let servesKeys =
@@ -108,9 +110,15 @@ struct Front {
         let (server, first) = (ports.server, loops[0])
         let clientURLs = configuration.advertiseClientURLs.map(\.description)
         first.eventLoop.execute {
-            let publication = Publication(stateMachine: stateMachine, name: configuration.name, clientURLs: clientURLs)
+            let publication = Publication(
+                stateMachine: stateMachine, name: configuration.name, clientURLs: clientURLs,
+                key: configuration.pki?.keyDigest ?? [])
             let stateToFound: StateMachine? = configuration.backup.isContinuous ? stateMachine : nil
-            Publisher(publication: publication, requests: first.value.requests, stateToFound: stateToFound) {
+            let peerURLs = configuration.initialAdvertisePeerURLs.map(\.description).sorted()
+            Publisher(
+                publication: publication, requests: first.value.requests, stateToFound: stateToFound,
+                lonePeerURLs: configuration.pki?.hasOwnPeerURLs == true ? peerURLs : nil, stateMachine: stateMachine
+            ) {
                 server.beginAccepting()
                 onServing()
                 for url in configuration.listenClientURLs + configuration.listenClientHTTPURLs {

@@ -47,6 +47,8 @@ package final class MartletServer: Sendable {
     private let front: Front
     private let threads: OwnerThreads
     private let backups: BackupThread?
+    /// Runs `MemberUpkeep`.
+    private let upkeep: Task<Void, Never>?
     /// The data directory's lock, unless the caller of `start` holds it.
     private let lock: DirectoryLock?
 
@@ -54,7 +56,7 @@ package final class MartletServer: Sendable {
         configuration: ServerConfiguration, stateMachine: StateMachine, inboxes: Inboxes, raft: RaftStatus,
         peers: PeerNetwork, front: Front, peerAddresses: [SocketAddress], remains: Remains,
         hashChecks: [StoredHashCheck],
-        threads: OwnerThreads, backups: BackupThread?, lock: DirectoryLock?, logger: Logger
+        threads: OwnerThreads, backups: BackupThread?, upkeep: Task<Void, Never>?, lock: DirectoryLock?, logger: Logger
     ) {
         self.configuration = configuration
         self.stateMachine = stateMachine
@@ -68,6 +70,7 @@ package final class MartletServer: Sendable {
         self.hashChecks = hashChecks
         self.threads = threads
         self.backups = backups
+        self.upkeep = upkeep
         self.lock = lock
         addresses = front.addresses
     }
@@ -141,6 +144,7 @@ package final class MartletServer: Sendable {
         let (core, backend, options) = (opened.core, opened.backend, opened.options)
         report(core, configuration, logger)
         let stateMachine = core.stateMachine
+        try ManagedStart.checkKey(configuration, stateMachine)
         stateMachine.auth.tokens.timeToLive.store(
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
         let status = MemberStatus(applied: AppliedStatus(AppliedView(stateMachine)))
@@ -197,11 +201,16 @@ package final class MartletServer: Sendable {
                 check.start(intervalSeconds: seconds, raft: status.raft, alarms: alarms)
                 return check
             }
+            let upkeep = configuration.pki.map {
+                MemberUpkeep(
+                    pki: $0, stateMachine: stateMachine, raft: status.raft, side: side, peers: peers, logger: logger
+                ).start()
+            }
             return MartletServer(
                 configuration: configuration, stateMachine: stateMachine, inboxes: inboxes, raft: status.raft,
                 peers: peers, front: front, peerAddresses: peerAddresses,
                 remains: Remains(flags: flags, ports: ports, backend: backend), hashChecks: checks, threads: threads,
-                backups: backups, lock: lock, logger: logger)
+                backups: backups, upkeep: upkeep, lock: lock, logger: logger)
         } catch {
             await end(inboxes, peers, threads)
             throw error
@@ -246,7 +255,7 @@ package final class MartletServer: Sendable {
     private static func warnOfOtherMembers(
         _ core: MemberParts, _ configuration: ServerConfiguration, _ logger: Logger
     ) {
-        guard !core.recovery.isFirstStart, !configuration.initialCluster.isEmpty,
+        guard !core.recovery.isFirstStart, configuration.pki == nil, !configuration.initialCluster.isEmpty,
             let flag = try? InitialCluster(parsing: configuration.initialCluster)
         else { return }
         let members = core.stateMachine.published.withLock { $0.members }
@@ -287,6 +296,7 @@ package final class MartletServer: Sendable {
 
     private func beginStop() async {
         logger.info("stopping")
+        upkeep?.cancel()
         inboxes.isStopping.store(true, ordering: .releasing)
         inboxes.replica.wake()
         await handOver()

@@ -37,6 +37,8 @@ final class PeerSide: PeerDelegate {
     private let loop = Mutex<NIOLoopBound<ClientLoop>?>(nil)
     /// Answers other members' consoles; nil without a console.
     private let monitor = Mutex<Monitor?>(nil)
+    /// Members whose addition this one has not applied yet, as another member has listed them.
+    private let laterMembers = Mutex<[ClusterMember]>([])
     /// A complete snapshot waits for the restart that installs it. Until then the member takes no other snapshot and
     /// answers no messages, because its state is out of date.
     private let hasSnapshot = Atomic<Bool>(false)
@@ -90,17 +92,29 @@ final class PeerSide: PeerDelegate {
                 encode: { MessageCodec.encode($0) }, decode: { try MessageCodec.decode($0) })
             peers.reusesPort = configuration.reusesPort
             peers.localAddress = configuration.memberLocalAddress
-            return try PeerNetwork(configuration: peers, group: group, delegate: delegate, logger: logger)
+            let network = try PeerNetwork(configuration: peers, group: group, delegate: delegate, logger: logger)
+            network.setKeys(of: MemberList.decode(delegate.membersBytes()) ?? [])
+            return network
         } catch { throw StartError("\(error)") }
     }
 
     /// Passes the current members to the network, and stops this member if it was removed. Until a joining member has
     /// its snapshot, it knows the founders only.
-    func publishMembers(to network: PeerNetwork) {
-        let state = stateMachine.published.withLock { $0 }
-        let members = state.members.isEmpty ? founders : state.members
-        network.setMembers(members.map { ($0.id, $0.peerURLs) })
-        if state.removed.contains(identity.memberID) { endLife(.removed) }
+    ///
+    /// - Parameter listed: the members according to another member, which may have applied more changes.
+    func publishMembers(to network: PeerNetwork, listed: [ClusterMember] = []) {
+        laterMembers.withLock { later in
+            let state = stateMachine.published.withLock { $0 }
+            var members = state.members.isEmpty ? founders : state.members
+            let known = members.count
+            for member in listed + later where !state.removed.contains(member.id) {
+                if !members.contains(where: { $0.id == member.id }) { members.append(member) }
+            }
+            later = Array(members[known...])
+            network.setKeys(of: members)
+            network.setMembers(members.map { ($0.id, $0.peerURLs) })
+        }
+        if isRemoved(identity.memberID) { endLife(.removed) }
     }
 
     /// Builds the peer TLS settings from the flags, and checks their files.
@@ -132,6 +146,7 @@ final class PeerSide: PeerDelegate {
         tls.allowedHostnames = flags.allowedHostnames
         tls.revocationListFile = flags.revocationListFile.nonEmpty
         tls.skipsClientSANVerification = flags.skipsClientSANVerification
+        tls.admitsByKey = configuration.pki != nil
         tls.cipherSuites = configuration.cipherSuites
         tls.minimumVersion = TLSVersion(rawValue: configuration.tlsMinimumVersion) ?? .tls12
         tls.maximumVersion = TLSVersion(rawValue: configuration.tlsMaximumVersion)
@@ -243,6 +258,10 @@ final class PeerSide: PeerDelegate {
             return StoredHashCheck.answer(subject, body, stateMachine.store, inboxes) { reply(.success($0)) }
         }
         if kind == .repair { return reply(repair.offerStore(to: member, body)) }
+        if kind == .members { return reply(.success(membersBytes())) }
+        if kind == .authorityKey, let pki = configuration.pki {
+            return reply(pki.authorityKey(for: stateMachine.published.withLock { $0.table[member] }))
+        }
         if kind == .report, let monitor = monitor.withLock({ $0 }) {
             let showsWriters = configuration.showsWritersToPeers(
                 isAuthEnabled: stateMachine.auth.isEnabled.load(ordering: .relaxed))
@@ -259,6 +278,17 @@ final class PeerSide: PeerDelegate {
         loop.eventLoop.execute {
             loop.value.leaderAnswers.answer(request, body) { reply($0.mapError { RPCStatus($0) }) }
         }
+    }
+
+    func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
+        guard let loop = loop.withLock({ $0 }) else { return reply(.failure(RPCStatus(.noLeader))) }
+        loop.eventLoop.execute { loop.value.joins?.answer(body, then: reply) }
+    }
+}
+
+extension PeerNetwork {
+    fileprivate func setKeys(of members: [ClusterMember]) {
+        setKeys(Dictionary(members.map { ($0.id, $0.key) }) { first, _ in first })
     }
 }
 

@@ -11,6 +11,9 @@ struct Publisher {
     let requests: LoopRequests
     /// Set if the cluster's founding must be known before the member serves. Chains of backups are named after it.
     let stateToFound: StateMachine?
+    /// The peer URLs that the member records for itself if it is alone; nil to keep the stored ones.
+    var lonePeerURLs: [String]?
+    let stateMachine: StateMachine
     /// Called once, when the member may serve clients.
     let onPublished: () -> Void
 
@@ -27,8 +30,14 @@ struct Publisher {
             guard !requests.isStopping else { return }
             let pause = TimeAmount.nanoseconds(Int64(Publication.retryNanoseconds))
             requests.eventLoop.assumeIsolated().scheduleTask(in: pause) { begin() }
-        case .serve: foundAndServe()
+        case .serve: updateURLsAndServe()
         }
+    }
+
+    private func updateURLsAndServe() {
+        let members = stateMachine.published.withLock { $0.members }
+        guard let urls = lonePeerURLs, members.count == 1, members[0].peerURLs != urls else { return foundAndServe() }
+        requests.proposeChange(.update(members[0].id, peerURLs: urls)) { _ in carryOut(.retry) }
     }
 
     /// The first request settles the founding. A single member has made none, so it publishes its attributes again.

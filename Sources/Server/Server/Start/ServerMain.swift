@@ -77,16 +77,17 @@ package enum ServerMain {
     private final class RunningFlag: Sendable { let value = Atomic<Bool>(false) }
 
     private static func serve(
-        _ configuration: ServerConfiguration, _ queue: LogQueue, _ ends: AsyncStream<LifeEnd>,
+        _ given: ServerConfiguration, _ queue: LogQueue, _ ends: AsyncStream<LifeEnd>,
         _ life: AsyncStream<LifeEnd>.Continuation, _ isRunning: RunningFlag
     ) async throws -> Never {
-        let handler = QueueLogHandler(queue: queue, level: configuration.logLevel)
+        let handler = QueueLogHandler(queue: queue, level: given.logLevel)
         let logger = Logger(label: "martlet") { _ in handler }
-        logger.info("starting Martlet", metadata: configuration.startFields)
-        for note in configuration.notes { logger.warning("\(note)") }
+        logger.info("starting Martlet", metadata: given.startFields)
+        for note in given.notes { logger.warning("\(note)") }
         // The lock is held until the process ends. Otherwise a waiting process could take the directory while the
         // member restarts.
-        let lock = try await StoreDirectory.waitForLock(configuration, logger: logger)
+        let lock = try await StoreDirectory.waitForLock(given, logger: logger)
+        let configuration = try await ManagedStart.prepare(given, logger: logger)
         var iterator = ends.makeAsyncIterator()
         var remains: Remains?
         let lives = LifeCount()

@@ -1,0 +1,24 @@
+import COpenSSL
+import Glibc
+
+/// A private key in a PEM file.
+package enum KeyFile {
+    /// Returns the public half of the key in DER form. Makes a new key if the file does not exist. Throws `file`, `key`
+    /// or `library`.
+    @discardableResult
+    package static func ensure(_ path: String) throws(TLSError) -> [UInt8] {
+        if access(path, F_OK) != 0, errno == ENOENT {
+            let key = try CertificateBuilder.newKey()
+            defer { EVP_PKEY_free(key) }
+            try SecretFile.write(CertificateBuilder.pem(ofKey: key), to: path, isSecret: true)
+        }
+        return try publicKey(path)
+    }
+
+    /// Returns the public half of the key in DER form. Throws `file` or `key`.
+    package static func publicKey(_ path: String) throws(TLSError) -> [UInt8] {
+        let key = try TLSContext.privateKey(inFile: path)
+        defer { EVP_PKEY_free(key) }
+        return CertificateBuilder.der { i2d_PUBKEY(key, $0) }
+    }
+}

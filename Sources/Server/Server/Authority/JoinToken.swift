@@ -1,0 +1,99 @@
+import Primitives
+import Transport
+import TransportSecurity
+import Wire
+
+/// The permission for one server to become a member. The cluster stores no token: the server gets the member ID that its
+/// token names, so a token is used once that ID has existed.
+///
+/// Format: `prefix`, then in Base64 for URLs the `TextFields` of `claims`, the seal, and four bytes of their SHA-256.
+struct JoinToken: Sendable {
+    private static let prefix = "martlet1."
+    private static let sealBytes = 32
+    private static let checksumBytes = 4
+
+    /// The peer URLs of the members.
+    let urls: [ServerURL]
+    /// The root of the peer certificates: its DER form in Base64.
+    let root: String
+    /// In seconds since 1970.
+    let expiry: Int64
+    let member: MemberID
+    /// The member that is removed at the join; `.none` if the cluster grows.
+    let replaced: MemberID
+    let text: String
+    private let claims: [UInt8]
+    private let seal: [UInt8]
+
+    /// Makes the text of a token for a new member ID.
+    static func make(
+        urls: [String], root: PeerCertificate, expiry: Int64, replaced: MemberID, authority: CertificateAuthority
+    ) -> String {
+        let member = UInt64.random(in: 1...UInt64.max)
+        let claims = TextFields.encode(
+            ["\(expiry)", "\(member)", "\(replaced.rawValue)", TextFields.text(root.der)] + urls
+        ).array
+        let sealed = claims + authority.seal(of: claims)
+        return prefix + String(decoding: Base64.url.encode(sealed + checksum(sealed)), as: UTF8.self)
+    }
+
+    /// Returns nil for a text that is no token, or that was cut or mistyped.
+    init?(_ text: String) {
+        guard text.hasPrefix(Self.prefix), let bytes = Base64.url.decode(text.utf8.dropFirst(Self.prefix.count)),
+            case let sealed = Array(bytes.dropLast(Self.checksumBytes)), bytes == sealed + Self.checksum(sealed),
+            case let claims = Array(sealed.dropLast(Self.sealBytes)), let fields = TextFields.decode(Bytes(claims)),
+            fields.count > 4, let expiry = Int64(fields[0]), let member = UInt64(fields[1]),
+            let replaced = UInt64(fields[2]), let urls = try? fields.dropFirst(4).map({ try ServerURL($0) })
+        else { return nil }
+        self.urls = urls
+        self.expiry = expiry
+        self.member = MemberID(member)
+        self.replaced = MemberID(replaced)
+        self.text = text
+        self.claims = claims
+        root = fields[3]
+        seal = Array(sealed.suffix(Self.sealBytes))
+    }
+
+    var isExpired: Bool { MemberPKI.now > expiry }
+
+    var rootPEM: [UInt8] {
+        var (pem, rest) = (Array("-----BEGIN CERTIFICATE-----\n".utf8), Array(root.utf8)[...])
+        while !rest.isEmpty {
+            pem += Array(rest.prefix(64)) + [UInt8(ascii: "\n")]
+            rest = rest.dropFirst(64)
+        }
+        return pem + Array("-----END CERTIFICATE-----\n".utf8)
+    }
+
+    func isMade(by authority: CertificateAuthority) -> Bool { authority.isSeal(seal, of: claims) }
+
+    private static func checksum(_ bytes: [UInt8]) -> [UInt8] {
+        Array(bytes.withUnsafeBytes(Digest.sha256).prefix(checksumBytes))
+    }
+}
+
+/// Encodes a list of texts as a protobuf message that repeats field 1.
+enum TextFields {
+    static func encode(_ texts: [String]) -> Bytes {
+        Bytes(count: texts.reduce(0) { $0 + ProtoSize.message(1, count: $1.utf8.count) }) { buffer in
+            var writer = ProtoWriter(buffer)
+            for text in texts { writer.stringAlways(1, text) }
+            writer.finish()
+        }
+    }
+
+    static func decode(_ bytes: Bytes) -> [String]? {
+        try? bytes.withUnsafeBytes { (bytes) throws(WireError) in
+            var texts: [String] = []
+            var reader = ProtoReader(bytes)
+            while let tag = try reader.nextField() {
+                if tag == .bytes(1) { texts.append(try reader.string()) } else { try reader.skip(tag) }
+            }
+            return texts
+        }
+    }
+
+    /// Bytes as a field, in Base64.
+    static func text(_ bytes: [UInt8]) -> String { String(decoding: Base64.standard.encode(bytes), as: UTF8.self) }
+}

@@ -1,0 +1,112 @@
+// The keys and certificates of a member whose cluster has a CA of its own.
+//
+// One key signs under two roots with different names. Clients and the client port trust `ca.crt`, and the peer port
+// trusts `peer-ca.crt`, so a certificate of one kind is worthless as the other. Every voter has the key, and renews its
+// certificates without the cluster. All validity begins in 1970, because small machines start with a wrong clock.
+
+import Glibc
+import IOInterfaces
+import Primitives
+import StateMachine
+import Transport
+import TransportSecurity
+
+/// The files in `member/pki` and `pki` of a data directory. Used by any thread.
+struct MemberPKI: Sendable {
+    static let administrator = "root"
+    static let rootName = "Martlet CA"
+    static let peerRootName = "Martlet peer CA"
+    static let validitySeconds: Int64 = 365 * 86_400
+    static var now: Int64 { Int64(WallClock.nanoseconds() / 1_000_000_000) }
+
+    let folder: String
+    let administratorFolder: String
+    /// True if the operator has chosen the advertised peer URLs. A member that is alone then records them.
+    var hasOwnPeerURLs = false
+    /// The digest of the member's public key. Set by `ManagedStart`.
+    var keyDigest: [UInt8] = []
+    /// True if this process has made the CA.
+    var isNew = false
+
+    init(dataDirectory: String) {
+        folder = dataDirectory + "/member/pki"
+        administratorFolder = dataDirectory + "/pki"
+    }
+
+    var authorityKey: String { folder + "/ca.key" }
+    var root: String { folder + "/ca.crt" }
+    var peerRoot: String { folder + "/peer-ca.crt" }
+    var key: String { folder + "/member.key" }
+    var serverCertificate: String { folder + "/server.crt" }
+    var peerCertificate: String { folder + "/peer.crt" }
+    var administratorRoot: String { administratorFolder + "/ca.crt" }
+    var administratorKey: String { administratorFolder + "/client.key" }
+    var administratorCertificate: String { administratorFolder + "/client.crt" }
+    private var peersFile: String { folder + "/peers" }
+
+    /// True if the member has founded or joined a cluster. A refused join leaves only the member's key.
+    var isEnrolled: Bool { Self.exists(peerCertificate) || Self.exists(authorityKey) }
+
+    static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+
+    /// The hosts of the URLs that a certificate can name.
+    static func hosts(of urls: [ServerURL]) -> [String] {
+        urls.compactMap(\.host).filter { !["", "0.0.0.0", "::"].contains($0) }
+    }
+
+    // MARK: Signing
+
+    /// The kinds of certificates.
+    enum Role {
+        case server, peer, client
+    }
+
+    func authority(of role: Role) throws(TLSError) -> CertificateAuthority {
+        try CertificateAuthority(commonName: role == .peer ? Self.peerRootName : Self.rootName, keyFile: authorityKey)
+    }
+
+    /// - Parameter publicKey: in DER form.
+    func sign(
+        _ role: Role, name: String, hosts: [String] = [], publicKey: [UInt8], seconds: Int64 = validitySeconds
+    ) throws(TLSError) -> IssuedCertificate {
+        var request = CertificateRequest(commonName: name, hosts: hosts, validitySeconds: seconds)
+        request.notBefore = 0
+        request.isForServers = role != .client
+        request.isForClients = role != .server
+        return try authority(of: role).sign(request, publicKey: publicKey)
+    }
+
+    /// Answers a member that asks for the CA's key.
+    func authorityKey(for member: ClusterMember?) -> Result<Bytes, RPCStatus> {
+        guard member?.isLearner == false else {
+            return .failure(RPCStatus(.permissionDenied, "only voters get the key"))
+        }
+        do throws(TLSError) {
+            _ = try authority(of: .peer)
+            return .success(Bytes(try SecretFile.read(authorityKey)))
+        } catch { return .failure(RPCStatus(.unavailable, error.message)) }
+    }
+
+    // MARK: Files
+
+    /// Replaces a file atomically and durably.
+    func write(_ content: [UInt8], to path: String) throws {
+        try SecretFile.write(content, to: path, isSecret: path.hasSuffix(".key"))
+        try SystemFileSystem().syncDirectory(parentDirectory(of: path))
+    }
+
+    /// The peer URLs of the other members as last known, separated by commas. A member without a store asks there, and
+    /// does not found a cluster.
+    var peers: String { String(decoding: (try? SecretFile.read(peersFile)) ?? [], as: UTF8.self) }
+
+    func write(peers: String) throws { try write(Array(peers.utf8), to: peersFile) }
+
+    /// Removes the files of a CA that nobody has used.
+    func discard() {
+        let paths = [
+            peerCertificate, authorityKey, root, peerRoot, key, serverCertificate, administratorKey,
+            administratorCertificate, administratorRoot, folder, administratorFolder,
+        ]
+        for path in paths { remove(path) }
+    }
+}

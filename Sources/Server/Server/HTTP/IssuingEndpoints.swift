@@ -1,0 +1,75 @@
+import Logging
+import NIOCore
+import Primitives
+import StateMachine
+import Synchronization
+import Transport
+import TransportSecurity
+
+/// Makes join tokens and client certificates for the administrator. Owner: the event loop.
+///
+/// - `POST /martlet/token?seconds=N&replace=ID` answers with a token. `replace` is optional, and hexadecimal.
+/// - `POST /martlet/certificate?seconds=N&name=NAME&key=KEY` answers with a certificate, an empty line and the root. The
+///   public key is in DER form and Base64 for URLs.
+struct IssuingEndpoints {
+    private static let secondsMax: Int64 = 100 * 365 * 86_400
+
+    let pki: MemberPKI
+    let stateMachine: StateMachine
+    let logger: Logger
+
+    /// Returns nil for other paths.
+    func response(to request: HTTPRequest) -> HTTPResponse? {
+        let isToken = request.path == "/martlet/token"
+        guard isToken || request.path == "/martlet/certificate" else { return nil }
+        guard (request.connection.peerIdentity as? PeerCertificate)?.commonName == MemberPKI.administrator else {
+            return Self.refusal(
+                403, "only the administrator's certificate, pki/client.crt in a data directory, may do this")
+        }
+        guard request.method == "POST" else { return Self.refusal(405, "the method must be POST") }
+        func parameter(_ name: String) -> String? {
+            request.query.split(separator: "&").first { $0.hasPrefix(name + "=") }
+                .map { String($0.dropFirst(name.count + 1)) }
+        }
+        guard let seconds = Int64(parameter("seconds") ?? ""), (1...Self.secondsMax).contains(seconds) else {
+            return Self.refusal(400, "the time to live must be between a second and 100 years")
+        }
+        guard MemberPKI.exists(pki.authorityKey) else {
+            return Self.refusal(503, "this member does not have the CA's key yet: ask a voter")
+        }
+        do throws(TLSError) {
+            if isToken { return try token(seconds: seconds, replacing: parameter("replace")) }
+            return try certificate(seconds: seconds, name: parameter("name") ?? "", key: parameter("key") ?? "")
+        } catch { return Self.refusal(500, error.message) }
+    }
+
+    private func token(seconds: Int64, replacing: String?) throws(TLSError) -> HTTPResponse {
+        let table = stateMachine.published.withLock { $0.table }
+        let replaced = MemberID(UInt64(replacing ?? "", radix: 16) ?? 0)
+        if replacing != nil, table[replaced] == nil { return Self.refusal(400, "member not found") }
+        let urls = table.members.filter { $0.id != replaced }.flatMap(\.peerURLs)
+        guard table.voters != [replaced] else { return Self.refusal(400, "the only voter cannot be replaced") }
+        let token = JoinToken.make(
+            urls: urls, root: try PeerCertificate(file: pki.peerRoot), expiry: MemberPKI.now + seconds,
+            replaced: replaced, authority: try pki.authority(of: .peer))
+        logger.info("made a join token", metadata: ["seconds": "\(seconds)"])
+        return HTTPResponse(status: 200, text: token + "\n")
+    }
+
+    private func certificate(seconds: Int64, name: String, key: String) throws(TLSError) -> HTTPResponse {
+        guard (1...64).contains(name.utf8.count), !name.utf8.contains(UInt8(ascii: "%")),
+            name != MemberPKI.administrator, let key = Base64.url.decode(key.utf8), !key.isEmpty
+        else {
+            return Self.refusal(400, "a certificate needs a public key, and a name that is not the administrator's")
+        }
+        let issued = try pki.sign(.client, name: name, publicKey: key, seconds: seconds)
+        logger.info(
+            "issued a certificate", metadata: ["name": "\(name)", "serial": "\(issued.certificate.serialText)"])
+        let text = issued.certificatePEM + [UInt8(ascii: "\n")] + (try SecretFile.read(pki.root))
+        return HTTPResponse(status: 200, text: String(decoding: text, as: UTF8.self))
+    }
+
+    private static func refusal(_ status: Int, _ text: String) -> HTTPResponse {
+        HTTPResponse(status: status, text: text + "\n")
+    }
+}
