@@ -32,7 +32,7 @@ package import Primitives
 /// - `Raft+Abdication`: `abdicate()`, `advanceElectionTimer(by:)`
 /// - `Raft+Replication`: `reportUnreachable(_:)`, `reportSnapshot(to:succeeded:)`, `retryReplication()`
 package struct Raft: ~Copyable {
-    package let configuration: RaftConfiguration
+    package private(set) var configuration: RaftConfiguration
 
     // Persistent on all members (written through `Ready.hardState`).
     package internal(set) var term: Term

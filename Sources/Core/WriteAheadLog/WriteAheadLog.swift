@@ -149,7 +149,7 @@ package final class WriteAheadLog {
     /// is at most the last entry. A violation stops the process.
     ///
     /// Errors: `.noSpace` and `.batchTooLarge`, with nothing written and the log still usable; `.failed`; `.closed`.
-    @specialized(where Entries == [Entry])
+    @_specialize(where Entries == [Entry])
     package func append<Entries: Collection<Entry>>(
         _ entries: Entries, hardState: HardState? = nil
     ) throws(WALError) {
