@@ -77,10 +77,10 @@ extension ClusterTests {
                 let command = ["member", "accept-data-loss", "--data-dir"]
                 #expect(
                     try await cluster[0].server.etcdctl(command + [cluster[1].dataDirectory], program: martletctl)
-                        .status == 1)
+                        .exitStatus == 1)
                 #expect(
                     try await cluster[0].server.etcdctl(command + [cluster[2].dataDirectory], program: martletctl)
-                        .status == 0)
+                        .exitStatus == 0)
                 try await cluster[2].server.waitUntilServing()
                 #expect(try await surely { try await cluster[2].client.get("early") }.count == 1)
                 #expect(try await surely { try await cluster[2].client.get("late") }.count == 0)
