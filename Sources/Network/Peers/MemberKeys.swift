@@ -10,12 +10,6 @@ final class MemberKeys: Sendable {
 
     func set(_ new: [MemberID: [UInt8]]) { keys.withLockedValue { $0 = new } }
 
-    /// Returns whether the certificate has the key of any member.
-    func admits(_ certificate: PeerCertificate?) -> Bool {
-        guard let digest = certificate?.keyDigest else { return false }
-        return keys.withLockedValue { $0.values.contains(digest) }
-    }
-
     /// Throws unless the certificate has the key of `member`.
     func check(_ certificate: PeerCertificate?, of member: MemberID) throws(RPCStatus) {
         guard let key = keys.withLockedValue({ $0[member] }) else {

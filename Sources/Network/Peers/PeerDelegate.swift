@@ -58,9 +58,15 @@ package protocol PeerDelegate: AnyObject, Sendable {
 
     /// Answers a server that wants to become a member. The caller is not authenticated. `reply` is as for `answer`.
     func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
+
+    /// Returns whether a member has the key with this digest. If members are admitted by their keys, only they get
+    /// `membersBytes`. Called on an event loop.
+    func hasMember(withKey digest: [UInt8]) -> Bool
 }
 
 extension PeerDelegate {
+    package func hasMember(withKey digest: [UInt8]) -> Bool { false }
+
     package func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
         reply(.failure(RPCStatus(.unavailable, "the member does not serve yet")))
     }

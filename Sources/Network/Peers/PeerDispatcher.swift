@@ -46,7 +46,8 @@ final class PeerDispatcher: RPCDispatcher {
                 call.eventLoop.execute { call.answer(result) }
             }
         }
-        if let keys = core.keys, !keys.admits(call.connection?.peerIdentity as? PeerCertificate) {
+        let certificate = call.connection?.peerIdentity as? PeerCertificate
+        if core.keys != nil, certificate.map({ delegate.hasMember(withKey: $0.keyDigest) }) != true {
             return call.fail(RPCStatus(.permissionDenied, "the caller's key is not that of a member"))
         }
         let answer = FetchedMembers(

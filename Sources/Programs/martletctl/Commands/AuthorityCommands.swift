@@ -29,10 +29,11 @@ struct TokenCreateCommand: AsyncParsableCommand {
 struct MemberReplaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace", abstract: "Print a join token for the successor of a member",
+        usage: "martletctl member replace NAME [<options>]",
         discussion: "The member is removed when its successor joins.")
 
-    @Argument(help: "The member's name, or its ID in hexadecimal.")
-    var name: String
+    @Argument(help: ArgumentHelp("The member's name, or its ID in hexadecimal.", valueName: "name"))
+    var words: [String] = []
 
     @Option(help: "The time for which the token is valid.")
     var ttl = GoDuration.seconds(3600)
@@ -40,6 +41,9 @@ struct MemberReplaceCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
+        guard words.count == 1, let name = words.first else {
+            throw CommandError.badArguments("member replace needs one name")
+        }
         let text = try await global.session { client in
             let members = try await client.memberList(isLinearizable: true).members
             let found = members.filter { $0.name == name && !name.isEmpty || $0.id == UInt64(name, radix: 16) }
@@ -65,10 +69,11 @@ struct CertificateCommand: AsyncParsableCommand {
 struct CertificateIssueCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "issue", abstract: "Write NAME.crt, NAME.key and ca.crt for a client, such as an API server",
+        usage: "martletctl certificate issue NAME [<options>]",
         discussion: "The key is made here and is not sent. An existing NAME.key is kept, so the same command renews.")
 
-    @Argument(help: "The certificate's common name, which is the user's name if authentication is enabled.")
-    var name: String
+    @Argument(help: ArgumentHelp("The common name, and the user if authentication is enabled.", valueName: "name"))
+    var words: [String] = []
 
     @Option(help: "The folder for the files.")
     var outDir = "."
@@ -79,6 +84,9 @@ struct CertificateIssueCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
+        guard words.count == 1, let name = words.first else {
+            throw CommandError.badArguments("certificate issue needs one name")
+        }
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:@".contains($0)) }
         guard isPlain, (1...64).contains(name.count) else {
             throw CommandError.badArguments("a name has 1 to 64 letters, digits and characters of -_.:@")

@@ -204,6 +204,10 @@ final class PeerSide: PeerDelegate {
         stateMachine.published.withLock { $0.removed.contains(member) }
     }
 
+    func hasMember(withKey digest: [UInt8]) -> Bool {
+        stateMachine.published.withLock { $0.members.contains { $0.key == digest } }
+    }
+
     func membersBytes() -> Bytes {
         let members = stateMachine.published.withLock { $0.members }
         return MemberList.encode(members.isEmpty ? founders : members)
