@@ -231,6 +231,7 @@ soak: reference build bench-program upgrade
 	$(TEST) timed --no-parallel --filter InRealTime
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
 	$(TEST) soak --filter 'KillSoak|ClusterSoak|MigrationSoak'
+	./scripts/damage $(RELEASE)/martlet 100
 	@./scripts/dependencies $(CONSOLE_PACKAGES)
 	./scripts/test-console -k test_troubled_cluster
 	$(RELEASE)/martlet-simulate --seeds $$(date +%s)000.. --jobs 2
