@@ -1,0 +1,72 @@
+"""The guide from one member to three, on clean machines under an API server."""
+import concurrent.futures
+import re
+import threading
+
+from hosts import NAMES, Host
+from support import ROOT, Case, blocks, needs_kubernetes
+from waiting import eventually
+
+GUIDE = "docs/cluster.md"
+API_SERVER = ("kube-apiserver --etcd-servers=https://store-0.example.com:2379 --etcd-cafile={pki}/ca.crt "
+              "--etcd-certfile={pki}/apiserver.crt --etcd-keyfile={pki}/apiserver.key --tls-cert-file=server.crt "
+              "--tls-private-key-file=server.key --client-ca-file=ca.crt --service-account-issuer=test "
+              "--service-account-key-file=peer.crt --service-account-signing-key-file=peer.key "
+              "--service-cluster-ip-range=10.96.0.0/16")
+KUBECTL = ("HOME=$PWD KUBECONFIG= kubectl --server=https://10.0.0.5:6443 --certificate-authority=ca.crt "
+           "--client-certificate=client.crt --client-key=client.key ")
+
+
+def start(host, command):
+    """Starts the service with the flags of a command as its variables."""
+    flags = re.findall(r"--([\w-]+)(?: +([^\s\\-]\S*))?", command)
+    lines = [f"ETCD_{name.upper().replace('-', '_')}={value or 'true'}\n" for name, value in flags]
+    (host.root / "etc/default/martlet").write_text("".join(lines))
+    host.run("systemctl restart martlet")
+
+
+class Growth(Case):
+    def write_until(self, end):
+        count = 0
+        while count == 0 or not end.wait(0.2):
+            self.run_here(f"{KUBECTL} create namespace number-{count}")
+            count += 1
+        return count
+
+    def expect_voters(self, host, count):
+        members = host.run("martletctl member list").splitlines()
+        self.assertEqual([line.split(", ")[-1] for line in members], ["false"] * count)
+
+    @needs_kubernetes
+    def test_from_one_host_to_three(self):
+        found, variables = blocks(GUIDE, "Found the cluster")
+        make_token, join = blocks(GUIDE, "Add a member")
+        [issue] = blocks(GUIDE, "Certificates for clients")
+        hosts = [Host(self, name) for name in NAMES]
+        for host in hosts:
+            host.run("apt-get install -y ./martlet_*.deb")
+        first = hosts[0]
+        first.run("systemctl start martlet; martletctl put /from the-start")
+        start(first, found)
+        for host in hosts:
+            host.profile = variables
+        first.run(issue)
+        self.run_here(f"{ROOT}/scripts/certificates . 10.0.0.5")
+        server = API_SERVER.format(pki=first.root / "etc/kubernetes/pki/store")
+        self.start(f"exec unshare --mount bash -c 'mount --bind {first.root}/etc/hosts /etc/hosts; exec {server}'",
+                   ready="Serving securely")
+        eventually(self.run_here, KUBECTL + "get --raw /readyz")
+
+        end = threading.Event()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writes = pool.submit(self.write_until, end)
+            try:
+                for count, host in enumerate(hosts[1:], start=2):
+                    token = first.run(make_token).splitlines()[-1]
+                    start(host, join.replace("store-1", host.name).replace("TOKEN", token))
+                    eventually(self.expect_voters, first, count)
+            finally:
+                end.set()
+        self.assertEqual(eventually(hosts[2].run, "martletctl get --print-value-only /from"), "the-start")
+        names = hosts[2].run("martletctl get --prefix --keys-only /registry/namespaces/number-").split()
+        self.assertEqual(len(names), writes.result())
