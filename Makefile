@@ -209,6 +209,14 @@ conformance: reference $(OLD_REFERENCE)/usr/bin/etcd build
 	    "etcd $(ETCD_VERSION)=$(REPORTS)/etcd.json" "etcd $(OLD_VERSION)=$(REPORTS)/etcd-old.json" \
 	    --append conformance/mutations.md --output conformance/REPORT.md
 
+# The conformance suite on the emulated server for arm64, and on a cluster of both architectures. For an x86 host.
+.PHONY: conformance-arm64
+conformance-arm64: build
+	@./scripts/dependencies qemu-user-static
+	$(BUILD) martlet-conformance
+	@$(MAKE) --no-print-directory build ARCH=arm64
+	./scripts/arm64-conformance $(RELEASE)
+
 # A cluster of the previous release is upgraded one member at a time. Building that release takes minutes.
 PREVIOUS_COMMIT := 19a6115
 PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release

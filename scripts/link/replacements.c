@@ -24,7 +24,8 @@ intptr_t __wrap__swift_stdlib_getScalarName(uint32_t scalar, uint8_t *buffer, in
     abort();
 }
 
-// The runtime of the cross build was compiled for glibc 2.38. Its number parsers differ only in accepting the prefix 0b.
+// The runtime of the cross build was compiled for newer C and C++ libraries. The number parsers of glibc 2.38 differ only in
+// accepting the prefix 0b.
 #ifdef CROSS_BUILD
 long __isoc23_strtol(const char *text, char **end, int base) { return strtol(text, end, base); }
 long long __isoc23_strtoll(const char *text, char **end, int base) { return strtoll(text, end, base); }
@@ -48,4 +49,18 @@ size_t strlcpy(char *to, const char *from, size_t capacity) {
     }
     return length;
 }
+
+size_t strlcat(char *to, const char *from, size_t capacity) {
+    size_t length = strnlen(to, capacity);
+    return length + strlcpy(to + length, from, capacity - length);
+}
+
+// std::__glibcxx_assert_fail
+void _ZSt21__glibcxx_assert_failPKciS0_S0_(const char *file, int line, const char *function, const char *condition) {
+    if (file && condition) fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, condition);
+    abort();
+}
+
+// std::ios_base_library_init, which <iostream> refers to and nothing calls.
+void _ZSt21ios_base_library_initv(void) {}
 #endif
