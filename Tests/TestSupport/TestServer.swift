@@ -111,7 +111,21 @@ package final class TestServer: Sendable {
         return await process.wait(atMost: limit)
     }
 
-    package func signal(_ number: Int32) { child.withLockedValue { $0?.signal(number) } }
+    /// After SIGSTOP, returns when all threads have stopped. On a busy machine they run on for a while.
+    package func signal(_ number: Int32) {
+        child.withLockedValue { $0?.signal(number) }
+        let deadline = ContinuousClock.now + .seconds(10)
+        while number == SIGSTOP, hasRunningThreads, ContinuousClock.now < deadline { usleep(1000) }
+    }
+
+    private var hasRunningThreads: Bool {
+        let folder = "/proc/\(pid)/task/"
+        return ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).contains { thread in
+            let data = try? FileHandle(forReadingAtPath: folder + thread + "/stat")?.read(upToCount: 128)
+            let state = String(decoding: data ?? Data(), as: UTF8.self).split(separator: ") ").dropFirst().first?.first
+            return state.map { "RSD".contains($0) } ?? false
+        }
+    }
 
     /// Waits until the process ends by itself. Returns the exit status, or nil if the process still runs after `limit`.
     package func waitForEnd(within limit: Duration) async -> Int32? {

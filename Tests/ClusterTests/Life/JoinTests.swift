@@ -110,9 +110,10 @@ extension ClusterTests {
             #expect(try await a.call(range, root: "ca.crt", as: (own + "server.crt", peer.1)).exitStatus != 0)
             #expect(try await a.call(members, root: "peer-ca.crt", as: peer).output.contains(a.peerURL))
             #expect(try await a.call(members, root: "peer-ca.crt", as: api).exitStatus != 0)
-            for url in [members, a.peerURL + "/martlet.Peer/Probe"] {
-                #expect(try await a.call(url, root: "peer-ca.crt", as: nil).output.contains("grpc-status: 7"))
-            }
+            #expect(try await a.call(members, root: "peer-ca.crt", as: nil).output.contains("grpc-status: 7"))
+            // A stream is refused at its headers. curl prints no answer that arrives before it has sent its body.
+            _ = try await a.call(a.peerURL + "/martlet.Peer/Probe", root: "peer-ca.crt", as: nil)
+            try await eventually("the stream is refused") { a.log.contains("the caller has no certificate") }
             a.remove()
         }
 
