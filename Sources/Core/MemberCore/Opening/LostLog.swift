@@ -21,6 +21,7 @@ package struct LostLog {
     }
 
     private var marker: String { directory + "/recovering" }
+    private var acceptance: String { directory + "/loss-accepted" }
 
     package func isRecovering() throws(IOError) -> Bool { try fileSystem.exists(marker) }
 
@@ -29,6 +30,7 @@ package struct LostLog {
         try fileSystem.createDirectory(directory)
         try fileSystem.syncDirectory(parentDirectory(of: directory))
         try fileSystem.open(marker, .create).close()
+        try forgetAcceptance()
         try fileSystem.syncDirectory(directory)
     }
 
@@ -55,6 +57,16 @@ package struct LostLog {
         try fileSystem.remove(marker)
         try fileSystem.syncDirectory(directory)
     }
+
+    /// Ends the recovery for the operator. The member may still be empty, and must not begin another one for that reason.
+    package func acceptLoss() throws(IOError) {
+        try fileSystem.rename(marker, to: acceptance)
+        try fileSystem.syncDirectory(directory)
+    }
+
+    package func isLossAccepted() throws(IOError) -> Bool { try fileSystem.exists(acceptance) }
+
+    func forgetAcceptance() throws(IOError) { if try isLossAccepted() { try fileSystem.remove(acceptance) } }
 
     package func removeOldLog() throws(IOError) {
         for name in try fileSystem.list(directory) where name.hasSuffix(Self.suffix) {

@@ -296,6 +296,10 @@ struct Opening {
         if try orStop({ () throws(IOError) in try lostLog.isRecovering() }) {
             replica.raft.beginRecovery(number: max(1, options.replica.nonce))
         }
+        replica.isLossAccepted = try orStop { () throws(IOError) in
+            if log.lastIndex > Founding.position.index { try lostLog.forgetAcceptance() }
+            return try lostLog.isLossAccepted()
+        }
         if options.advancesFirstElection {
             replica.advanceElectionTimer(ticks: options.electionTicks - options.heartbeatTicks)
         }

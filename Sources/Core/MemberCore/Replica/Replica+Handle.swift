@@ -47,7 +47,9 @@ extension Replica {
             connected(to: member)
         case .snapshotSent(let member, let succeeded): raft.reportSnapshot(to: member, succeeded: succeeded)
         case .abdicate: raft.abdicate()
-        case .abandonRecovery: raft.abandonRecovery()
+        case .abandonRecovery:
+            raft.abandonRecovery()
+            isLossAccepted = true
         }
     }
 

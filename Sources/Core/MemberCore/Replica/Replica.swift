@@ -60,6 +60,8 @@ package final class Replica {
     var campaignsWhenSole = false
     /// The members that have served clients, by this member's state.
     var started: [MemberID] = []
+    /// True if the operator has ended a recovery.
+    var isLossAccepted = false
 
     /// - Parameters:
     ///   - restored: everything after `restored.applied` is in `entries`.
@@ -121,7 +123,9 @@ package final class Replica {
     package var isRecovering: Bool { raft.isRecovering }
 
     /// True if this member has nothing but its founding, and takes that for all that it has ever had.
-    var isEmpty: Bool { raft.lastIndex <= Founding.position.index && !started.contains(id) && !isRecovering }
+    var isEmpty: Bool {
+        raft.lastIndex <= Founding.position.index && !started.contains(id) && !isRecovering && !isLossAccepted
+    }
 
     /// A leader has echoed this process's nonce within the last election timeout.
     package var hasConfirmedLeader: Bool { nonces.hasLeader(tick: tick) }

@@ -13,7 +13,7 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
             """)
 
     @Option(help: "The member's data directory.")
-    var dataDir: String
+    var dataDir = ""
 
     @Option(help: "The folder of its log, if the member has that flag.")
     var walDir = ""
@@ -21,10 +21,11 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
+        guard !dataDir.isEmpty else { throw CommandError.badArguments("--data-dir is required") }
         let directory = DataDirectory(dataDir, logDirectory: walDir).log
         let log = LostLog(in: directory, SystemFileSystem())
         guard try log.isRecovering() else { throw CommandError.failure("no member recovers its log in \(directory)") }
-        try log.endRecovery()
+        try log.acceptLoss()
         print("The member votes again. Acknowledged writes that none of the running members has are lost.")
     }
 }

@@ -28,7 +28,7 @@ enum Bootstrap {
     ) async throws -> MemberOptions {
         var options: MemberOptions
         let note = RepairNote(reading: configuration)
-        if isEmpty, let note, try configuration.lostLog.isRecovering() {
+        if isEmpty, let note, try configuration.lostLog.isRecovering() || configuration.lostLog.isLossAccepted() {
             options = MemberOptions(
                 dataDirectory: configuration.layout.member, memberID: note.memberID,
                 founding: .joining(clusterID: note.clusterID, members: note.members))
@@ -171,6 +171,7 @@ enum Bootstrap {
     /// Begins the recovery of an empty member that has served before, which its published client URLs show. It has lost
     /// acknowledged writes, and its vote could elect a leader that lacks them too.
     private static func recover(_ id: MemberID, _ configuration: ServerConfiguration) throws {
+        if try configuration.lostLog.isLossAccepted() { return }
         if configuration.repairsStore { return try configuration.lostLog.beginRecovery() }
         throw StartError(
             "member \(id) has already been bootstrapped, and its data is gone: remove it from the cluster, add it "
