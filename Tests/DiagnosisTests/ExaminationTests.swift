@@ -36,6 +36,18 @@ struct ExaminationTests {
         #expect(findings { ($0.answers, $0.name) = (false, "") }.first?.command == "martletctl member remove 1")
     }
 
+    @Test func repairs() {
+        #expect(rules { $0.report?.isRecovering = true } == ["recovering"])
+        var cluster = ClusterReport()
+        cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
+        var report = MemberReport()
+        (report.leader, report.peerRepairs) = ("1", [PeerRepair(member: "3", receivedBytes: 0)])
+        for place in 0..<2 { (cluster.members[place].answers, cluster.members[place].report) = (true, report) }
+        var examination = Examination(cluster)
+        examination.checkCluster()
+        #expect(examination.findings.map(\.rule) == ["repairing"])
+    }
+
     @Test func peerPort() {
         #expect(rules { $0.report?.peerPortGap = PeerPortGap.sharedAuthority.rawValue } == ["peer-port-open"])
         #expect(rules { $0.report?.peerPortGap = "of a later version" } == [])

@@ -99,6 +99,10 @@ struct CertificateIssueCommand: AsyncParsableCommand {
             throw CommandError(
                 .io, "\(certificate) exists and is not a certificate of \(name): choose another --out-dir")
         }
+        // A folder that cannot be made shows when the key is written.
+        for end in outDir.indices.dropFirst() where outDir[end] == "/" && !outDir[end...].allSatisfy({ $0 == "/" }) {
+            mkdir(String(outDir[..<end]), 0o755)
+        }
         let madeFolder = mkdir(outDir, 0o700) == 0
         let hadKey = access(key, F_OK) == 0
         do {

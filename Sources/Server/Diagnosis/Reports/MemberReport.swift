@@ -38,6 +38,7 @@ package struct MemberReport: Report {
     package var writers: [WriterReport] = []
     /// The peers to which this member has no connection.
     package var peerFailures: [PeerFailure] = []
+    package var peerRepairs: [PeerRepair] = []
 
     package init() {}
 
@@ -68,6 +69,7 @@ package struct MemberReport: Report {
         field("flags", &flags)
         field("writers", &writers)
         field("peerFailures", &peerFailures)
+        field("peerRepairs", &peerRepairs)
     }
 }
 

@@ -26,7 +26,15 @@ extension Examination {
                 remedy: "Look for refused peer connections and stalled disks in the members' logs:",
                 command: "journalctl -u \(service) -n 100")
         }
-        if let first = silent.first {
+        let repairs = cluster.members.flatMap { $0.report?.peerRepairs ?? [] }
+        if silent.count == 1, let repair = repairs.first(where: { $0.member == silent[0].id }) {
+            add(
+                .warning, "repairing",
+                "\(silent[0].title) repairs its store, and has received \(Wording.bytes(repair.receivedBytes)).",
+                why: "It neither votes nor serves until it has another member's store.",
+                remedy: "It returns by itself. Look for errors of the device on its host:",
+                command: "journalctl -k -n 100")
+        } else if let first = silent.first {
             let isAtRisk = answering == needed && answering < voters
             let isUnstarted = first.name.isEmpty
             let why = isAtRisk ? "One more failure stops all writes." : "The cluster has fewer copies of new writes."

@@ -85,6 +85,10 @@ final class ConsoleSource: MonitoredMember {
         report.backupChangesIntervalSeconds = metrics.backups.changesIntervalSeconds
         report.backupLagSeconds = metrics.backups.lagSeconds
         (report.certificates, report.disk.freeBytes) = files.latest
+        let repairs = status.raft.peerRepairs.withLock { $0 }
+        report.peerRepairs = peers.statuses().filter(\.isConnected).compactMap { peer in
+            repairs[peer.member].map { PeerRepair(member: peer.member.description, receivedBytes: $0) }
+        }
         report.peerFailures = peers.statuses().filter { !$0.isConnected }.compactMap { peer in
             peer.lastError.map { PeerFailure(member: peer.member.description, reason: $0) }
         }

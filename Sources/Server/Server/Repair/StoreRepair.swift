@@ -194,7 +194,10 @@ final class StoreRepair: PeerDelegate {
 
     func membersBytes() -> Bytes { MemberList.encode(note.members) }
     func isRemoved(_ member: MemberID) -> Bool { false }
-    func probeBytes(for member: MemberID) -> Bytes { StateHashMark.encode([]) }
+    /// The received bytes. No list of `StateHashMark` has the length of one number, so version 0.2 ignores it.
+    func probeBytes(for member: MemberID) -> Bytes {
+        LeaderRequest.pack([Int64(state.withLock { $0.receivedBytes ?? 0 })])
+    }
     func openSnapshot(for request: Message) throws -> OutgoingSnapshot { throw busy }
 
     func answer(

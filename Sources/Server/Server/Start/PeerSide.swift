@@ -247,7 +247,9 @@ final class PeerSide: PeerDelegate {
     func probeBytes(for member: MemberID) -> Bytes { consistency.ownMarks() }
 
     func probed(by member: MemberID, bytes: Bytes) {
-        consistency.compare(with: member, bytes)
+        let repaired = bytes.count == 8 ? LeaderRequest.unpack(bytes)?.first : nil
+        raft.peerRepairs.withLock { $0[member] = repaired.map { Int($0) } }
+        if repaired == nil { consistency.compare(with: member, bytes) }
         repair.look()
     }
 

@@ -24,6 +24,9 @@ package final class RaftStatus: Sendable {
     /// See `RaftView.isRecovering` and `RaftView.isEmpty`.
     let isRecovering = Atomic<Bool>(false)
     let isEmpty = Atomic<Bool>(true)
+    /// The peers that take no part because they repair their stores, and the bytes that each has received. Unlike the
+    /// rest, their probes write it.
+    let peerRepairs = Mutex<[MemberID: Int]>([:])
     /// The match index of each member, as the leader knows it; empty on other members. Written once a tick.
     package let matchIndexes = Mutex<[MemberID: LogIndex]>([:])
 
