@@ -97,7 +97,7 @@ let package = Package(
         core("Wire", ["Primitives"]),
         core("RaftCore", ["Primitives"]),
         core("WriteAheadLog", ["Primitives", "IOInterfaces"]),
-        core("MVCC", ["Primitives", "Wire", "CLMDB", "CPlatform", collections]),
+        core("MVCC", ["Primitives", "Wire", "CPlatform", collections]),
         core("Watch", ["Primitives", "Wire", "MVCC", collections]),
         core("Snapshots", ["Primitives", "MVCC", "CZlib"]),
         core("Leasing", ["Primitives", "MVCC", heap]),
@@ -115,18 +115,28 @@ let package = Package(
                 "StateMachine", collections,
             ]),
 
-        // A whole cluster of cores from one seed.
+        // The machine: what the core reaches through its protocols.
+        library("SystemIO", ["IOInterfaces", "Primitives", "CPlatform"], in: "Sources/System"),
+        core("LMDBStore", ["MVCC", "Primitives", "CLMDB", "CPlatform"], in: "Sources/System"),
+
+        // Their counterparts in memory, and a whole cluster of cores from one seed.
+        core("Fakes", ["IOInterfaces", "MVCC", "Primitives", "CPlatform"], in: "Sources/Testing"),
+        core("CodecFuzzing", ["Wire", "Primitives"], in: "Sources/Testing"),
         core(
             "Simulator",
             [
-                "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Snapshots",
+                "Fakes", "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch",
+                "Snapshots",
                 "Leasing", "Auth", "StateMachine", "MemberCore", collections, heap,
             ], in: "Sources/Testing"),
         core(
             "FileFuzzing",
-            ["Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing", "StateMachine", "EtcdFormats"],
+            [
+                "Fakes", "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing", "StateMachine",
+                "EtcdFormats",
+            ],
             in: "Sources/Testing"),
-        executable("martlet-simulate", ["Simulator", "IOInterfaces", "Primitives", arguments]),
+        executable("martlet-simulate", ["SystemIO", "Simulator", "IOInterfaces", "Primitives", arguments]),
 
         // The shell: sockets, threads, configuration.
         library("YAML", ["CLibYAML", "Primitives"], in: "Sources/System"),
@@ -142,13 +152,15 @@ let package = Package(
         library(
             "DataTransfer",
             [
-                "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots", "Leasing", "StateMachine",
+                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots", "Leasing",
+                "StateMachine",
                 "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire",
             ], in: "Sources/Server"),
         library(
             "Backups",
             [
-                "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing", "StateMachine", "MemberCore",
+                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing",
+                "StateMachine", "MemberCore",
                 "DataTransfer", "TransportSecurity", "CCurl", "COpenSSL", "CZlib",
             ], in: "Sources/Server"),
         // The messages of the API as swift-protobuf types. The server does not link them.
@@ -162,7 +174,8 @@ let package = Package(
         library(
             "Peers",
             [
-                "Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "Transport",
+                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots",
+                "Transport",
                 "TransportSecurity", nio, posix, logging, concurrencyHelpers, collections,
             ], in: "Sources/Network"),
         library(
@@ -172,12 +185,13 @@ let package = Package(
         library(
             "Server",
             [
-                "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch", "Leasing", "Auth",
+                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC",
+                "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
                 "DataTransfer", "Console", "Diagnosis", "Backups", "CZlib",
                 "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections, concurrencyHelpers,
             ], in: "Sources/Server"),
-        executable("martlet", ["Server", "IOInterfaces"]),
+        executable("martlet", ["SystemIO", "Server", "IOInterfaces"]),
 
         // Libraries and tools for clients.
         library(
@@ -186,18 +200,19 @@ let package = Package(
             in: "Sources/Libraries"),
         library(
             "EmbeddedStore",
-            ["IOInterfaces", "RemoteStore", "Server", "Client", "Transport", nio, posix, logging],
+            ["SystemIO", "IOInterfaces", "RemoteStore", "Server", "Client", "Transport", nio, posix, logging],
             in: "Sources/Libraries"),
         library("ResourceStore", ["RemoteStore", "EmbeddedStore"], in: "Sources/Libraries"),
         library(
-            "ServerProcesses", ["IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
+            "ServerProcesses", ["SystemIO", "IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
             in: "Sources/Testing"),
         library(
             "ToolSupport", ["Primitives", "RemoteStore", "Transport", "YAML", arguments], in: "Sources/Programs"),
         executable(
             "martletctl",
             [
-                "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport", "TransportSecurity", "MemberCore",
+                "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
+                "TransportSecurity", "MemberCore",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
                 "Backups", "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
             ]),
@@ -212,29 +227,32 @@ let package = Package(
         library(
             "Conformance",
             [
-                "ServerProcesses", "Client", "EtcdAPI", "Wire", "Primitives", "IOInterfaces", "Transport",
+                "SystemIO", "ServerProcesses", "Client", "EtcdAPI", "Wire", "Primitives", "IOInterfaces", "Transport",
                 "TransportSecurity", "YAML", nio, posix, protobuf,
             ],
             in: "conformance/Sources"),
         executable(
             "martlet-conformance",
-            ["Conformance", "ServerProcesses", "Client", "TransportSecurity", "IOInterfaces", arguments],
+            ["SystemIO", "Conformance", "ServerProcesses", "Client", "TransportSecurity", "IOInterfaces", arguments],
             in: "conformance/Sources"),
 
         tests("PrimitivesTests", ["Primitives"]),
-        tests("WireTests", ["Wire", "EtcdAPI", "Primitives", protobuf]),
+        tests("WireTests", ["CodecFuzzing", "Wire", "EtcdAPI", "Primitives", protobuf]),
         tests("RaftCoreTests", ["RaftCore", "Primitives"], resources: [.copy("Data")]),
-        tests("WriteAheadLogTests", ["WriteAheadLog", "IOInterfaces", "Primitives"]),
-        tests("MVCCTests", ["MVCC", "IOInterfaces", "Wire", "Primitives"]),
-        tests("WatchTests", ["Watch", "MVCC", "Wire", "Primitives"]),
+        tests("WriteAheadLogTests", ["Fakes", "SystemIO", "WriteAheadLog", "IOInterfaces", "Primitives"]),
+        tests("MVCCTests", ["Fakes", "LMDBStore", "SystemIO", "MVCC", "IOInterfaces", "Wire", "Primitives"]),
+        tests("WatchTests", ["Fakes", "Watch", "MVCC", "Wire", "Primitives"]),
         tests(
             "SnapshotsTests",
             [
-                "Snapshots", "MVCC", "IOInterfaces", "Wire", "EtcdAPI", "Primitives", "Server", "StateMachine",
+                "Fakes", "LMDBStore", "SystemIO", "Snapshots", "MVCC", "IOInterfaces", "Wire", "EtcdAPI", "Primitives",
+                "Server", "StateMachine",
                 "Client", "Transport", nio, posix, logging,
             ]),
-        tests("EtcdFormatsTests", ["EtcdFormats", "IOInterfaces", "Primitives", "StateMachine", "Wire"]),
-        tests("DataTransferTests", ["DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
+        tests("EtcdFormatsTests", ["SystemIO", "EtcdFormats", "IOInterfaces", "Primitives", "StateMachine", "Wire"]),
+        tests(
+            "DataTransferTests",
+            ["Fakes", "SystemIO", "DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
         tests("FileFuzzingTests", ["FileFuzzing", "Primitives"]),
         tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
         tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
@@ -242,19 +260,20 @@ let package = Package(
         tests(
             "MemberCoreTests",
             [
-                "MemberCore", "StateMachine", "RaftCore", "WriteAheadLog", "IOInterfaces", "MVCC", "Wire",
+                "Fakes", "MemberCore", "StateMachine", "RaftCore", "WriteAheadLog", "IOInterfaces", "MVCC", "Wire",
                 "Leasing", "Auth", "Snapshots", "Primitives", "Simulator",
             ]),
         tests(
             "TransportSecurityTests",
-            ["TestSupport", "ServerProcesses", "TransportSecurity", "IOInterfaces", nio, posix, embedded]),
+            ["SystemIO", "TestSupport", "ServerProcesses", "TransportSecurity", "IOInterfaces", nio, posix, embedded]),
         tests(
             "TransportTests",
             ["TestSupport", "ServerProcesses", "Transport", "TransportSecurity", "Primitives", nio, posix, embedded]),
         tests(
             "PeersTests",
             [
-                "TestSupport", "ServerProcesses", "Peers", "Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC",
+                "LMDBStore", "SystemIO", "TestSupport", "ServerProcesses", "Peers", "Primitives", "IOInterfaces",
+                "Wire", "RaftCore", "MVCC",
                 "Snapshots",
                 "Transport", "TransportSecurity", nio, posix, logging,
             ]),
@@ -304,7 +323,7 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "Backups", "DataTransfer", "MVCC",
+                "Fakes", "Backups", "DataTransfer", "MVCC",
                 "TestSupport", "ServerProcesses", "Server", "MemberCore", "Peers", "StateMachine", "Client", "Console",
                 "Transport",
                 "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,
@@ -324,7 +343,7 @@ let package = Package(
 // The fuzzer has libFuzzer's main function, so it is a part of the package only when `make fuzz` asks for it.
 if Context.environment["MARTLET_FUZZ"] == "1" {
     package.targets.append(
-        executable("martlet-fuzz", ["Wire", "Transport", "FileFuzzing", nio, embedded]))
+        executable("martlet-fuzz", ["CodecFuzzing", "Wire", "Transport", "FileFuzzing", nio, embedded]))
 }
 
 // `MARTLET_TESTS=MVCCTests,WatchTests` leaves out the other test targets, so that only what these need is built.

@@ -38,7 +38,7 @@ import Testing
 
     @Test("the core has no clock, randomness, logger, threads or tasks")
     func purity() throws {
-        let modules = ["Foundation", "Dispatch", "NIO", "Logging"]
+        let modules = ["Foundation", "Dispatch", "NIO", "Logging", "CLMDB", "COpenSSL", "CCurl"]
         let words: Set<Substring> = [
             "async", "await", "Task", "ContinuousClock", "SuspendingClock", "SystemRandomNumberGenerator",
             "pthread_create",

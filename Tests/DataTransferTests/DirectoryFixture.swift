@@ -1,6 +1,7 @@
 import Glibc
 import IOInterfaces
 import Primitives
+import SystemIO
 
 @testable import DataTransfer
 

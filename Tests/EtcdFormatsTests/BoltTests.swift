@@ -1,5 +1,6 @@
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 
 @testable import EtcdFormats

@@ -1,6 +1,7 @@
 import IOInterfaces
 import Primitives
 import StateMachine
+import SystemIO
 import Testing
 import Wire
 

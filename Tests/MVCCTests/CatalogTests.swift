@@ -1,8 +1,11 @@
 import CLMDB
+import Fakes
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 
+@testable import LMDBStore
 @testable import MVCC
 
 /// Opens stores from their catalog, and stores whose catalog is missing, stale or damaged.

@@ -1,9 +1,12 @@
+import Fakes
 import IOInterfaces
 import Primitives
 import Synchronization
+import SystemIO
 import Testing
 import Wire
 
+@testable import LMDBStore
 @testable import MVCC
 
 #if canImport(Musl)

@@ -1,7 +1,10 @@
+import Fakes
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 
+@testable import LMDBStore
 @testable import MVCC
 
 /// Damaged and full disks: the store detects them, names the place, and never serves damaged data.

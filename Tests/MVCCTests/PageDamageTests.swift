@@ -1,7 +1,9 @@
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 
+@testable import LMDBStore
 @testable import MVCC
 
 /// Damages pages of an LMDB file. The store refuses the file and names it, or the damage is harmless. LMDB never

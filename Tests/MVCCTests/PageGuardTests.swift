@@ -1,7 +1,9 @@
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 
+@testable import LMDBStore
 @testable import MVCC
 
 /// Damages a file of several regions, whose pages are verified only after the store has opened. Whichever operation

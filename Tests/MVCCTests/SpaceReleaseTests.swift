@@ -1,7 +1,9 @@
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 
+@testable import LMDBStore
 @testable import MVCC
 
 /// Tests the return of disk space: the file shrinks, and no data is lost.

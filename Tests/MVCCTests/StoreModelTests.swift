@@ -1,7 +1,10 @@
+import Fakes
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 
+@testable import LMDBStore
 @testable import MVCC
 
 /// Compares the whole store with the model: random changes, all kinds of reads, compactions, sweeps, commits and

@@ -1,3 +1,4 @@
+import Fakes
 import Primitives
 import Testing
 import Wire

@@ -1,5 +1,8 @@
 import IOInterfaces
 import MVCC
+import SystemIO
+
+@testable import LMDBStore
 
 #if canImport(Musl)
 import Musl

@@ -1,4 +1,5 @@
 import Auth
+import Fakes
 import Leasing
 import MVCC
 import Primitives
@@ -53,12 +54,12 @@ import Wire
             request.hasNoPassword = name == "u"
             try machine.apply(Field.authUserAdd, request.encoded(addsUser: true))
         }
-        try machine.apply(Field.authRoleAdd, AuthNamesRequest("r").encoded())
+        try machine.apply(Field.authRoleAdd, AuthNamesRequest(first: "r").encoded())
         let permission = AuthPermission(type: AuthPermission.readWrite, key: "a")
         try machine.apply(
             Field.authRoleGrantPermission, AuthGrantPermissionRequest(role: "r", permission: permission).encoded())
-        try machine.apply(Field.authUserGrantRole, AuthNamesRequest("root", "root").encoded())
-        try machine.apply(Field.authUserGrantRole, AuthNamesRequest("u", "r").encoded())
+        try machine.apply(Field.authUserGrantRole, AuthNamesRequest(first: "root", second: "root").encoded())
+        try machine.apply(Field.authUserGrantRole, AuthNamesRequest(first: "u", second: "r").encoded())
         #expect(try machine.apply(Field.authEnable, Bytes()) == nil)
         return machine
     }
@@ -71,7 +72,7 @@ import Wire
         #expect(try machine.put("b", by: before) == .auth(.permissionDenied))
         #expect(try machine.put("a", by: .anonymous) == .auth(.userEmpty))
         let root = Caller(name: "root", revision: machine.revision)
-        let revocation = AuthNamesRequest("u", "r").encoded()
+        let revocation = AuthNamesRequest(first: "u", second: "r").encoded()
         #expect(try machine.apply(Field.authUserRevokeRole, revocation, by: before) == .auth(.permissionDenied))
         #expect(try machine.apply(Field.authUserRevokeRole, revocation, by: root) == nil)
         #expect(try machine.put("a", by: before) == .auth(.oldRevision))

@@ -1,3 +1,4 @@
+import Fakes
 import IOInterfaces
 import MVCC
 import MemberCore
@@ -20,6 +21,23 @@ import Testing
         try world.settle()
         for node in world.nodes { world.crash(node, losesPower: false) }
         return world
+    }
+
+    @Test("An empty member grants no request for a vote that may have been made for an earlier process")
+    func oldRequestForAVote() throws {
+        let world = try ClusterWorld(seed: 1, count: 3)
+        let empty = world.node(3)
+        world.isolate(empty)
+        var request = Message(
+            type: .vote, to: empty.id, from: MemberID(1), term: Term(5), logTerm: Term(2), index: LogIndex(9))
+        func vote() throws -> MemberID? {
+            empty.driver?.deliver(request)
+            try world.run()
+            return empty.core?.replica.inspect { $0.vote }
+        }
+        #expect(try vote() == MemberID.none)
+        request.echo = empty.options.replica.nonce
+        #expect(try vote() == MemberID(1))
     }
 
     @Test(

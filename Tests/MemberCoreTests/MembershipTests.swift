@@ -1,3 +1,4 @@
+import Fakes
 import IOInterfaces
 import MVCC
 import MemberCore

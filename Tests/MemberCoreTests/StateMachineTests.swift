@@ -1,4 +1,5 @@
 import Auth
+import Fakes
 import Leasing
 import MVCC
 import MemberCore

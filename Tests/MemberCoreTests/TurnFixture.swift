@@ -1,3 +1,4 @@
+import Fakes
 import Leasing
 import MVCC
 import MemberCore

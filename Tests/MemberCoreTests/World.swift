@@ -1,3 +1,4 @@
+import Fakes
 import IOInterfaces
 import Leasing
 import MVCC

@@ -1,10 +1,12 @@
 import Foundation
 import IOInterfaces
+import LMDBStore
 import MVCC
 import NIOConcurrencyHelpers
 import Primitives
 import RaftCore
 import Snapshots
+import SystemIO
 import Testing
 import Transport
 

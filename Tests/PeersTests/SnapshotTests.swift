@@ -1,11 +1,13 @@
 import Foundation
 import IOInterfaces
+import LMDBStore
 import MVCC
 import NIOConcurrencyHelpers
 import NIOCore
 import Primitives
 import RaftCore
 import Snapshots
+import SystemIO
 import TestSupport
 import Testing
 import Transport

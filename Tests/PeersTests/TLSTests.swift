@@ -6,6 +6,7 @@ import NIOCore
 import Primitives
 import RaftCore
 import ServerProcesses
+import SystemIO
 import Testing
 import Transport
 import TransportSecurity

@@ -1,5 +1,6 @@
 import Client
 import EtcdAPI
+import Fakes
 import Foundation
 import IOInterfaces
 import Logging
@@ -9,6 +10,7 @@ import NIOPosix
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Testing
 import Transport
 import Wire

@@ -1,6 +1,9 @@
+import Fakes
 import IOInterfaces
+import LMDBStore
 import MVCC
 import Primitives
+import SystemIO
 import Testing
 
 @testable import Snapshots

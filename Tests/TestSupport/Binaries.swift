@@ -1,6 +1,7 @@
 import Foundation
+import Testing
 
-/// The paths of the programs that tests start. A missing program fails the test instead of skipping it.
+/// The paths of the programs that tests start. A test that lacks another project's program is skipped, except in CI.
 package enum Binaries {
     package static func martlet() throws -> String {
         if let folder = environment("MARTLET_BIN") { return try executable(folder + "/martlet", "MARTLET_BIN") }
@@ -26,9 +27,15 @@ package enum Binaries {
     /// A program of the reference release: `etcd`, `etcdctl` or `etcdutl`.
     package static func reference(_ name: String) throws -> String {
         guard let folder = environment("MARTLET_REFERENCE") else {
-            throw TestFailure("MARTLET_REFERENCE is not set: run the tests with `make test`, which sets it")
+            try lack("needs etcd in MARTLET_REFERENCE, which `make test` provides")
         }
         return try executable(folder + "/" + name, "MARTLET_REFERENCE")
+    }
+
+    /// Ends a test that lacks a tool.
+    package static func lack(_ reason: String) throws -> Never {
+        if environment("MARTLET_STRICT") == "1" { throw TestFailure(reason) }
+        try Test.cancel("\(reason)")
     }
 
     private static func executable(_ path: String, _ source: String) throws -> String {

@@ -1,4 +1,5 @@
 import NIOConcurrencyHelpers
+import ServerProcesses
 package import Testing
 
 /// The share of the machine's processors that a test needs. Tests that mostly wait run at the same time. The share of a
@@ -25,7 +26,9 @@ package final class MachineShare: TestTrait, SuiteTrait, TestScoping {
     ) async throws {
         await Machine.shared.acquire(parts)
         defer { Machine.shared.release(parts) }
-        try await function()
+        do { try await function() } catch let failure as ProcessFailure where failure.isMissingProgram {
+            try Binaries.lack(failure.description)
+        }
     }
 }
 

@@ -2,6 +2,7 @@ import Foundation
 import IOInterfaces
 import NIOCore
 import NIOEmbedded
+import SystemIO
 import TransportSecurity
 
 /// SplitMix64, the random number generator of these tests. The same seed gives the same numbers.

@@ -3,6 +3,7 @@ import IOInterfaces
 import NIOCore
 import NIOPosix
 import ServerProcesses
+import SystemIO
 import TestSupport
 import Testing
 import TransportSecurity

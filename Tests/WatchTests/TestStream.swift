@@ -144,6 +144,7 @@ final class TestHub {
         guard isScheduled else { return }
         isScheduled = false
         try hub.turn()
+        hub.checkInvariants()
     }
 
     /// Runs turns until there is no work. Fails after `turnsMax` turns.

@@ -1,3 +1,4 @@
+import CodecFuzzing
 import Primitives
 import SwiftProtobuf
 import Testing

@@ -1,3 +1,4 @@
+import CodecFuzzing
 import Foundation
 import Primitives
 import SwiftProtobuf
@@ -132,7 +133,7 @@ import Testing
                 }
             ),
             (
-                LeaseLeasesResponse(header: header, leases: leases),
+                LeaseLeasesResponse(header: header, leases: leases.map { LeaseStatus(id: $0) }),
                 Etcdserverpb_LeaseLeasesResponse.with {
                     $0.header = m
                     $0.leases = leases.map { id in .with { $0.id = id } }

@@ -1,6 +1,8 @@
+import Fakes
 import Glibc
 import IOInterfaces
 import Primitives
+import SystemIO
 import Testing
 import WriteAheadLog
 
@@ -218,8 +220,5 @@ private func contract(_ fileSystem: any FileSystem, _ root: String) throws {
         let first = clock.now()
         #expect(first > 0)
         #expect(clock.now() >= first)
-        let manual = ManualClock(startNanoseconds: 5)
-        manual.advance(nanoseconds: 7)
-        #expect(manual.now() == 12)
     }
 }

@@ -101,7 +101,9 @@ package struct AuthTable: Sendable {
     package mutating func addUser(_ name: Bytes, password: Bytes, hasNoPassword: Bool) throws(AuthError) {
         if name.isEmpty { throw .userEmpty }
         if usersByName[name] != nil { throw .userExists }
-        let user = AuthUser(name: name, password: hasNoPassword ? Bytes() : password, hasNoPassword: hasNoPassword)
+        let user = AuthUser(
+            name: name, password: hasNoPassword ? Bytes() : password,
+            options: AuthUserOptions(hasNoPassword: hasNoPassword))
         let added = Numbered(number: revision + 1, value: StoredUser(user))
         usersByName[name] = added
         commit([.user(added.number, added.value)])

@@ -9,27 +9,29 @@ package struct StoredUser: WireEncodable, Sendable {
     var roles: EncodedList<AuthName>
 
     init(_ user: AuthUser) {
-        (name, password, hasNoPassword) = (user.name, user.password, user.hasNoPassword)
+        (name, password, hasNoPassword) = (user.name, user.password, user.options.hasNoPassword)
         roles = EncodedList(user.roles.map { AuthName($0) })
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) { self.init(try AuthUser(decoding: bytes)) }
 
+    private var options: AuthUserOptions { AuthUserOptions(hasNoPassword: hasNoPassword) }
+
     var value: AuthUser {
-        AuthUser(name: name, password: password, roles: roles.elements.map(\.bytes), hasNoPassword: hasNoPassword)
+        AuthUser(name: name, password: password, roles: roles.elements.map(\.bytes), options: options)
     }
 
     func has(role: Bytes) -> Bool { !roles.places(of: role).isEmpty }
 
     package var encodedSize: Int {
-        AuthUser(name: name, password: password, hasNoPassword: hasNoPassword).encodedSize + roles.bytes.count
+        AuthUser(name: name, password: password, options: options).encodedSize + roles.bytes.count
     }
 
     package func write(to writer: inout ProtoWriter) {
         writer.bytes(1, name)
         writer.bytes(2, password)
         roles.bytes.withUnsafeBytes { writer.raw($0) }
-        writer.message(4, AuthUserOptions(hasNoPassword: hasNoPassword))
+        writer.message(4, options)
     }
 }
 
@@ -57,7 +59,15 @@ package struct StoredRole: WireEncodable, Sendable {
     }
 }
 
-extension AuthName: ListElement {
+/// A name in a list. It is encoded even if it is empty.
+struct AuthName: ListElement {
+    let bytes: Bytes
+
+    init(_ bytes: Bytes) { self.bytes = bytes }
+
+    var encodedSize: Int { bytes.count }
+    func write(to writer: inout ProtoWriter) { bytes.withUnsafeBytes { writer.raw($0) } }
+
     static var fieldNumber: UInt32 { 3 }
     var sortKey: Bytes { bytes }
     init(decoding bytes: UnsafeRawBufferPointer) { self.init(Bytes(copying: bytes)) }

@@ -1,8 +1,7 @@
 // The protocols through which the core uses the operating system: files and a monotonic clock.
 //
-// Production uses `SystemFileSystem` and `SystemClock`. Tests and the simulator use `ManualClock` and
-// `MemoryFileSystem`, whose crashes and failures follow from a seed. The core calls the operating system in no other
-// way.
+// Production uses `SystemFileSystem` and `SystemClock`. Tests and the simulator use `MemoryFileSystem`, whose crashes
+// and failures follow from a seed.
 //
 // Owner thread: any thread may use a `FileSystem`. A `File` belongs to one thread at a time.
 // Durability: the bytes of a file survive a power failure only after `File.syncData()` has returned. Names (create,

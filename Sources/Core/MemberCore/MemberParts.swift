@@ -42,7 +42,7 @@ package enum Founding: Sendable {
     package var isNew: Bool { if case .new = self { true } else { false } }
 
     /// The position at which the log of a founding member begins.
-    static let position = EntryID(term: Term(1), index: LogIndex(1))
+    package static let position = EntryID(term: Term(1), index: LogIndex(1))
 }
 
 /// The settings for opening a member.

@@ -80,6 +80,11 @@ extension Raft {
         log.evict(through: min(index, log.applied, log.durable))
     }
 
+    /// On a leader, the last entry that all members are known to have.
+    package var lowestMatch: LogIndex {
+        (0..<tracker.progress.count).reduce(log.lastIndex) { min($0, tracker.progress[at: $1].match) }
+    }
+
     /// Evicts the oldest applied and durable entries until at most `bytesMax` bytes of entries remain in memory.
     package mutating func evict(keepingBytes bytesMax: Int) { log.evict(keepingBytes: bytesMax) }
 

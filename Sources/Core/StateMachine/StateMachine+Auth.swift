@@ -48,7 +48,7 @@ extension StateMachine {
             for record in table.takeChanges() { persist(record) }
         }
         auth.publish(authorizer.table)
-        return AuthResponse(header: header(revision: store.currentRevision)).encoded()
+        return HeaderResponse(header: header(revision: store.currentRevision)).encoded()
     }
 
     private func change(
@@ -121,7 +121,8 @@ extension StateMachine {
     private func authenticate(_ bytes: UnsafeRawBufferPointer, now: UInt64) throws(ApplyFailure) -> Bytes {
         let request = try decoding { () throws(WireError) in try AuthenticateRequest(decoding: bytes) }
         guard authorizer.table.isEnabled else { throw .refused(.auth(.notEnabled)) }
-        guard let user = authorizer.table.user(request.name), !user.hasNoPassword, !request.simpleToken.isEmpty else {
+        guard let user = authorizer.table.user(request.name), !user.options.hasNoPassword, !request.simpleToken.isEmpty
+        else {
             throw .refused(.auth(.authenticationFailed))
         }
         // The token contains this entry's index. A member rejects it as unknown only after applying that index.

@@ -40,9 +40,9 @@ package final class WatchHub {
     /// Everything up to this revision has been distributed to synced watchers.
     var position: Int64
     /// The newest revision that the store has published. Distribution continues until `position` reaches it.
-    private var target: Int64
+    private(set) var target: Int64
     private(set) var compactRevision: Int64
-    private var isTurnScheduled = false
+    private(set) var isTurnScheduled = false
 
     var matcher: RangeMatcher
     /// The queue of lagging watchers whose stream had room when they were added. Entries whose state has changed since
@@ -50,9 +50,9 @@ package final class WatchHub {
     var lagging = Deque<Watcher>()
     /// The large revision that lagging watchers are waiting for.
     var largeRevision: LargeRevision?
-    private var streams: [WatchStream] = []
+    private(set) var streams: [WatchStream] = []
     /// Streams with an unanswered progress request.
-    private var progressWaiters: [WatchStream] = []
+    private(set) var progressWaiters: [WatchStream] = []
 
     var totals = WatchCounters()
     /// The sum of `next` over all lagging watchers, from which `counters` computes `pendingRevisions`.
@@ -164,9 +164,6 @@ package final class WatchHub {
         counters.pendingRevisions = max(0, Int64(counters.slowWatchers) * (position + 1) - laggingNextSum)
         return counters
     }
-
-    /// True if a progress request waits. Its answer may depend on revisions without a watched key.
-    package var owesProgress: Bool { !progressWaiters.isEmpty }
 
     /// The newest revision that has been distributed.
     package var currentPosition: Int64 { position }

@@ -1,8 +1,9 @@
 // Wire: the server's protobuf codecs for clients, peers and the log, and the table of methods.
 //
 // Purpose
-// - `Hot/`: the codecs. A decoder is a view: it borrows the caller's bytes, copies nothing, and must not outlive them.
+// - `Hot/`: the codecs of keys, watches and Raft. A decoder is a view: it borrows the caller's bytes, copies nothing, and must not outlive them.
 //   An encoder computes its exact size and writes into a `ProtoWriter` of that size.
+// - `Generated/Messages.swift`: the codecs of all other messages, which copy their fields.
 // - `Services.swift`: the methods with their paths.
 //
 // Owner thread: none. All types are values without shared state.

@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import RemoteStore
 import Server
+import SystemIO
 import Transport
 
 /// A server that runs in this process. The store reaches it through a unix socket in a folder that only this user can

@@ -1,4 +1,5 @@
 import IOInterfaces
+import SystemIO
 package import Transport
 package import TransportSecurity
 

@@ -1,3 +1,4 @@
+import CodecFuzzing
 import FileFuzzing
 import Wire
 

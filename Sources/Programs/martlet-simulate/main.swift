@@ -5,6 +5,7 @@ import Glibc
 import IOInterfaces
 import Primitives
 import Simulator
+import SystemIO
 
 /// Searches for seeds that violate a guarantee, or replays one seed.
 struct MartletSimulate: ParsableCommand {

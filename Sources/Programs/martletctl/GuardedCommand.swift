@@ -2,6 +2,7 @@ import Glibc
 import IOInterfaces
 import Primitives
 import Synchronization
+import SystemIO
 import ToolSupport
 import Transport
 

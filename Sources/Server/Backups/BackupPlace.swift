@@ -11,6 +11,7 @@ import DataTransfer
 import Glibc
 import IOInterfaces
 package import Primitives
+import SystemIO
 
 /// A place for backups.
 package protocol BackupPlace {

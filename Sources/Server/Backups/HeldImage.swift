@@ -3,6 +3,7 @@ import IOInterfaces
 package import MVCC
 package import Primitives
 package import Snapshots
+import SystemIO
 
 /// The stream of a snapshot that is being uploaded. While its image is open, the store cannot reuse pages, and its file
 /// grows with every write. So the image is given up if the place is too slow.

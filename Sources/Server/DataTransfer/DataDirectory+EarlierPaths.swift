@@ -1,6 +1,7 @@
 import IOInterfaces
 import MemberCore
 import Primitives
+import SystemIO
 
 /// Keeps `store/data.mdb`, `store/damaged` and `wal` working, as links into `member`. They hold no data, so whatever
 /// replaces or removes `member` does the same to them. `member` itself contains no link, and any tool can copy it.

@@ -3,6 +3,7 @@ import Glibc
 package import IOInterfaces
 package import MemberCore
 import Primitives
+import SystemIO
 import WriteAheadLog
 
 /// A member's directories on this machine: whose files they hold, who uses them, and what must happen before they open.

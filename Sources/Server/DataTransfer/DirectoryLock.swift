@@ -3,6 +3,7 @@ import Glibc
 package import IOInterfaces
 import MemberCore
 import Synchronization
+import SystemIO
 
 /// Locks a data directory, and the folder of its store: another data directory may lead to the same folder.
 package final class DirectoryLock: FileLock {

@@ -1,6 +1,7 @@
 import IOInterfaces
 import MemberCore
 import Primitives
+import SystemIO
 
 /// Replaces etcd's files in a data directory by Martlet's, or Martlet's by etcd's, so that a crash loses nothing.
 ///

@@ -2,6 +2,7 @@ import CPlatform
 import Glibc
 import IOInterfaces
 import Primitives
+import SystemIO
 
 /// The changes from which a data directory is rebuilt. Each is durable when it returns, and may be repeated after a
 /// crash.

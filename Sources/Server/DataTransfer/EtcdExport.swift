@@ -1,9 +1,11 @@
 import EtcdFormats
 import IOInterfaces
+import LMDBStore
 import MVCC
 import MemberCore
 import Primitives
 import StateMachine
+import SystemIO
 import WriteAheadLog
 
 /// Converts the data directory of a stopped member in place, so that etcd starts on it as the same member.

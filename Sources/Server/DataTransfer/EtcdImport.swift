@@ -1,10 +1,12 @@
 package import EtcdFormats
 import Glibc
 import IOInterfaces
+import LMDBStore
 import MVCC
 import MemberCore
 package import Primitives
 import StateMachine
+import SystemIO
 import WriteAheadLog
 
 /// Converts the data directory of a stopped etcd in place. The member keeps its identity, its votes and its log.

@@ -1,6 +1,7 @@
 import IOInterfaces
 import MemberCore
 import Primitives
+import SystemIO
 
 /// Moves the files of versions 0.1 and 0.2 from `store` and `wal` into `member`, so that a crash loses nothing.
 ///

@@ -1,9 +1,11 @@
 import EtcdFormats
 package import IOInterfaces
+import LMDBStore
 package import MVCC
-package import MemberCore
+import MemberCore
 import Primitives
 import Snapshots
+import SystemIO
 import TransportSecurity
 
 /// A file that a member can be restored from: a snapshot in Martlet's format or in etcd's, or the store file of a

@@ -1,6 +1,7 @@
 import Glibc
 import IOInterfaces
 package import Primitives
+import SystemIO
 
 /// Encrypts a file. The results of all calls, in order, are its bytes.
 package protocol FileCipher {

@@ -1,9 +1,11 @@
 import IOInterfaces
+import LMDBStore
 import MVCC
 import MemberCore
 import Primitives
 import Snapshots
 import StateMachine
+import SystemIO
 import WriteAheadLog
 
 extension StoreFile {

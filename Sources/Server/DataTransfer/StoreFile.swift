@@ -1,9 +1,11 @@
 import Glibc
 import IOInterfaces
+import LMDBStore
 import MVCC
 import MemberCore
 import Primitives
 import Snapshots
+import SystemIO
 
 /// The store of a stopped member, or a copy of it, opened for reading. No member starts on it meanwhile.
 struct StoreFile {

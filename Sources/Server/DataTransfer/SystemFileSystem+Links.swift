@@ -2,6 +2,7 @@ import CPlatform
 import Glibc
 import IOInterfaces
 import Primitives
+import SystemIO
 
 extension SystemFileSystem {
     enum Kind { case file, directory, link }

@@ -8,6 +8,7 @@
 // Invariants: a reader returns or throws. It never traps, and never reads outside of its buffers.
 
 import EtcdFormats
+import Fakes
 import IOInterfaces
 import Leasing
 import MVCC

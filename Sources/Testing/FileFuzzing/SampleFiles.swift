@@ -1,4 +1,5 @@
 import EtcdFormats
+import Fakes
 import IOInterfaces
 import Leasing
 import MVCC

@@ -46,7 +46,9 @@ package final class ChildProcess: Sendable {
         var pid: pid_t = 0
         let result = posix_spawnp(&pid, arguments[0], &actions, &attributes, argv, envp)
         guard result == 0 else {
-            throw ProcessFailure("cannot start \(arguments[0]): \(String(cString: strerror(result)))")
+            throw ProcessFailure(
+                "cannot start \(arguments[0]): \(String(cString: strerror(result)))",
+                isMissingProgram: result == ENOENT && !arguments[0].utf8.contains(UInt8(ascii: "/")))
         }
         self.pid = pid
         guardian.watch(pid)

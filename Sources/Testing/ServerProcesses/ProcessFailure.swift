@@ -2,5 +2,11 @@
 package struct ProcessFailure: Error, Sendable, CustomStringConvertible {
     package let description: String
 
-    package init(_ description: String) { self.description = description }
+    /// True if the program is not installed.
+    package let isMissingProgram: Bool
+
+    package init(_ description: String, isMissingProgram: Bool = false) {
+        self.description = description
+        self.isMissingProgram = isMissingProgram
+    }
 }

@@ -1,5 +1,6 @@
 import Foundation
 import IOInterfaces
+import SystemIO
 
 /// Runs a command to its end.
 package enum Shell {

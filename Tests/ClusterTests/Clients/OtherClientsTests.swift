@@ -5,9 +5,11 @@ import Testing
 
 /// The folder that `scripts/clients` fills.
 let clientsFolder = URL(fileURLWithPath: #filePath).appending(path: "../../../../.build/clients").standardized.path
+let needsClients = ConditionTrait.enabled(
+    if: FileManager.default.fileExists(atPath: clientsFolder), "needs `scripts/clients .build/clients`")
 
 extension ClusterTests {
-    @Suite("clients of the JSON gateway") struct OtherClientsTests {
+    @Suite("clients of the JSON gateway", needsClients) struct OtherClientsTests {
         private static let python = """
             import os, queue, sys, etcd3gw
             from etcd3gw.watch import Watcher

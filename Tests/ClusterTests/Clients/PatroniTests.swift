@@ -65,7 +65,7 @@ private struct DatabaseNode {
 }
 
 extension ClusterTests {
-    @Suite("Patroni") struct PatroniTests {
+    @Suite("Patroni", needsClients) struct PatroniTests {
         @Test(
             "The replica takes over when the primary and Martlet's leader are killed together",
             .enabled("needs user namespaces") { try await Shell.run(DatabaseNode.machine + ["true"]).exitStatus == 0 })

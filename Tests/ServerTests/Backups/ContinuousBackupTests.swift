@@ -2,6 +2,7 @@ import Backups
 import Client
 import DataTransfer
 import EtcdAPI
+import Fakes
 import Foundation
 import MVCC
 import Primitives

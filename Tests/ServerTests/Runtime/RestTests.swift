@@ -17,11 +17,13 @@ extension ServerTests {
         }
 
         private func waitForRest(_ server: TestServer) async throws {
-            try await eventually("at most two wake-ups a second") {
+            // Each event loop ticks twice a second, the apply and the store thread once. Raft would tick ten times.
+            let perSecond = 2 * min(ProcessInfo.processInfo.activeProcessorCount, 16) + 2 + 2
+            try await eventually("only the slow ticks wake the server") {
                 let before = try sleeps(server)
                 try #require(before > 0)
                 try await Task.sleep(for: .seconds(2))
-                return try sleeps(server) - before <= 4
+                return try sleeps(server) - before <= 2 * perSecond
             }
         }
 

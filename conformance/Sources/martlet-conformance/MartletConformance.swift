@@ -3,6 +3,7 @@ import Client
 import Conformance
 import Foundation
 import IOInterfaces
+import SystemIO
 import TransportSecurity
 
 /// The command line of the conformance suite.

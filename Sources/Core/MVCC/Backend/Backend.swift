@@ -68,11 +68,11 @@ package struct StoredRecord {
 
     /// True if the record matches its checksum.
     @inline(__always)
-    var isSound: Bool { RecordChecksum.of(revision, isTombstone: isTombstone, bytes) == checksum }
+    package var isSound: Bool { RecordChecksum.of(revision, isTombstone: isTombstone, bytes) == checksum }
 
     /// Throws `.corrupted` if the record does not match its checksum.
     @inline(__always)
-    func verify() throws(StoreError) {
+    package func verify() throws(StoreError) {
         if _slowPath(!isSound) {
             throw .corrupted(revision: revision, detail: "its checksum does not match", key: keyText)
         }

@@ -58,7 +58,7 @@ package struct ImageRecord: Sendable {
 
     /// Calls `body` with the record's bytes and their checksum (`RecordChecksum`).
     @inline(__always)
-    func withStored<R>(_ body: (UnsafeRawBufferPointer, UInt32) -> R) -> R {
+    package func withStored<R>(_ body: (UnsafeRawBufferPointer, UInt32) -> R) -> R {
         frame.withUnsafeBytes { frame in
             let bytes = UnsafeRawBufferPointer(rebasing: frame[start..<(start + count)])
             return body(bytes, RecordChecksum.of(revision, isTombstone: isTombstone, bytes))

@@ -1,10 +1,10 @@
-import Primitives
+package import Primitives
 
 /// The keys of the store's own entries in the meta table. Other entries must not have keys that begin with `store/`.
-enum MetaKey {
+package enum MetaKey {
     static let prefix: Bytes = "store/"
     /// The format version of the tables: one byte.
-    static let format: Bytes = "store/format"
+    package static let format: Bytes = "store/format"
     /// The index and the term of the last entry whose effects are in the file: two times 8 bytes, big-endian.
     static let applied: Bytes = "store/applied"
     /// The current revision: 8 bytes, big-endian. The newest stored record may be older, because compaction removes

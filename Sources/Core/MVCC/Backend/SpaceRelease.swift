@@ -7,6 +7,11 @@ package struct SpaceRelease: Sendable {
         package var words: String
         /// True if the file system does not support holes in files.
         package var isUnsupported: Bool
+
+        package init(words: String, isUnsupported: Bool) {
+            self.words = words
+            self.isUnsupported = isUnsupported
+        }
     }
 
     /// The maximum number of page runs in one slice.
@@ -20,27 +25,27 @@ package struct SpaceRelease: Sendable {
     package static let agingCommits = marginCommits + 1
 
     /// A page is released only if it has been free for this many commits longer than LMDB requires for reuse.
-    static let marginCommits = 2
+    package static let marginCommits = 2
     /// The approximate number of pages taken from the list of free pages at once: 16 GiB. Reading them takes 10 ms.
-    static let collectedPagesMax = 4 << 20
+    package static let collectedPagesMax = 4 << 20
 
     /// True if the pass has ended.
-    package internal(set) var isFinished = false
+    package var isFinished = false
     /// The number of bytes returned so far.
-    package internal(set) var releasedBytes = 0
+    package var releasedBytes = 0
     /// The error that ended the pass early. Space that was returned before stays free.
-    package internal(set) var failure: Failure?
+    package var failure: Failure?
 
     package let sliceBytesMax: Int
     /// The number of empty commits still to make, one in each slice.
-    var commitsLeft: Int
+    package var commitsLeft: Int
     /// The commit whose free pages are in `pages`; nil if LMDB's list must be read.
-    var snapshot: Int?
-    var pages = PageSet(limit: 0)
+    package var snapshot: Int?
+    package var pages = PageSet(limit: 0)
     /// The first record of LMDB's list whose pages are in `pages`, and the first one that did not fit.
-    var firstRecord = 0
-    var nextRecord: Int?
-    var nextPage = 0
+    package var firstRecord = 0
+    package var nextRecord: Int?
+    package var nextPage = 0
 
     /// - Parameter agingCommits: The number of empty commits to make first. Without them, the space of recently freed
     ///   pages is not returned. Each commit needs a little disk space.
@@ -52,18 +57,18 @@ package struct SpaceRelease: Sendable {
 }
 
 /// A set of page numbers below a limit.
-struct PageSet: Sendable {
-    let limit: Int
-    private(set) var count = 0
+package struct PageSet: Sendable {
+    package let limit: Int
+    package private(set) var count = 0
     private var words: [UInt64]
 
-    init(limit: Int) {
+    package init(limit: Int) {
         self.limit = limit
         words = Array(repeating: 0, count: (limit + 63) / 64)
     }
 
     /// Adds a page, which must be below `limit`. Returns false if the set contains it already.
-    mutating func insert(_ page: Int) -> Bool {
+    package mutating func insert(_ page: Int) -> Bool {
         let bit: UInt64 = 1 << UInt64(page & 63)
         guard words[page >> 6] & bit == 0 else { return false }
         words[page >> 6] |= bit
@@ -72,7 +77,7 @@ struct PageSet: Sendable {
     }
 
     /// The first run of consecutive pages at or after `page`; nil if there is none.
-    func run(from page: Int) -> Range<Int>? {
+    package func run(from page: Int) -> Range<Int>? {
         guard let start = first(from: page, isMember: true) else { return nil }
         return start..<(first(from: start, isMember: false) ?? limit)
     }

@@ -1,8 +1,8 @@
-import Primitives
+package import Primitives
 import Synchronization
 
 /// The tables of a backend during a commit, after the batch's records were removed and appended.
-protocol CatalogTransaction {
+package protocol CatalogTransaction {
     /// The key of the last block; nil if there is none.
     func lastListed() throws(StoreError) -> Revision?
     /// The first block whose key is at least `revision`. Valid until the next change.
@@ -38,19 +38,19 @@ package final class Catalog: Sendable {
     /// its size.
     private static let readBytesMax = 16 << 20
 
-    init(obstacle: String? = nil) { self.obstacle = obstacle }
+    package init(obstacle: String? = nil) { self.obstacle = obstacle }
 
     /// True if a commit has work to do for the catalog, even with an empty batch.
     package var isBehind: Bool { obstacle == nil && hasUnlisted.load(ordering: .relaxed) }
 
     /// Notes the state of the table, after a store was opened or a commit has succeeded.
-    func note(hasUnlisted: Bool, isWrong: Bool = false) {
+    package func note(hasUnlisted: Bool, isWrong: Bool = false) {
         self.hasUnlisted.store(hasUnlisted || isWrong, ordering: .relaxed)
         self.isWrong.store(isWrong, ordering: .relaxed)
     }
 
     /// Changes the catalog for a batch. Returns whether records are left for later commits to list.
-    func update(for batch: PersistBatch, in tables: inout some CatalogTransaction) throws(StoreError) -> Bool {
+    package func update(for batch: PersistBatch, in tables: inout some CatalogTransaction) throws(StoreError) -> Bool {
         let isRight = isWrong.load(ordering: .relaxed) ? false : try remove(batch.deletions, &tables)
         if !isRight { try tables.removeAllBlocks() }
         return try extend(for: batch, &tables)
@@ -104,7 +104,7 @@ package final class Catalog: Sendable {
 
 extension Revision {
     /// A bound above the revisions of all records.
-    static var end: Revision { Revision(main: .max, sub: .max) }
+    package static var end: Revision { Revision(main: .max, sub: .max) }
 
     /// The smallest revision after this one.
     var successor: Revision { sub == .max ? Revision(main: main &+ 1) : Revision(main: main, sub: sub + 1) }

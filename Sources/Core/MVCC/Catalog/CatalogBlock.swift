@@ -65,9 +65,20 @@ struct CatalogEntry {
 package struct CatalogBlock {
     /// The key of the row.
     package let last: Revision
-    let bytes: UnsafeRawBufferPointer
+    package let bytes: UnsafeRawBufferPointer
 
     static var headBytes: Int { 4 }
+
+    package init(last: Revision, bytes: UnsafeRawBufferPointer) {
+        self.last = last
+        self.bytes = bytes
+    }
+
+    /// The number of entries in a range; nil if the block is damaged.
+    package func count(in range: Range<Revision>) -> Int? {
+        var count = 0
+        return visit { entry, _ in if range.contains(entry.version.revision) { count += 1 } } ? count : nil
+    }
 
     /// Passes each entry and its address to `body`. Returns false instead if the block is damaged.
     @inline(__always)

@@ -184,7 +184,8 @@ struct KeyOrder: ~Copyable {
 
 /// The first position in `0..<count` for which `isBefore` is false, or `count`. It must be false for all later ones.
 @inline(__always)
-func partitionPoint(_ count: Int, isBefore: (Int) -> Bool) -> Int {
+@inlinable
+package func partitionPoint(_ count: Int, isBefore: (Int) -> Bool) -> Int {
     var (low, high) = (0, count)
     while low < high {
         let middle = (low + high) / 2

@@ -178,7 +178,8 @@ package final class Store: @unchecked Sendable {
 
     /// Removes and returns the oldest revision if the tail is over its budget and the revision is persisted.
     func trimTail(_ state: inout StoreState) -> RevisionEvents? {
-        guard state.tail.bytes > options.tailBytesMax, state.tail.first <= state.persisted else { return nil }
+        let budget = min(options.tailBytesKept, options.tailBytesMax)
+        guard state.tail.bytes > budget, state.tail.first <= state.persisted else { return nil }
         return state.tail.removeFirst()
     }
 

@@ -56,7 +56,7 @@ extension StoreError {
     }
 
     /// Adds the path of the data file to a `.corrupted` error that has none.
-    func located(_ path: String) -> StoreError {
+    package func located(_ path: String) -> StoreError {
         guard case .corrupted(let revision, let detail, let key, nil) = self else { return self }
         return .corrupted(revision: revision, detail: detail, key: key, file: path)
     }

@@ -6,6 +6,8 @@ import Synchronization
 package struct StoreOptions: Sendable {
     /// The size of the tail. If more bytes than this are not persisted, `isTailFull` is set.
     package var tailBytesMax = 64 << 20
+    /// Above this size the tail drops persisted revisions. Readers then find them in the backend.
+    package var tailBytesKept = 4 << 20
     /// The minimum number of bytes between two points at which a batch may end.
     package var markBytesMin = 64 << 10
     /// The maximum number of removals in a batch. Each may change another page.

@@ -47,7 +47,7 @@ package struct Event: Sendable {
     }
 
     /// The size of the stored bytes. For a put that is the whole record, for a delete only its key field, as in etcd.
-    package var storedCount: Int { isDelete ? keyRange.upperBound : recordCount }
+    @usableFromInline package var storedCount: Int { isDelete ? keyRange.upperBound : recordCount }
 
     /// The approximate memory use of the event. A previous record counts in full, although it is often shared.
     package var footprintBytes: Int { recordCount + (previous?.count ?? 0) + 160 }
@@ -73,8 +73,8 @@ package struct Event: Sendable {
     }
 
     /// Passes the borrowed stored bytes to `body`.
-    @inline(__always)
-    func withStored<R>(_ body: (UnsafeRawBufferPointer) -> R) -> R {
+    @inlinable @inline(__always)
+    package func withStored<R>(_ body: (UnsafeRawBufferPointer) -> R) -> R {
         withRecord { body(UnsafeRawBufferPointer(rebasing: $0[..<storedCount])) }
     }
 }

@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 /// All changes of one main revision. The position of a change is its sub revision.
 package struct RevisionEvents: Sendable, Equatable {
@@ -42,7 +42,7 @@ package struct RevisionEvents: Sendable, Equatable {
 
     /// Passes each event and its revision to `body`.
     @inline(__always)
-    func visit<E: Error>(_ body: (Event, Revision) throws(E) -> Void) throws(E) {
+    package func visit<E: Error>(_ body: (Event, Revision) throws(E) -> Void) throws(E) {
         var at = Revision(main: main)
         while at.sub < count {
             for event in deletions == nil ? encoded : slice(from: at.sub, maxEvents: Event.groupMax).events {

@@ -21,9 +21,6 @@ package struct AlarmWatch: Sendable {
 
     package init() {}
 
-    /// True if the alarm was neither active nor wanted at the last call of `next`.
-    var isQuiet: Bool { activeSince == nil && proposed == nil }
-
     /// The action to propose now, if any.
     ///
     /// - Parameters:

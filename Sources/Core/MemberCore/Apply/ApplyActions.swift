@@ -74,15 +74,14 @@ package struct ApplyActions {
 
 /// The results of `ApplyTurn.lookAfterStore`.
 package struct ApplyUpkeep {
-    /// The interval at which the apply thread and the backend thread poll each other's progress.
-    package static let pollNanoseconds: UInt64 = 100_000_000
-    private static let restNanoseconds: UInt64 = 60_000_000_000
+    /// The longest time between two turns. The backend thread also wakes the apply thread after each commit.
+    private static let tickNanoseconds: UInt64 = 1_000_000_000
 
     /// The bytes that count against the quota, to be published.
     package var liveBytes = 0
     /// Alarms to raise or to clear through the log.
     package var alarms: [AlarmProposal] = []
-    /// The backend thread must be woken, because many bytes are unpersisted or a sweep has finished.
+    /// The backend thread must be woken, because a commit is due or a sweep has finished.
     package var wakesStore = false
     /// The next commit must not be put off: it lets a compaction free space.
     package var wantsCommit = false
@@ -96,13 +95,9 @@ package struct ApplyUpkeep {
     package var sweepPauseNanoseconds: UInt64?
     /// There is more to sweep: the next turn may follow at once.
     package var hasMore = false
-    /// Everything is persisted and swept, and space is not short. Only an item or a full disk brings new work.
-    package var isSettled = false
-    /// Like `isSettled`, but entries may wait for the store's next commit, which needs nothing of the apply thread.
-    package var mayRest = false
 
     /// The time that the owner may sleep without an item, unless `hasMore` is set.
     package var patienceNanoseconds: UInt64 {
-        mayRest ? Self.restNanoseconds : min(sweepPauseNanoseconds ?? .max, Self.pollNanoseconds)
+        min(sweepPauseNanoseconds ?? .max, Self.tickNanoseconds)
     }
 }

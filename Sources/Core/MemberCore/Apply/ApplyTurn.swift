@@ -127,12 +127,10 @@ package struct ApplyTurn {
         let numbers = store.numbers()
         var upkeep = ApplyUpkeep()
         upkeep.liveBytes = numbers.liveBytes
-        upkeep.wakesStore = numbers.unpersistedBytes >= Self.persistBytes
+        upkeep.wakesStore = numbers.unpersistedBytes >= Self.persistBytes || numbers.wantsCommit
         spaceAlarms.watch(numbers, published, view, now: now, into: &upkeep)
         if now >= nextSweep { sweep(versions: numbers.versions, now: now, into: &upkeep) }
         if now < nextSweep { upkeep.sweepPauseNanoseconds = nextSweep - now }
-        upkeep.mayRest = numbers.pendingDeletions == 0 && numbers.isSwept && spaceAlarms.isQuiet
-        upkeep.isSettled = upkeep.mayRest && numbers.persistedIndex == numbers.appliedIndex
         return upkeep
     }
 

@@ -37,9 +37,6 @@ struct SpaceAlarms {
         self.member = member
     }
 
-    /// True if no alarm was active or wanted at the last call of `watch`.
-    var isQuiet: Bool { quotaWatch.isQuiet && diskWatch.isQuiet }
-
     mutating func watch(
         _ numbers: StoreNumbers, _ applied: AppliedView, _ view: ApplyView, now: UInt64, into upkeep: inout ApplyUpkeep
     ) {

@@ -24,7 +24,7 @@ extension MemberParts {
 }
 
 /// Converts any error of a lower layer into a `StartError`.
-func orStop<T, E: Error>(_ body: () throws(E) -> T) throws(StartError) -> T {
+package func orStop<T, E: Error>(_ body: () throws(E) -> T) throws(StartError) -> T {
     do throws(E) { return try body() } catch { throw StartError(error) }
 }
 

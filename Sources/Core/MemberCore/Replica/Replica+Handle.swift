@@ -100,9 +100,12 @@ extension Replica {
         if message.type == .transferLeader, !raft.isMember(message.from) { return }
         if contradiction?.isLossOfLog == true { return }
         do throws(RaftError) {
-            if message.knowsReceiver, isEmpty {
-                guard isConfirmed else { return askForEcho(message) }
-                throw .wiped(message.from)
+            if isEmpty {
+                // A request that was made for an earlier process may be older than the candidate's knowledge of it.
+                let asksForVote = message.type == .vote || message.type == .preVote
+                let mayKnow = message.knowsReceiver || asksForVote && message.index > Founding.position.index
+                if mayKnow, !isConfirmed { return askForEcho(message) }
+                if message.knowsReceiver { throw .wiped(message.from) }
             }
             try raft.step(message, isConfirmed: isConfirmed)
         } catch {
@@ -118,8 +121,8 @@ extension Replica {
         }
     }
 
-    /// Replies to an unconfirmed message from a leader, so that a real leader learns this process's nonce and echoes
-    /// it. The reply does not repeat the message's term, which may be forged. A leader is asked once per tick.
+    /// Replies to an unconfirmed message, so that a real leader or candidate learns this process's nonce and echoes
+    /// it. The reply does not repeat the message's term, which may be forged. A member is asked once per tick.
     private func askForEcho(_ message: Message) {
         guard message.from != raft.id, message.from != .none else { return }
         if let echoRequest, echoRequest.member == message.from, echoRequest.tick == tick { return }
@@ -176,13 +179,10 @@ extension Replica {
         @inline(never) get { raft.hasReady }
     }
 
-    /// Frees applied entries. A member with peers keeps the newest ones for slow followers.
+    /// Frees applied entries. A leader keeps the newest of those that a follower still lacks.
     private func forgetEntries() {
-        if hasPeers {
-            raft.evict(keepingBytes: options.recentEntriesBytesMax)
-        } else {
-            raft.evict(through: raft.applied)
-        }
+        raft.evict(through: raft.role == .leader ? raft.lowestMatch : raft.applied)
+        raft.evict(keepingBytes: options.recentEntriesBytesMax)
     }
 
     private func campaignIfSole() {

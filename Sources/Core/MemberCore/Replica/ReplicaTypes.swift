@@ -108,7 +108,7 @@ package struct LogRead: Sendable, Hashable {
 
 /// Limits of a replica.
 package struct ReplicaOptions: Sendable {
-    /// Bytes of applied entries kept in memory for members that are slightly behind; without other members none is kept.
+    /// Bytes of applied entries that a leader keeps in memory for members that lack them.
     package var recentEntriesBytesMax = 32 << 20
     /// The byte limit for proposals that wait for a leader; more are dropped with `.noLeader`.
     package var heldBytesMax = 16 << 20

@@ -40,7 +40,8 @@ package struct LeaseAnswers {
         switch request {
         case .leaseRenew: try renew(body, now: now)
         case .leaseTimeToLive: try timeToLive(body, header: header, now: now)
-        case .leaseLeases: LeaseLeasesResponse(header: header, leases: lessor.leases().map(\.rawValue)).encoded()
+        case .leaseLeases:
+            LeaseLeasesResponse(header: header, leases: lessor.leases().map { LeaseStatus(id: $0.rawValue) }).encoded()
         case .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .memberJoin:
             invariantFailed("a change of the membership is no question about leases")
         }

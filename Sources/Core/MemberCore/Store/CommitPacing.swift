@@ -22,7 +22,7 @@ struct CommitPacing {
     /// The longest time that fewer than `commitBytes` wait for a commit, unless a rest lasts longer. This delay and the
     /// tail's limit bound the replay after a restart.
     var delay: UInt64
-    /// The longest sleep while bytes wait.
+    /// The longest sleep.
     private let pollMillisecondsMax: Int
     private var waitingSince: UInt64?
     /// The unpersisted bytes at the last check.
@@ -36,7 +36,7 @@ struct CommitPacing {
 
     /// The time that the owner may sleep before it looks again, in milliseconds.
     func patienceMilliseconds(now: UInt64) -> Int {
-        guard let waitingSince else { return 100 }
+        guard let waitingSince else { return pollMillisecondsMax }
         if restsUntil > now { return Int((restsUntil - now + 999_999) / 1_000_000) }
         if waitingBytes >= Self.commitBytes { return 0 }
         // Sleeps until a commit is due if the writes keep their rate.

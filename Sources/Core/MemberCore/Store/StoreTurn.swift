@@ -93,7 +93,7 @@ package struct StoreTurn {
     /// - Parameters:
     ///   - commitDelay: the longest wait for a commit while space is short or many entries wait, in nanoseconds.
     ///   - lazyDelay: the longest wait otherwise. With nil, everything waits for `commitDelay`.
-    ///   - pollMillisecondsMax: the longest sleep while bytes wait; at least 20.
+    ///   - pollMillisecondsMax: the longest sleep; at least 20.
     package init(
         store: Store, writer: BackendWriter, room: StoreRoom = StoreRoom(), commitDelay: UInt64 = 1_000_000_000,
         lazyDelay: UInt64? = nil, pollMillisecondsMax: Int = 100
@@ -111,11 +111,6 @@ package struct StoreTurn {
         if urgentThrough != nil { return 0 }
         return min(pacing.patienceMilliseconds(now: now), releasing.patienceMilliseconds(now: now))
     }
-
-    /// True if nothing waits and the disk has room. The owner may then sleep for `restMilliseconds`, because the apply
-    /// thread wakes it for new work (`ApplyUpkeep.isSettled`).
-    package var isSettled: Bool { urgentThrough == nil && !isFull && releasing.isIdle && !waits(store.numbers()) }
-    package static let restMilliseconds = 10_000
 
     // MARK: Commits
 

@@ -124,8 +124,9 @@ package struct YAMLWriter {
         if first.properties.numericType != nil || first == "." || first == "+" { return looksSafe(string) }
         // A search for characters would miss a blank that an accent follows.
         let scalars = string.unicodeScalars
-        return scalars.allSatisfy(isPrintable)
-            && !zip(scalars, scalars.dropFirst()).contains { $0 == ":" && $1 == " " || $0 == " " && $1 == "#" }
+        let marks: [(Unicode.Scalar, Unicode.Scalar)] = [(":", " "), (" ", "#")]
+        let hasMark = zip(scalars, scalars.dropFirst()).contains { pair in marks.contains { $0 == pair } }
+        return scalars.allSatisfy(isPrintable) && !hasMark
     }
 
     /// A string that begins like a number is plain only if no YAML version reads it as a number or date.

@@ -144,9 +144,8 @@ struct SampleObjects: Sendable {
         parts.append(
             "\",\"creationTimestamp\":\"2026-01-31T12:00:00Z\",\"generation\":1,\"annotations\":{"
                 + members(annotations).map { $0 + "," }.joined() + "\"example.com/filling\":\"")
-        let rest =
-            "\"}" + members(metadata).map { "," + $0 }.joined() + "}"
-            + members(others).map { "," + $0 }.joined() + "}"
+        let endings: [String] = [metadata, others].map { members($0).map { "," + $0 }.joined() + "}" }
+        let rest = "\"}" + endings.joined()
         let fixed = (parts + [rest]).reduce(nameDigits + uidBytes) { $0 + $1.utf8.count }
         return Template(
             path: resource.path, isBuiltIn: KubernetesKinds.kind(path: resource.path) != nil,

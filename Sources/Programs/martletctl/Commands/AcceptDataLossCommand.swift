@@ -2,6 +2,7 @@ import ArgumentParser
 import DataTransfer
 import IOInterfaces
 import MemberCore
+import SystemIO
 import ToolSupport
 
 struct AcceptDataLossCommand: AsyncParsableCommand {

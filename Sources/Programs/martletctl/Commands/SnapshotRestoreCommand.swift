@@ -6,6 +6,7 @@ import IOInterfaces
 import MemberCore
 import Primitives
 import StateMachine
+import SystemIO
 import ToolSupport
 import Transport
 import TransportSecurity

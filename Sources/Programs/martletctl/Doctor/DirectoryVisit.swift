@@ -2,12 +2,14 @@ import DataTransfer
 import Diagnosis
 import Glibc
 import IOInterfaces
+import LMDBStore
 import Leasing
 import MVCC
 import MemberCore
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import ToolSupport
 import WriteAheadLog
 

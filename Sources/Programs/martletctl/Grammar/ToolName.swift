@@ -1,4 +1,5 @@
 import IOInterfaces
+import SystemIO
 
 /// The name under which the tool was started. Scripts that use etcd's names expect etcd's formats and defaults.
 enum ToolName: String {

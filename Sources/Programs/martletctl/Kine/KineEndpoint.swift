@@ -6,6 +6,7 @@ import Glibc
 import IOInterfaces
 import NIOCore
 import Primitives
+import SystemIO
 import Transport
 
 /// The keys of a running kine. They arrive in key order and are stored in revision order, so they wait in a file.

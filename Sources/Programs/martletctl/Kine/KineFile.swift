@@ -2,6 +2,7 @@ import DataTransfer
 import Glibc
 import IOInterfaces
 import Primitives
+import SystemIO
 
 /// The SQLite file of a stopped kine, with the writes in its write-ahead file.
 struct KineFile: KineSource {

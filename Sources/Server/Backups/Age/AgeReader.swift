@@ -1,6 +1,7 @@
 import DataTransfer
 import IOInterfaces
 import Primitives
+import SystemIO
 
 /// Reads a file that may be encrypted in age's format. It returns only authenticated bytes of such a file, and throws
 /// if the file is cut off.

@@ -2,6 +2,7 @@ import DataTransfer
 import IOInterfaces
 import MVCC
 package import Primitives
+import SystemIO
 import Wire
 
 /// A change of one key.

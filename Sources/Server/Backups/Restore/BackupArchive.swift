@@ -4,6 +4,7 @@ import MVCC
 import MemberCore
 import Primitives
 import Snapshots
+import SystemIO
 
 /// The backups at a place, for reading.
 package final class BackupArchive {

@@ -1,5 +1,6 @@
 import DataTransfer
 import IOInterfaces
+import LMDBStore
 import Leasing
 import MVCC
 import Primitives

@@ -1,6 +1,7 @@
 import IOInterfaces
 import Logging
 import Primitives
+import SystemIO
 import Transport
 import TransportSecurity
 

@@ -5,6 +5,7 @@ import MemberCore
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import TransportSecurity
 

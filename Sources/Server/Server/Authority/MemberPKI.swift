@@ -8,6 +8,7 @@ import Glibc
 import IOInterfaces
 import Primitives
 import StateMachine
+import SystemIO
 import Transport
 import TransportSecurity
 

@@ -7,6 +7,7 @@ import Primitives
 import Snapshots
 import StateMachine
 import Synchronization
+import SystemIO
 
 /// Makes scheduled snapshots: writes one, reads it back, and only then removes the oldest ones.
 ///

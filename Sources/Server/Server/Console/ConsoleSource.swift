@@ -8,6 +8,7 @@ import Peers
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import Watch
 

@@ -3,6 +3,7 @@ import IOInterfaces
 import MemberCore
 import NIOCore
 import Synchronization
+import SystemIO
 import TransportSecurity
 
 /// The expiry times of the member's certificates, and the free space of its disks. The maintenance thread reads them,

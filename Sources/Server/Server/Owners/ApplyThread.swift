@@ -6,6 +6,7 @@ import Primitives
 import RaftCore
 import StateMachine
 import Synchronization
+import SystemIO
 import Watch
 
 /// Runs `ApplyTurn`: applies committed entries, publishes the new state, and passes results on to the replica and the
@@ -31,25 +32,22 @@ final class ApplyThread {
     private var nextUpkeep: UInt64 = 0
 
     /// - Parameter onMembershipChange: called when the published members have changed.
-    init(
-        stateMachine: StateMachine, configuration: ServerConfiguration, inboxes: Inboxes, status: MemberStatus,
-        alarms: AlarmProposals,
-        metrics: ServerMetrics, logger: Logger, failStop: FailStop, onMembershipChange: @escaping () -> Void
-    ) {
-        self.stateMachine = stateMachine
+    init(_ context: MemberContext, onMembershipChange: @escaping () -> Void) {
+        let configuration = context.configuration
+        stateMachine = context.stateMachine
         quota = SpaceQuota(bytes: configuration.quotaBytes)
-        self.inboxes = inboxes
-        self.status = status
-        self.alarms = alarms
-        self.logger = logger
-        self.failStop = failStop
+        inboxes = context.inboxes
+        status = context.status
+        alarms = context.alarms
+        logger = context.logger
+        failStop = context.failStop
         self.onMembershipChange = onMembershipChange
         turn = ApplyTurn(
             stateMachine: stateMachine, quota: quota, sweepKeys: configuration.compactionStepKeys,
             sweepPauseNanoseconds: UInt64(configuration.compactionPauseSeconds * 1e9))
         report = ApplyReport(
             members: stateMachine.published.withLock { $0.members }, slowSeconds: configuration.slowApplySeconds,
-            metrics: metrics, logger: logger)
+            metrics: context.metrics, logger: logger)
         outcomes = Array(repeating: [], count: inboxes.loops.count)
         reads = Array(repeating: [], count: inboxes.loops.count)
         news = RevisionNews(store: stateMachine.store)
@@ -150,11 +148,7 @@ final class ApplyThread {
         status.applied.liveBytes.store(upkeep.liveBytes, ordering: .relaxed)
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
-        if upkeep.wantsCommit || upkeep.wakesStore {
-            inboxes.backendSignal.raise()
-        } else if !upkeep.isSettled {
-            inboxes.backendSignal.raise(by: now + ApplyUpkeep.pollNanoseconds)
-        }
+        if upkeep.wantsCommit || upkeep.wakesStore { inboxes.backendSignal.raise() }
         if upkeep.mustHashCompactions { hashCompactions() }
         if let versions = upkeep.sweptVersions {
             report.swept(versions: versions, from: now, to: clock.now(), finished: upkeep.sweptRevision)

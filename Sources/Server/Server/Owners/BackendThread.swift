@@ -3,14 +3,19 @@ import Logging
 import MVCC
 import MemberCore
 import Primitives
+import StateMachine
 import Synchronization
+import SystemIO
 
 /// Runs `StoreTurn`: commits the effects of applied entries, and returns disk space to the file system.
 final class BackendThread {
+    private static let tickMilliseconds = 1000
+
     private let writer: BackendWriter
     private let inboxes: Inboxes
     private let disks: DiskStatus
     private let metrics: ServerMetrics
+    /// The thread watches the free space of this directory's file system.
     private let dataDirectory: String
     private let logger: Logger
     private let failStop: FailStop
@@ -21,30 +26,25 @@ final class BackendThread {
     /// The start of the defragmentation that `callers` wait for, in the clock's nanoseconds.
     private var defragmentStart: UInt64 = 0
 
-    /// - Parameter dataDirectory: the thread watches the free space of this directory's file system.
-    init(
-        store: Store, writer: BackendWriter, inboxes: Inboxes, disks: DiskStatus, metrics: ServerMetrics,
-        dataDirectory: String, logger: Logger, failStop: FailStop
-    ) {
+    init(_ context: MemberContext, writer: BackendWriter) {
         self.writer = writer
-        self.inboxes = inboxes
-        self.disks = disks
-        self.metrics = metrics
-        self.dataDirectory = dataDirectory
-        self.logger = logger
-        self.failStop = failStop
-        // The apply thread wakes this one soon after each write.
+        inboxes = context.inboxes
+        disks = context.status.disks
+        metrics = context.metrics
+        dataDirectory = context.configuration.layout.snap
+        logger = context.logger
+        failStop = context.failStop
+        // The apply thread wakes this one when a commit cannot wait for the next tick.
         turn = StoreTurn(
-            store: store, writer: writer, lazyDelay: StoreTurn.lazyDelay,
-            pollMillisecondsMax: StoreTurn.restMilliseconds)
+            store: context.stateMachine.store, writer: writer, lazyDelay: StoreTurn.lazyDelay,
+            pollMillisecondsMax: Self.tickMilliseconds)
     }
 
     /// Returns once the server stops.
     func run() {
         writer.adoptByCurrentThread()
         while !inboxes.isStopping.load(ordering: .acquiring) {
-            inboxes.backendSignal.wait(
-                milliseconds: turn.isSettled ? StoreTurn.restMilliseconds : turn.patienceMilliseconds(now: clock.now()))
+            inboxes.backendSignal.wait(milliseconds: turn.patienceMilliseconds(now: clock.now()))
             if inboxes.wantsCommit.exchange(false, ordering: .acquiringAndReleasing) { turn.hasten() }
             let view = self.view
             commit(view)
@@ -83,6 +83,8 @@ final class BackendThread {
             metrics.backendCommit.observe(nanoseconds: end - start)
             turn.committed(commit, from: start, to: end, foundRoom: true)
             if let index { inboxes.tellReplica(.persisted(through: index)) }
+            // A sweep waits for its compaction to be persisted.
+            inboxes.apply.wake()
         } catch {
             guard error == .noSpace else { failStop("persisting the store", error) }
             turn.committed(commit, from: start, to: clock.now(), foundRoom: false)

@@ -4,6 +4,7 @@ import MemberCore
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 
 /// Carries out `StateComparison`: exchanges hashes of the state with every probe, logs differences, and raises the
 /// alarm CORRUPT. Any thread.

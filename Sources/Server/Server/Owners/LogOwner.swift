@@ -4,6 +4,7 @@ import MemberCore
 import Peers
 import Primitives
 import Synchronization
+import SystemIO
 import WriteAheadLog
 
 /// Runs `LogTurn`: publishes the state of the log's disk, measures syncs, and ends the process when the log can no longer
@@ -35,17 +36,14 @@ final class LogOwner {
     /// The time at which the running `write` began.
     private var writeStart: UInt64 = 0
 
-    init(
-        writer: LogWriter, inboxes: Inboxes, peers: PeerNetwork, disks: DiskStatus, metrics: ServerMetrics,
-        logger: Logger, failStop: FailStop
-    ) {
+    init(_ context: MemberContext, writer: LogWriter, peers: PeerNetwork) {
         self.writer = writer
-        self.inboxes = inboxes
+        inboxes = context.inboxes
         self.peers = peers
-        self.disks = disks
-        self.metrics = metrics
-        self.logger = logger
-        self.failStop = failStop
+        disks = context.status.disks
+        metrics = context.metrics
+        logger = context.logger
+        failStop = context.failStop
         turn = LogTurn(writer: writer)
         writer.onWritten = { [weak self] in self?.noteWrite() }
     }

@@ -1,6 +1,7 @@
 import IOInterfaces
 import MVCC
 import MemberCore
+import SystemIO
 
 /// Work that takes too long for an event loop, such as hashing and snapshots.
 package struct MaintenanceJob: Sendable {

@@ -18,34 +18,22 @@ final class OwnerThreads: Sendable {
     /// Starts the threads.
     ///
     /// - Parameter onMembershipChange: called on the apply thread when the published members have changed.
-    init(
-        core: MemberParts, configuration: ServerConfiguration, autoCompaction: AutoCompaction, inboxes: Inboxes,
-        peers: PeerNetwork, status: MemberStatus, alarms: AlarmProposals, metrics: ServerMetrics, logger: Logger,
-        failStop: FailStop, endLife: @escaping (LifeEnd) -> Void, onMembershipChange: @escaping () -> Void
-    ) {
-        self.inboxes = inboxes
-        log = LogOwner(
-            writer: core.logWriter, inboxes: inboxes, peers: peers, disks: status.disks, metrics: metrics,
-            logger: logger, failStop: failStop)
-        backendThread = BackendThread(
-            store: core.store, writer: core.backendWriter, inboxes: inboxes, disks: status.disks,
-            metrics: metrics, dataDirectory: configuration.layout.snap, logger: logger,
-            failStop: failStop)
+    init(_ context: MemberContext, core: MemberParts, peers: PeerNetwork, onMembershipChange: @escaping () -> Void) {
+        inboxes = context.inboxes
+        log = LogOwner(context, writer: core.logWriter, peers: peers)
+        backendThread = BackendThread(context, writer: core.backendWriter)
         nonisolated(unsafe) let backendThread = backendThread
-        nonisolated(unsafe) let replicaThread = ReplicaThread(
-            core: core, configuration: configuration, autoCompaction: autoCompaction, log: log, inboxes: inboxes,
-            peers: peers, status: status, metrics: metrics, logger: logger, failStop: failStop, endLife: endLife)
+        nonisolated(unsafe) let replicaThread = ReplicaThread(context, core: core, log: log, peers: peers)
         if core.replica.isRecovering {
             let recovery = LogRecovery(
-                configuration: configuration, raft: status.raft, inboxes: inboxes, logger: logger)
+                configuration: context.configuration, raft: context.status.raft, inboxes: inboxes,
+                logger: context.logger)
             Task { await recovery.run() }
         }
-        nonisolated(unsafe) let applyThread = ApplyThread(
-            stateMachine: core.stateMachine, configuration: configuration, inboxes: inboxes,
-            status: status, alarms: alarms, metrics: metrics, logger: logger, failStop: failStop,
-            onMembershipChange: onMembershipChange)
+        nonisolated(unsafe) let applyThread = ApplyThread(context, onMembershipChange: onMembershipChange)
         nonisolated(unsafe) let maintenanceThread = MaintenanceThread(
-            store: core.store, inbox: inboxes.maintenance, scrubbedRecords: metrics.scrubbedRecords, failStop: failStop)
+            store: core.store, inbox: inboxes.maintenance, scrubbedRecords: context.metrics.scrubbedRecords,
+            failStop: context.failStop)
         apply = WorkerThread.start("martlet-apply") { applyThread.run() }
         backend = WorkerThread.start("martlet-store") { backendThread.run() }
         maintenance = WorkerThread.start("martlet-maint") { maintenanceThread.run() }

@@ -6,6 +6,7 @@ import Primitives
 import RaftCore
 import StateMachine
 import Synchronization
+import SystemIO
 
 /// Runs `ReplicaTurn`: hands clients' and peers' events to the replica, and its actions to their owners. Never waits
 /// for a client; waits for the log's disk only while there are no peers (see `LogOwner`). With peers a turn does no
@@ -27,28 +28,25 @@ final class ReplicaThread {
     private var turn: ReplicaTurn
     private var actions = ReplicaActions()
 
-    init(
-        core: MemberParts, configuration: ServerConfiguration, autoCompaction: AutoCompaction, log: LogOwner,
-        inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus, metrics: ServerMetrics, logger: Logger,
-        failStop: FailStop, endLife: @escaping (LifeEnd) -> Void
-    ) {
-        recover = configuration.repairsStore ? { endLife(.lostLog) } : nil
-        status.raft.isRecovering.store(core.replica.isRecovering, ordering: .relaxed)
+    init(_ context: MemberContext, core: MemberParts, log: LogOwner, peers: PeerNetwork) {
+        let configuration = context.configuration
+        recover = configuration.repairsStore ? { context.endLife(.lostLog) } : nil
+        context.status.raft.isRecovering.store(core.replica.isRecovering, ordering: .relaxed)
         member = core.identity.memberID
         leadership = LeadershipLog(member: member)
         self.log = log
-        self.inboxes = inboxes
+        inboxes = context.inboxes
         self.peers = peers
-        self.status = status
-        self.metrics = metrics
+        status = context.status
+        metrics = context.metrics
         dataDirectory = configuration.effectiveDataDirectory
-        self.logger = logger
-        self.failStop = failStop
+        logger = context.logger
+        failStop = context.failStop
         var options = ReplicaTurn.Options()
         options.tickNanoseconds = UInt64(configuration.heartbeatMilliseconds) * 1_000_000
         options.electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
         options.quota = SpaceQuota(bytes: configuration.quotaBytes)
-        options.autoCompaction = autoCompaction.policy
+        options.autoCompaction = context.flags.autoCompaction.policy
         // These request IDs differ from those of all event loops and of `AlarmProposals`.
         options.firstRequestID = RequestID.make(
             member: member, loop: RequestID.noLoop - 1,

@@ -6,6 +6,7 @@ import NIOCore
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 
 /// Accompanies a member that recovers from the loss of its log (Raft+Recovery.swift). It says what the member waits for,

@@ -3,6 +3,7 @@ import IOInterfaces
 import MemberCore
 import Primitives
 import StateMachine
+import SystemIO
 
 /// What a member must know for a repair and cannot read from a damaged store. It is a file beside the log.
 ///

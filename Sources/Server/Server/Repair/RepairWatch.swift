@@ -40,10 +40,8 @@ final class RepairWatch: Sendable {
     private let state: Mutex<State>
 
     /// - Parameter attempt: the result of the repair before this start; nil if there was none.
-    init(
-        _ configuration: ServerConfiguration, attempt: Bool?, stateMachine: StateMachine, inboxes: Inboxes,
-        alarms: AlarmProposals, endLife: @escaping @Sendable (LifeEnd) -> Void
-    ) {
+    init(_ context: MemberContext, attempt: Bool?) {
+        let (configuration, stateMachine) = (context.configuration, context.stateMachine)
         let identity = stateMachine.identity
         let stored = RepairNote(reading: configuration).flatMap {
             $0.clusterID == identity.clusterID && $0.memberID == identity.memberID ? $0 : nil
@@ -54,9 +52,9 @@ final class RepairWatch: Sendable {
         state = Mutex(State(note: note))
         self.configuration = configuration
         self.stateMachine = stateMachine
-        self.inboxes = inboxes
-        self.alarms = alarms
-        self.endLife = endLife
+        inboxes = context.inboxes
+        alarms = context.alarms
+        endLife = context.endLife
     }
 
     func adopt(peers: PeerNetwork, records: StoredHashCheck) {

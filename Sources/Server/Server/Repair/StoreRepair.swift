@@ -12,6 +12,7 @@ import RaftCore
 import Snapshots
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import WriteAheadLog
 

@@ -38,8 +38,6 @@ final class HealthService {
 
     fileprivate func forget(_ watch: HealthWatch) { watches[ObjectIdentifier(watch)] = nil }
 
-    var needsTicks: Bool { !watches.isEmpty }
-
     /// Notifies open watches if the member's health has changed. Called several times a second.
     func tick() { for watch in Array(watches.values) { watch.look() } }
 

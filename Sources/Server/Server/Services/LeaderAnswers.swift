@@ -3,6 +3,7 @@ import MemberCore
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 
 /// Answers a `LeaderRequest` on the leader, whether a client of this member made it or another member forwarded it.
 ///

@@ -49,7 +49,6 @@ package final class LoopDispatcher: RPCDispatcher {
     package func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
 
     package func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
-        requests.noteCall()
         guard let method = Wire.RPCMethod(rawValue: call.method.index) else { return unimplemented(call) }
         let refusal = condition.refusal(
             of: method, isSerializable: { (try? RangeRequestView(decoding: message))?.serializable == true },
@@ -134,7 +133,6 @@ package final class LoopDispatcher: RPCDispatcher {
     }
 
     package func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? {
-        requests.noteCall()
         let method = Wire.RPCMethod(rawValue: call.method.index)
         let requiresLeader = call.requiresLeader
         if let refusal = condition.refusal(ofStream: method, requiresLeader: requiresLeader) {

@@ -5,6 +5,7 @@ import NIOCore
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import Wire
 

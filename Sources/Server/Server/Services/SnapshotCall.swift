@@ -7,6 +7,7 @@ import Primitives
 import Snapshots
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import Wire
 

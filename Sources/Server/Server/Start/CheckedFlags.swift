@@ -4,7 +4,7 @@ import Transport
 
 /// Values that are made from flags. Wrong flags are found here, before the data directory is converted or gets an
 /// identity.
-struct CheckedFlags {
+struct CheckedFlags: Sendable {
     let autoCompaction: AutoCompaction
     let tokens: TokenKind
     let rejections: RejectionLog

@@ -49,18 +49,21 @@ final class ClientLoop {
     private let sweeps: SweepWaiters
     private let pinned = PinnedAnswers()
     private let store: Store
-    private let ticker: LoopTicker
-    /// The longest time between two ticks while watches are open: a tenth of the interval of progress notifications.
-    private let watchRest: TimeAmount
+    /// Calls `tick`, and keeps the loop's services alive until `stop`.
+    private var timer: Scheduled<Void>?
+    /// At most a tenth of the interval of progress notifications.
+    private let tickInterval: TimeAmount
 
     /// - Parameters:
     ///   - inbox: this loop's inbox in `inboxes`.
     ///   - identities: the source of this loop's request IDs.
     init(
-        inbox: LoopInbox, identities: RequestIdentities, random: PRNG, configuration: ServerConfiguration,
-        tokens: TokenKind, stateMachine: StateMachine, inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus,
-        metrics: ServerMetrics, collector: MetricsCollector, activity: LoopActivity?, logger: Logger, failStop: FailStop
+        _ context: MemberContext, inbox: LoopInbox, identities: RequestIdentities, random: PRNG, peers: PeerNetwork,
+        collector: MetricsCollector, activity: LoopActivity?
     ) throws(StoreError) {
+        let (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
+        let (status, metrics, tokens) = (context.status, context.metrics, context.flags.tokens)
+        let (logger, failStop) = (context.logger, context.failStop)
         let (store, identity) = (stateMachine.store, stateMachine.identity)
         let (raft, applied, disks) = (status.raft, status.applied, status.disks)
         let alarms = ActiveAlarms(stateMachine: stateMachine, disks: disks)
@@ -75,8 +78,7 @@ final class ClientLoop {
         self.inbox = inbox
         self.store = store
         self.activity = activity
-        watchRest = .milliseconds(Int64(min(max(configuration.watchProgressNotifySeconds * 100, 20), 60_000)))
-        ticker = LoopTicker(eventLoop: inbox.eventLoop, interval: min(watchRest, .milliseconds(250)))
+        tickInterval = .milliseconds(Int64(min(max(configuration.watchProgressNotifySeconds * 100, 20), 500)))
         requests = LoopRequests(
             eventLoop: inbox.eventLoop, identities: identities,
             limits: RequestLimits(
@@ -84,8 +86,8 @@ final class ClientLoop {
             backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: status.writes.waitingBytes),
             path: ReplicaPath(store: store, raft: raft, inboxes: inboxes, eventLoop: inbox.eventLoop), reader: reader,
             authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger, failStop: failStop,
-            pinned: pinned, work: work, ticker: ticker, activity: activity)
-        watches = try Self.makeWatches(inbox, work, ticker, configuration, stateMachine, status, failStop, random)
+            pinned: pinned, work: work, activity: activity)
+        watches = try Self.makeWatches(context, inbox, work, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
         leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
         sweeps = SweepWaiters(store: store, inboxes: inboxes)
@@ -145,13 +147,13 @@ final class ClientLoop {
             requests: requests, member: identity.memberID, raft: raft, applied: applied, disks: disks, alarms: alarms,
             clusterVersion: version, metrics: metrics, collector: collector)
         inbox.whenFilled { [unowned self] in receive() }
-        ticker.start(self)
+        scheduleTick()
     }
 
     private static func makeWatches(
-        _ inbox: LoopInbox, _ work: LongWork, _ ticker: LoopTicker, _ configuration: ServerConfiguration,
-        _ stateMachine: StateMachine, _ status: MemberStatus, _ failStop: FailStop, _ random: PRNG
+        _ context: MemberContext, _ inbox: LoopInbox, _ work: LongWork, _ random: PRNG
     ) throws(StoreError) -> LoopWatches {
+        let (configuration, stateMachine, status) = (context.configuration, context.stateMachine, context.status)
         var options = WatchConfiguration()
         options.progressIntervalNanoseconds = UInt64(configuration.watchProgressNotifySeconds * 1e9)
         options.fragmentBytesMax = configuration.maxRequestBytes + (512 << 10)
@@ -162,13 +164,12 @@ final class ClientLoop {
                 raftTerm: raft.term.load(ordering: .relaxed))
         }
         return LoopWatches(
-            interest: inbox.interest, work: work, ticker: ticker, store: store, source: source, configuration: options,
-            applied: status.applied, failStop: failStop, random: random)
+            interest: inbox.interest, work: work, store: store, source: source, configuration: options,
+            applied: status.applied, failStop: context.failStop, random: random)
     }
 
     private func receive() {
         let content = inbox.take()
-        ticker.noteWork()
         requests.receive(content)
         if content.hasMemberNews {
             leaderWaiters.release()
@@ -179,8 +180,12 @@ final class ClientLoop {
         if content.revision > 0 { watches.receive(revision: content.revision) }
     }
 
-    /// Runs the timers. Returns the time for which the loop needs no tick unless new work comes.
-    func tick() -> TimeAmount {
+    private func scheduleTick() {
+        timer = inbox.eventLoop.assumeIsolated().scheduleTask(in: tickInterval) { [self] in tick() }
+    }
+
+    private func tick() {
+        scheduleTick()
         requests.tick()
         leaderWaiters.release()
         leaderBound.tick()
@@ -188,14 +193,11 @@ final class ClientLoop {
         sweeps.tick()
         watches.tick()
         pinned.tick(compactRevision: store.compactRevision)
-        let needsTicks =
-            requests.needsTicks || leaderWaiters.needsTicks || leaderBound.needsTicks || services.health.needsTicks
-            || pinned.needsTicks || watches.owesProgress
-        return needsTicks ? .zero : watches.counters.streams > 0 ? watchRest : .minutes(1)
     }
 
     /// Fails all waiting requests when the server stops.
     func stop() {
+        timer.take()?.cancel()
         requests.stop()
         leaderWaiters.stop()
         sweeps.stop()

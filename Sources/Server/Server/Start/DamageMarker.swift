@@ -1,6 +1,7 @@
 import DataTransfer
 import IOInterfaces
 import MemberCore
+import SystemIO
 
 /// An empty file that a member leaves when it stops on a damaged store.
 ///

@@ -6,6 +6,7 @@ import MVCC
 import MemberCore
 import Primitives
 import StateMachine
+import SystemIO
 import Transport
 
 /// Converts a data directory of etcd when the server starts on it.

@@ -9,6 +9,7 @@ import Peers
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import TransportSecurity
 
@@ -36,14 +37,13 @@ struct Front {
     ///
     /// - Throws: `StartError`, `StoreError`.
     static func open(
-        configuration: ServerConfiguration, ports: ClientPorts, tokens: TokenKind, stateMachine: StateMachine,
-        inboxes: Inboxes, peers: PeerNetwork, status: MemberStatus, logger: Logger, logQueue: LogQueue,
-        failStop: FailStop, random: inout PRNG
+        _ context: MemberContext, ports: ClientPorts, peers: PeerNetwork, random: inout PRNG
     ) async throws -> Front {
-        let (server, metrics) = (ports.server, ports.metrics)
+        let (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
+        let (server, metrics, status) = (ports.server, ports.metrics, context.status)
         let collector = MetricsCollector(
             configuration: configuration, stateMachine: stateMachine, peers: peers, status: status, metrics: metrics,
-            logQueue: logQueue, carry: ports.carry)
+            logQueue: context.logQueue, carry: ports.carry)
         let firstRequest = RequestID.firstNumber(wallClockMilliseconds: WallClock.nanoseconds() / 1_000_000)
         let signal = configuration.servesConsole ? ActivitySignal() : nil
         var loops: [NIOLoopBound<ClientLoop>] = []
@@ -53,10 +53,8 @@ struct Front {
                 let identities = RequestIdentities(
                     member: stateMachine.identity.memberID, loop: index, firstNumber: firstRequest)
                 let loop = try ClientLoop(
-                    inbox: inbox, identities: identities, random: random, configuration: configuration,
-                    tokens: tokens, stateMachine: stateMachine, inboxes: inboxes, peers: peers, status: status,
-                    metrics: metrics, collector: collector, activity: signal.map(LoopActivity.init), logger: logger,
-                    failStop: failStop)
+                    context, inbox: inbox, identities: identities, random: random, peers: peers, collector: collector,
+                    activity: signal.map(LoopActivity.init))
                 return NIOLoopBound(loop, eventLoop: inbox.eventLoop)
             }
             loops.append(try await loop.get())
@@ -147,7 +145,6 @@ struct Front {
         for (loop, inbox) in zip(loops, inboxes.loops) {
             try? await loop.eventLoop.submit {
                 loop.value.stop()
-                loop.value.requests.ticker.stop()
                 inbox.whenFilled { [weak inbox] in _ = inbox?.take() }
             }.get()
         }

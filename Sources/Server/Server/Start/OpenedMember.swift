@@ -1,11 +1,13 @@
 import DataTransfer
 import IOInterfaces
+import LMDBStore
 import Logging
 import MVCC
 import MemberCore
 import NIOCore
 import NIOPosix
 import Primitives
+import SystemIO
 
 /// The parts of a member, opened from its data directory. Before that, the directory is converted if it is etcd's or an
 /// earlier version's, and the store is repaired if it needs that.

@@ -2,6 +2,7 @@ import Auth
 import Console
 import Diagnosis
 import IOInterfaces
+import LMDBStore
 import Logging
 import MVCC
 import MemberCore
@@ -26,6 +27,7 @@ final class PeerSide: PeerDelegate {
     /// This process's nonce. A leader proves that it is genuine by echoing the nonce.
     private let nonce: UInt64
     private let inboxes: Inboxes
+    /// The only members that a joining member knows before its snapshot.
     private let founders: [ClusterMember]
     private let logger: Logger
     private let endLife: @Sendable (LifeEnd) -> Void
@@ -43,30 +45,18 @@ final class PeerSide: PeerDelegate {
     /// answers no messages, because its state is out of date.
     private let hasSnapshot = Atomic<Bool>(false)
 
-    /// - Parameters:
-    ///   - options: provides the founders, the only members that a joining member knows before its snapshot.
-    ///   - committed: the last entry known to be committed when the member was opened.
-    ///   - endLife: called when the member must stop or restart.
-    init(
-        configuration: ServerConfiguration, stateMachine: StateMachine, backend: any Backend, raft: RaftStatus,
-        inboxes: Inboxes, consistency: ConsistencyCheck, repair: RepairWatch, options: MemberOptions,
-        committed: EntryID,
-        timers: any EventLoop,
-        logger: Logger, endLife: @escaping @Sendable (LifeEnd) -> Void
-    ) {
-        self.configuration = configuration
-        self.stateMachine = stateMachine
-        self.backend = backend
-        self.raft = raft
-        self.inboxes = inboxes
-        self.consistency = consistency
+    init(_ context: MemberContext, _ opened: OpenedMember, repair: RepairWatch, timers: any EventLoop) {
+        (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
+        (raft, logger, endLife) = (context.status.raft, context.logger, context.endLife)
+        backend = opened.backend
+        consistency = ConsistencyCheck(
+            stateMachine: stateMachine, raft: raft, alarms: context.alarms, repair: repair, logger: logger)
+        founders = opened.options.founding.members
+        nonce = opened.options.replica.nonce
         self.repair = repair
-        founders = options.founding.members
-        nonce = options.replica.nonce
-        raft.committed.withLock { $0 = committed }
         self.timers = timers
-        self.logger = logger
-        self.endLife = endLife
+        let committed = opened.core.replica.committed
+        raft.committed.withLock { $0 = committed }
     }
 
     private var identity: StateMachine.Identity { stateMachine.identity }

@@ -1,6 +1,8 @@
+import LMDBStore
 import Logging
 import MVCC
 import NIOCore
+import NIOPosix
 import Primitives
 import Transport
 
@@ -29,5 +31,13 @@ package struct Remains {
             }
             try? await Task.pause(for: .milliseconds(Self.closingPollMilliseconds))
         }
+    }
+}
+
+extension Remains {
+    /// Checks the flags and prepares the ports, for the first member of a process.
+    init(_ configuration: ServerConfiguration, _ group: MultiThreadedEventLoopGroup, _ logger: Logger) async throws {
+        let flags = try CheckedFlags(configuration, logger: logger)
+        self.init(flags: flags, ports: try await ClientPorts(configuration, flags: flags, group: group, logger: logger))
     }
 }

@@ -1,6 +1,7 @@
 import CPlatform
 import DataTransfer
 import Glibc
+import LMDBStore
 import Logging
 import MVCC
 import MemberCore

@@ -2,10 +2,12 @@ import CPlatform
 import DataTransfer
 import Glibc
 import IOInterfaces
+import LMDBStore
 import Logging
 import MVCC
 import MemberCore
 import Primitives
+import SystemIO
 import Transport
 
 /// An open data directory.

@@ -1,3 +1,4 @@
+import Fakes
 import MVCC
 import Primitives
 

@@ -46,7 +46,6 @@ extension MemberDriver {
         let upkeep = withBug(applier.lookAfterStore(now: now, view: applyView))
         liveBytes = upkeep.liveBytes
         hasMoreToSweep = upkeep.hasMore
-        isSettled = upkeep.isSettled
         for alarm in upkeep.alarms { propose(alarm) }
         if upkeep.wantsCommit { persister.hasten() }
         if upkeep.mustHashCompactions { mustHashCompactions = true }

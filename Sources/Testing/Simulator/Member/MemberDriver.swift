@@ -137,7 +137,6 @@ package final class MemberDriver {
     var refusedGrowth = 0
     var mustHashCompactions = false
     var hasMoreToSweep = false
-    var isSettled = false
     /// Free bytes on the store's disk.
     var storeFreeBytes = UInt64.max
     /// True while a call waits for the return of disk space.
@@ -235,7 +234,6 @@ package final class MemberDriver {
         switch turn {
         case .tick where isReplicaResting: break
         case .log where isLogStalled, .idleLog where isLogStalled: break
-        case .idleApply where options.rests && isSettled && !isDiskFull: break
         case .replica, .tick:
             do throws(WALError) { try replicaTurn(itemsMax) } catch { throw .log(error) }
         case .log:

@@ -121,6 +121,7 @@ final class WatchFront {
             try hub.turn()
         }
         hub.tick(now: now)
+        hub.checkInvariants()
     }
 
     /// Gives the hub the revisions that it was not told of. Called before each request, as in production.

@@ -224,7 +224,8 @@ extension Simulation {
             counters.leaseLists += 1
             // The rows follow the header.
             let start = LeaseLeasesResponse(header: Self.leaseHeader).encodedSize
-            let row = LeaseLeasesResponse(header: Self.leaseHeader, leases: [lease]).encoded().array[start...]
+            let row = LeaseLeasesResponse(header: Self.leaseHeader, leases: [LeaseStatus(id: lease)]).encoded().array[
+                start...]
             try check(lease, isAlive: answer.array[start...].firstRange(of: row) != nil, asked)
         default: throw Violation("answers", "request \(id) is answered as a question about a lease")
         }

@@ -1,4 +1,5 @@
 import Auth
+import Fakes
 import IOInterfaces
 import MVCC
 import MemberCore

@@ -1,3 +1,4 @@
+import Fakes
 import IOInterfaces
 import MVCC
 import MemberCore
@@ -65,7 +66,9 @@ extension Simulation {
     func noteRecovery(_ machine: Machine, _ core: MemberParts) {
         if core.replica.isRecovering {
             forget(machine)
-            if core.recovery.lossOfLog != nil { machine.logDamage = nil }
+            // An earlier start may have set the damaged log aside, and failed afterwards.
+            let isAside = machine.logDamage.flatMap { try? machine.fileSystem.exists($0.path + ".damaged") } == true
+            if core.recovery.lossOfLog != nil || isAside { machine.logDamage = nil }
             if options.bug == .voteWhileRecovering { hand(machine, .abandonRecovery) }
             if options.bug == .forgetRecovery { try? machine.lostLog.endRecovery() }
         }

@@ -6,6 +6,7 @@ import NIOCore
 import Primitives
 import ServerProcesses
 import SwiftProtobuf
+import SystemIO
 import Transport
 import Wire
 

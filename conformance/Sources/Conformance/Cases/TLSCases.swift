@@ -4,6 +4,7 @@ import Foundation
 import IOInterfaces
 import NIOCore
 import ServerProcesses
+import SystemIO
 import Transport
 import TransportSecurity
 

@@ -3,6 +3,7 @@ import Foundation
 import IOInterfaces
 import ServerProcesses
 import Synchronization
+import SystemIO
 package import TransportSecurity
 
 /// Starts private servers with a command that the user gave. Any task may use it.

@@ -1,6 +1,7 @@
 import Glibc
 import IOInterfaces
 import Logging
+import SystemIO
 
 /// A formatted line of the log, with its newline.
 struct LogRecord: Sendable {

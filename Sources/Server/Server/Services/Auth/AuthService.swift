@@ -118,18 +118,14 @@ final class AuthService {
     func users(_ call: RPCCall) {
         answer(call) { [authorization, headers] _ throws(RequestError) in
             if authorization.isEnabled { try authorization.requireRoot(call) }
-            return AuthListResponse(
-                header: headers.current, elements: authorization.table.userNames.map { AuthName($0) }
-            ).encoded()
+            return AuthUserListResponse(header: headers.current, users: authorization.table.userNames).encoded()
         }
     }
 
     func roles(_ call: RPCCall) {
         answer(call) { [authorization, headers] _ throws(RequestError) in
             if authorization.isEnabled { try authorization.requireRoot(call) }
-            return AuthListResponse(
-                header: headers.current, elements: authorization.table.roleNames.map { AuthName($0) }
-            ).encoded()
+            return AuthRoleListResponse(header: headers.current, roles: authorization.table.roleNames).encoded()
         }
     }
 
@@ -141,7 +137,7 @@ final class AuthService {
         answer(call) { [authorization, headers] caller throws(RequestError) in
             if authorization.isEnabled, caller.name != name { try authorization.requireRoot(call) }
             guard let user = authorization.table.user(name) else { throw .auth(.userNotFound) }
-            return AuthListResponse(header: headers.current, elements: user.roles.map { AuthName($0) }).encoded()
+            return AuthUserGetResponse(header: headers.current, roles: user.roles).encoded()
         }
     }
 
@@ -158,8 +154,8 @@ final class AuthService {
             guard let role = table.role(name) else { throw .auth(.roleNotFound) }
             // The role `root` allows everything, whatever it was granted.
             let everything = AuthPermission(type: AuthPermission.readWrite, rangeEnd: Bytes([0]))
-            return AuthListResponse(
-                header: headers.current, elements: name == AuthTable.root ? [everything] : role.permissions
+            return AuthRoleGetResponse(
+                header: headers.current, permissions: name == AuthTable.root ? [everything] : role.permissions
             ).encoded()
         }
     }
@@ -192,7 +188,7 @@ final class AuthService {
                 guard authorization.isEnabled else { throw .auth(.notEnabled) }
                 let table = authorization.table
                 guard let user = table.user(request.name) else { throw .auth(.authenticationFailed) }
-                if user.hasNoPassword { throw .auth(.passwordNotExpected) }
+                if user.options.hasNoPassword { throw .auth(.passwordNotExpected) }
                 let caller = Caller(name: user.name, revision: table.revision)
                 queue.run(for: call) {
                     PasswordHasher.matches(request.password, user.password)

@@ -4,6 +4,7 @@ import MemberCore
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import TransportSecurity
 import Wire

@@ -2,6 +2,7 @@ import IOInterfaces
 import NIOCore
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 
 /// Calls of clients that ask for an error when the leader is lost. Source: docs/etcd-behaviour.md, section 1.
@@ -58,8 +59,6 @@ final class LeaderBoundStreams {
     // MARK: Open streams
 
     func add(_ call: RPCCall) { calls.append(call) }
-
-    var needsTicks: Bool { !held.isEmpty || !calls.isEmpty && raft.leaderlessSince.load(ordering: .relaxed) != 0 }
 
     /// Ends the streams when there has been no leader for three election timeouts. Called several times a second.
     func tick() {

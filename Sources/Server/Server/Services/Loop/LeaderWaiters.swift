@@ -26,8 +26,6 @@ final class LeaderWaiters {
         release()
     }
 
-    var needsTicks: Bool { !waiters.isEmpty }
-
     /// Completes the waiters whose member leads or whose deadline has passed. Called when the leader changes, and
     /// several times a second.
     func release() {

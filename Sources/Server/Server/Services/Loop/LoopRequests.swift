@@ -28,7 +28,6 @@ final class LoopRequests {
     }
 
     let eventLoop: any EventLoop
-    let ticker: LoopTicker
     private let path: ReplicaPath
     private let reader: StoreReader
     private let authorization: Authorization
@@ -47,7 +46,7 @@ final class LoopRequests {
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
         path: ReplicaPath, reader: StoreReader, authorization: Authorization, slowReads: Counter, logger: Logger,
-        failStop: FailStop, pinned: PinnedAnswers, work: LongWork, ticker: LoopTicker, activity: LoopActivity?
+        failStop: FailStop, pinned: PinnedAnswers, work: LongWork, activity: LoopActivity?
     ) {
         self.eventLoop = eventLoop
         self.path = path
@@ -59,12 +58,10 @@ final class LoopRequests {
         self.pinned = pinned
         self.work = work
         self.activity = activity
-        self.ticker = ticker
         pending = PendingRequests(identities: identities, limits: limits, backlog: backlog)
     }
 
     var isStopping: Bool { path.isStopping }
-    var needsTicks: Bool { !pending.isEmpty }
     private var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
 
     /// The time that a request may wait for its answer.
@@ -98,7 +95,6 @@ final class LoopRequests {
     private func propose(
         _ fieldNumber: UInt32, _ body: UnsafeRawBufferPointer, by caller: Caller, for waiter: Waiter
     ) -> RequestError? {
-        ticker.noteWork()
         let id = pending.makeID()
         let payload = InternalRaftRequest.encode(
             id: id, fieldNumber: fieldNumber, body: body, userName: caller.name, authRevision: caller.revision)
@@ -118,7 +114,6 @@ final class LoopRequests {
 
     /// Proposes a change of the membership. The answer is the API's response.
     func proposeChange(_ change: MemberTable.Change, then action: @escaping (Result<Bytes, RequestError>) -> Void) {
-        ticker.noteWork()
         let id = pending.makeID()
         guard path.send(.change(MemberChange(requestID: id, change))) else {
             return action(.failure(pending.refusal(path)))
@@ -130,14 +125,13 @@ final class LoopRequests {
     func linearize(then action: @escaping (RequestError?) -> Void) {
         switch pending.read(for: .read(action), through: path, now: now) {
         case .now: action(nil)
-        case .waits: ticker.noteWork()
+        case .waits: break
         case .refused(let error): action(error)
         }
     }
 
     /// Sends a transaction without writes to the apply thread, which answers it.
     func readOnly(_ call: RPCCall, request: Bytes) {
-        ticker.noteWork()
         let id = pending.makeID()
         do throws(RequestError) {
             let caller = try authorization.caller(of: call)
@@ -149,9 +143,6 @@ final class LoopRequests {
             call.fail(RPCStatus(error))
         }
     }
-
-    /// Starts the timers that a client's call may need.
-    func noteCall() { ticker.noteWork() }
 
     /// Wakes an idle replica, so that its next tick is not late.
     func wakeReplica() { path.inboxes.replica.wake() }

@@ -3,12 +3,12 @@ import MVCC
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
 import Transport
 import Watch
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {
-    private let ticker: LoopTicker
     private let store: Store
     private let applied: AppliedStatus
     private let clock = SystemClock()
@@ -19,10 +19,9 @@ final class LoopWatches {
 
     /// - Parameter source: reads the history for the hub.
     init(
-        interest: WatchInterest, work: LongWork, ticker: LoopTicker, store: Store, source: StoreWatchSource,
+        interest: WatchInterest, work: LongWork, store: Store, source: StoreWatchSource,
         configuration: WatchConfiguration, applied: AppliedStatus, failStop: FailStop, random: PRNG
     ) {
-        self.ticker = ticker
         self.store = store
         self.applied = applied
         self.failStop = failStop
@@ -52,7 +51,6 @@ final class LoopWatches {
     /// Lets a stream handle a request. Brings the hub up to date first, because a progress answer must include all
     /// revisions. Does so again afterwards, because a new watcher's first event may have been published meanwhile.
     func handleRequest(_ handle: () -> WatchRequestOutcome) -> WatchRequestOutcome {
-        ticker.noteWork()
         catchUp()
         defer { catchUp() }
         return handle()
@@ -61,8 +59,6 @@ final class LoopWatches {
     /// Gives the hub the store's current revision. The loop is not notified of revisions that change no watched key
     /// (`RevisionNews`).
     private func catchUp() { hub.newRevisions(upTo: store.currentRevision) }
-
-    var owesProgress: Bool { hub.owesProgress }
 
     func receive(revision: Int64) { hub.newRevisions(upTo: revision) }
 

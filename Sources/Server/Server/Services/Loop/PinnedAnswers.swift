@@ -48,8 +48,6 @@ final class PinnedAnswers {
         entries.append(Entry(answer: answer, revision: revision, length: length))
     }
 
-    var needsTicks: Bool { !entries.isEmpty }
-
     /// Ends the answers whose time is over. Called several times a second.
     func tick(compactRevision: Int64, now: NIODeadline = .now()) {
         entries.removeAll { !$0.answer.isLive }

@@ -1,0 +1,252 @@
+package import IOInterfaces
+import LMDBStore
+package import MVCC
+package import MemberCore
+package import Primitives
+package import StateMachine
+package import SystemIO
+package import WriteAheadLog
+
+/// Makes the data directory of a member of a new cluster from a saved image.
+///
+/// All members of the new cluster are restored from the same image and plan; only `memberID` and the directories
+/// differ. Their stores are therefore equal and start at entry 1 of term 1, like those of founders (`Founding.new`).
+/// The new cluster ID is derived from the members, the image and the new revisions. So members of the old cluster, or
+/// members restored from another image, cannot be mistaken for members of the new cluster.
+///
+/// Keys, revisions, leases, users, roles and alarms come from the image. The members are those of the plan.
+///
+/// Files: each folder may be a mount point, so the files are written in their places. The store is named `restore.part`
+/// until it and the log are durable. A member does not start while that name exists.
+package enum DataDirectoryRestore {
+    /// The new member's name, cluster and directories.
+    package struct Plan: Sendable {
+        package var dataDirectory: String
+        /// Empty: `member/wal` inside the data directory.
+        package var walDirectory = ""
+        /// All members of the new cluster, including this one. None of them has started yet.
+        package var members: [ClusterMember]
+        package var memberID: MemberID
+        /// Added to the image's revision; may be 0. Avoids reusing revisions that the old cluster issued after the
+        /// image was taken.
+        package var revisionBump: Int64
+        /// Everything below the new revision counts as compacted: clients that watch or read at an older one are told
+        /// so, and list again.
+        package var marksCompacted: Bool
+        /// A random number that salts the log's checksums.
+        package var salt: UInt64
+        package var log = WALOptions()
+        /// False to leave out the final read of all records, which maps the whole store into memory.
+        package var rereadsRecords = true
+
+        package init(
+            dataDirectory: String, members: [ClusterMember], memberID: MemberID, revisionBump: Int64,
+            marksCompacted: Bool, salt: UInt64
+        ) {
+            self.dataDirectory = dataDirectory
+            self.members = members
+            self.memberID = memberID
+            self.revisionBump = revisionBump
+            self.marksCompacted = marksCompacted
+            self.salt = salt
+        }
+    }
+
+    /// The identity and the revisions of an image.
+    package struct Image: Sendable, Equatable {
+        package var clusterID: UInt64
+        /// The member that the image was taken from; none if that is unknown.
+        package var memberID: MemberID
+        package var appliedIndex: LogIndex
+        package var appliedTerm: Term
+        package var currentRevision: Int64
+        /// -1: never compacted.
+        package var compactRevision: Int64
+
+        package init(
+            clusterID: UInt64, memberID: MemberID, appliedIndex: LogIndex, appliedTerm: Term, currentRevision: Int64,
+            compactRevision: Int64
+        ) {
+            self.clusterID = clusterID
+            self.memberID = memberID
+            self.appliedIndex = appliedIndex
+            self.appliedTerm = appliedTerm
+            self.currentRevision = currentRevision
+            self.compactRevision = compactRevision
+        }
+    }
+
+    /// The identity and the revision of the new data directory.
+    package struct Result: Sendable, Equatable {
+        package var clusterID: UInt64
+        package var currentRevision: Int64
+        package var compactRevision: Int64
+    }
+
+    /// Changes the image's meta entries before they are committed.
+    package typealias Adjustment = (inout [MetaChange]) -> Void
+
+    /// Makes the directory. After an error, the caller removes `DataLayout.restorePart` and the log.
+    ///
+    /// - Parameters:
+    ///   - image: the description of the stream that `fill` restores.
+    ///   - fill: restores the stream into the backend, and applies the adjustment before the meta entries are committed.
+    /// - Throws: also when the data directory exists and holds something.
+    package static func run(
+        _ plan: Plan, image: Image, fileSystem: SystemFileSystem, sha1: ClusterIdentity.SHA1,
+        fill: (any Backend, Adjustment) throws -> Void
+    ) throws(StartError) -> Result {
+        try checkAbsent(plan, fileSystem)
+        let restart = try restart(plan, image)
+        let result = Result(
+            clusterID: clusterID(plan, image, restart, sha1), currentRevision: restart.currentRevision,
+            compactRevision: restart.compactRevision)
+        let layout = DataLayout(plan.dataDirectory)
+        let path = layout.restorePart
+        try orStop { () throws(IOError) in try fileSystem.createDirectoryAndParents(layout.snap) }
+        try fillStore(at: path, plan, image, result, restart, fill)
+        try orStop { () throws(IOError) in
+            // LMDB's lock file; a server makes it again.
+            if try fileSystem.exists(path + "-lock") { try fileSystem.remove(path + "-lock") }
+            try fileSystem.syncDirectory(layout.snap)
+        }
+        try createLog(plan, result, fileSystem)
+        try orStop { () throws(IOError) in
+            try fileSystem.rename(path, to: layout.store)
+            try fileSystem.syncDirectory(layout.snap)
+        }
+        return result
+    }
+
+    /// Throws if a restore into the directory has begun and not ended.
+    package static func checkFinished(in dataDirectory: String, _ fileSystem: any FileSystem) throws(StartError) {
+        let layout = DataLayout(dataDirectory)
+        for part in [layout.restorePart, layout.earlierRestorePart] where (try? fileSystem.exists(part)) == true {
+            throw StartError("\(part) is left of an interrupted restore: empty the data directory and restore again")
+        }
+    }
+
+    // MARK: Checks
+
+    private static func checkAbsent(_ plan: Plan, _ fileSystem: any FileSystem) throws(StartError) {
+        guard plan.members.contains(where: { $0.id == plan.memberID }) else {
+            throw StartError("the member is not one of the cluster's")
+        }
+        try checkFinished(in: plan.dataDirectory, fileSystem)
+        if !isEmpty(plan.dataDirectory, fileSystem) {
+            throw StartError("data-dir \"\(plan.dataDirectory)\" not empty or could not be read")
+        }
+        if !plan.walDirectory.isEmpty, !isEmpty(plan.walDirectory, fileSystem) {
+            throw StartError("wal-dir \"\(plan.walDirectory)\" not empty or could not be read")
+        }
+    }
+
+    /// Returns whether the directory holds no data; false when that cannot be told. It may hold what stays after
+    /// `member` was removed or emptied: the lock, links that lead nowhere, and the old files of a conversion.
+    private static func isEmpty(_ path: String, _ fileSystem: any FileSystem) -> Bool {
+        do throws(IOError) {
+            guard try fileSystem.exists(path) else { return true }
+            return try fileSystem.list(path).allSatisfy { name in
+                if ["member", "snap", "wal", "store"].contains(name) { return isEmpty("\(path)/\(name)", fileSystem) }
+                if name == "README" { return path.hasSuffix("/store") }
+                return ["lost+found", "lock"].contains(name) || name.hasPrefix("etcd-files")
+                    || name.hasPrefix("martlet-files") || (try? fileSystem.exists("\(path)/\(name)")) == false
+            }
+        } catch { return false }
+    }
+
+    private static func restart(_ plan: Plan, _ image: Image) throws(StartError) -> ImageRestart {
+        let (revision, isOver) = image.currentRevision.addingReportingOverflow(plan.revisionBump)
+        guard !isOver, plan.revisionBump >= 0 else {
+            throw StartError("revision \(image.currentRevision) cannot be bumped by \(plan.revisionBump)")
+        }
+        return ImageRestart(
+            appliedIndex: Founding.position.index, appliedTerm: Founding.position.term, currentRevision: revision,
+            compactRevision: plan.marksCompacted ? revision : image.compactRevision)
+    }
+
+    private static func clusterID(
+        _ plan: Plan, _ image: Image, _ restart: ImageRestart, _ sha1: ClusterIdentity.SHA1
+    ) -> UInt64 {
+        let members = ClusterIdentity.clusterID(members: plan.members.map(\.id), sha1: sha1)
+        let numbers = [
+            members, image.clusterID, image.appliedIndex.rawValue, image.appliedTerm.rawValue,
+            UInt64(bitPattern: restart.currentRevision), UInt64(bitPattern: restart.compactRevision),
+        ]
+        return sha1(numbers.flatMap(MetaKeys.bigEndian)).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+
+    // MARK: Steps
+
+    private static func fillStore(
+        at path: String, _ plan: Plan, _ image: Image, _ result: Result, _ restart: ImageRestart,
+        _ fill: (any Backend, Adjustment) throws -> Void
+    ) throws(StartError) {
+        let backend = try orStop { () throws(StoreError) in try LMDBBackend.open(path: path) }
+        defer { backend.close() }
+        try orStop {
+            try fill(backend) { meta in
+                let alarms = meta.compactMap { inheritedAlarm($0.key, plan, image) }
+                replaceCluster(&meta, plan.members, result.clusterID)
+                meta += alarms.map { MetaChange(key: $0, value: Bytes()) }
+                restart.apply(to: &meta)
+            }
+        }
+        // Opening the store verifies every record, so damage shows now and not at the member's start.
+        var options = StoreOptions()
+        if !plan.rereadsRecords { options.verifiedAtOpeningBytesMax = 0 }
+        let store = try orStop { () throws(StoreError) in try Store.open(backend: backend, options: options) }
+        guard store.appliedIndex == restart.appliedIndex, store.currentRevision == restart.currentRevision else {
+            throw StartError("\(path): the restored store is not at the revision it should be")
+        }
+        do { _ = try StateMachine.members(in: store) } catch { throw StartError("\(path): \(error)") }
+    }
+
+    /// The key that an alarm of the image gets in the new cluster; nil for other keys and for alarms that end.
+    private static func inheritedAlarm(_ key: Bytes, _ plan: Plan, _ image: Image) -> Bytes? {
+        guard key.array.starts(with: MetaKeys.alarmPrefix.array), let (kind, member) = MetaKeys.parseAlarm(key) else {
+            return nil
+        }
+        switch AlarmKind(rawValue: kind) {
+        case .noSpace:
+            // One of the new members takes the alarm, and clears it when there is room.
+            return plan.members.map(\.id).min().map { MetaKeys.alarm(kind, member: $0) }
+        case .corrupt:
+            // The alarm applies to all new members, unless the image is known to come from a healthy member.
+            let isHealthy = member != .none && image.memberID != .none && member != image.memberID
+            return isHealthy ? nil : MetaKeys.alarm(kind, member: .none)
+        case .diskFull, nil: return nil
+        }
+    }
+
+    private static func replaceCluster(
+        _ meta: inout [MetaChange], _ members: [ClusterMember], _ clusterID: UInt64
+    ) {
+        let prefixes = [MetaKeys.memberPrefix, MetaKeys.removedPrefix, MetaKeys.alarmPrefix]
+        meta.removeAll { entry in
+            entry.key == MetaKeys.cluster || entry.key == MetaKeys.installed || entry.key == MetaKeys.founding
+                || entry.key == MetaKeys.terms || entry.key == MetaKeys.downgrade
+                || prefixes.contains { entry.key.array.starts(with: $0.array) }
+        }
+        meta.append(MetaChange(key: MetaKeys.cluster, value: Bytes(MetaKeys.bigEndian(clusterID))))
+        meta.append(MetaChange(key: MetaKeys.founding, value: Bytes(MetaKeys.bigEndian(0))))
+        for member in members {
+            meta.append(MetaChange(key: MetaKeys.member(member.id), value: MemberCodec.encode(member)))
+        }
+    }
+
+    private static func createLog(
+        _ plan: Plan, _ result: Result, _ fileSystem: SystemFileSystem
+    ) throws(StartError) {
+        let directory = plan.walDirectory.isEmpty ? DataLayout(plan.dataDirectory).defaultLog : plan.walDirectory
+        let start = Founding.position
+        try orStop { () throws(IOError) in try fileSystem.createDirectoryAndParents(parentDirectory(of: directory)) }
+        try orStop { () throws(WALError) in
+            let log = try WriteAheadLog.create(
+                in: directory, fileSystem,
+                metadata: WALMetadata(clusterID: result.clusterID, memberID: plan.memberID), salt: plan.salt,
+                start: start, hardState: HardState(term: start.term, commit: start.index), options: plan.log)
+            try log.close()
+        }
+    }
+}

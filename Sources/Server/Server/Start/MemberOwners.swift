@@ -1,0 +1,93 @@
+import Auth
+import Logging
+import MemberCore
+import NIOCore
+import Peers
+import StateMachine
+import Synchronization
+
+/// A running member without its listeners: the owners' threads, the network to the peers, and the work that needs both.
+///
+/// Any thread.
+struct MemberOwners: Sendable {
+    let context: MemberContext
+    let peers: PeerNetwork
+    let backups: BackupThread?
+
+    private let group: any EventLoopGroup
+    private let side: PeerSide
+    private let repair: RepairWatch
+    private let threads: OwnerThreads
+    /// True if the member compares its records with the others' before it serves.
+    private let comparesAtStart: Bool
+
+    /// Starts the threads. The network does not listen yet.
+    init(
+        _ context: MemberContext, _ opened: OpenedMember, backups: BackupThread?, group: any EventLoopGroup,
+        seed: UInt64
+    ) throws {
+        let (configuration, stateMachine) = (context.configuration, context.stateMachine)
+        try ManagedStart.checkKey(configuration, stateMachine)
+        stateMachine.auth.tokens.timeToLive.store(
+            UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
+        backups?.prepare(stateMachine, context.inboxes)
+        let repair = RepairWatch(context, attempt: opened.repairAttempt)
+        let side = PeerSide(context, opened, repair: repair, timers: group.next())
+        let peers = try side.makeNetwork(tls: context.flags.peerTLS, group: group, seed: seed)
+        threads = OwnerThreads(context, core: opened.core, peers: peers) { side.publishMembers(to: peers) }
+        comparesAtStart =
+            repair.isRepaired
+            || configuration.featureGates[.initialCorruptCheck] && StartComparison.isDue(after: opened.core.recovery)
+        (self.context, self.peers, self.backups) = (context, peers, backups)
+        (self.group, self.side, self.repair) = (group, side, repair)
+        repair.adopt(peers: peers, records: hashCheck(of: .records))
+    }
+
+    private func hashCheck(of subject: StoredHashCheck.Subject) -> StoredHashCheck {
+        StoredHashCheck(
+            of: subject, stateMachine: context.stateMachine, inboxes: context.inboxes, peers: peers, loop: group.next(),
+            logger: context.logger)
+    }
+
+    /// Publishes the member in its cluster, and then serves clients. A member without a store waits for its snapshot.
+    func join(through front: Front, then onServing: @escaping @Sendable () -> Void) {
+        side.adopt(monitor: front.monitor)
+        guard !context.status.applied.isJoining else {
+            return context.logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
+        }
+        side.adopt(loop: front.loops[0])
+        let join: @Sendable () -> Void = { [context, backups, repair] in
+            front.join(context.configuration, context.stateMachine, context.logger) {
+                backups?.start(context.stateMachine, context.inboxes, context.status.raft, context.metrics.backups)
+                repair.noteServing()
+                onServing()
+            }
+        }
+        if comparesAtStart { hashCheck(of: .records).checkStart(context.failStop, repair, then: join) } else { join() }
+    }
+
+    func startHashChecks() -> [StoredHashCheck] {
+        context.configuration.hashChecks.map { subject, seconds in
+            let check = hashCheck(of: subject)
+            check.start(intervalSeconds: seconds, raft: context.status.raft, alarms: context.alarms)
+            return check
+        }
+    }
+
+    /// Returns nil unless the cluster has a CA of its own.
+    func startUpkeep() -> Task<Void, Never>? {
+        context.configuration.pki.map {
+            MemberUpkeep(
+                pki: $0, stateMachine: context.stateMachine, raft: context.status.raft, side: side, peers: peers,
+                logger: context.logger
+            ).start()
+        }
+    }
+
+    /// Stops the peer network and the owners' threads. They use the event loops, so they must stop before the loops do.
+    func stopThreads() async {
+        context.inboxes.isStopping.store(true, ordering: .releasing)
+        await peers.stop()
+        threads.stop()
+    }
+}

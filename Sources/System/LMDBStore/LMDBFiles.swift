@@ -1,0 +1,118 @@
+import CLMDB
+import CPlatform
+import MVCC
+
+#if canImport(Musl)
+import Musl
+#else
+import Glibc
+#endif
+
+/// The files of an open LMDB environment, whose lock file is in memory.
+///
+/// Every read writes to the mapped lock file. On a full disk that copies on write, such a write raises SIGBUS. LMDB puts
+/// the lock file beside the path that it is given, so it is given a link in a folder in `/dev/shm`. Without `/dev/shm`
+/// the lock file is beside the store, with the suffix `-lock`.
+///
+/// The folder is locked while it is in use. A later opening removes the folders of processes that have ended.
+final class LMDBFiles {
+    private static let memory = "/dev/shm"
+    private static let folderName = "martlet-readers"
+    private static let freeBytesMin: UInt64 = 1 << 20
+
+    private let path: String
+    private let folder: String?
+    private let descriptor: Int32
+
+    private init(path: String, hasLockFile: Bool) {
+        let made = hasLockFile ? Self.makeFolder() : nil
+        self.path = path
+        folder = made
+        descriptor = made.map(LMDBFiles.lock) ?? -1
+    }
+
+    deinit {
+        if let folder { Self.remove(folder) }
+        if descriptor >= 0 { _ = martlet_close(descriptor) }
+    }
+
+    /// Like `mdb_env_open`.
+    static func open(_ environment: OpaquePointer, path: String, flags: UInt32) -> Int32 {
+        let files = LMDBFiles(path: path, hasLockFile: flags & UInt32(MDB_NOLOCK) == 0)
+        mdb_env_set_userctx(environment, Unmanaged.passRetained(files).toOpaque())
+        guard let folder = files.folder, let target = absolute(path), symlink(target, folder + "/db") == 0 else {
+            return mdb_env_open(environment, path, flags, 0o600)
+        }
+        let link = folder + "/db"
+        defer { unlink(link) }
+        return mdb_env_open(environment, link, flags, 0o600)
+    }
+
+    /// Like `mdb_env_close`.
+    static func close(_ environment: OpaquePointer) {
+        let context = mdb_env_get_userctx(environment)
+        mdb_env_close(environment)
+        if let context { Unmanaged<LMDBFiles>.fromOpaque(context).release() }
+    }
+
+    /// The path that was given to `open`.
+    static func path(of environment: OpaquePointer?) -> String? {
+        guard let context = mdb_env_get_userctx(environment) else { return nil }
+        return Unmanaged<LMDBFiles>.fromOpaque(context).takeUnretainedValue().path
+    }
+
+    private static func makeFolder() -> String? {
+        removeStaleFolders()
+        var room: UInt64 = 0
+        guard martlet_free_bytes(memory, &room) == 0, room >= freeBytesMin else { return nil }
+        var template = Array("\(memory)/\(folderName)-XXXXXX".utf8CString)
+        return template.withUnsafeMutableBufferPointer { name in
+            name.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
+        }
+    }
+
+    private static func removeStaleFolders() {
+        var names: [String] = []
+        _ = withUnsafeMutablePointer(to: &names) { pointer in
+            martlet_list(
+                memory,
+                { context, name in
+                    guard let context, let name else { return }
+                    context.assumingMemoryBound(to: [String].self).pointee.append(String(cString: name))
+                }, pointer)
+        }
+        for name in names where name.hasPrefix(folderName + "-") {
+            let place = memory + "/" + name
+            var about = stat()
+            // A folder that has no lock file yet may be about to be locked.
+            guard lstat(place, &about) == 0, about.st_uid == geteuid(), access(place + "/db-lock", F_OK) == 0 else {
+                continue
+            }
+            let held = lock(place)
+            guard held >= 0 else { continue }
+            remove(place)
+            _ = martlet_close(held)
+        }
+    }
+
+    private static func remove(_ place: String) {
+        for name in ["/db", "/db-lock"] { unlink(place + name) }
+        rmdir(place)
+    }
+
+    /// Returns the descriptor that holds the lock of a folder; -1 if it cannot be locked.
+    private static func lock(_ place: String) -> Int32 {
+        let descriptor = martlet_open(place, Int32(MARTLET_OPEN_DIRECTORY))
+        guard descriptor >= 0 else { return -1 }
+        if martlet_lock(descriptor) == 0 { return descriptor }
+        _ = martlet_close(descriptor)
+        return -1
+    }
+
+    private static func absolute(_ path: String) -> String? {
+        if path.hasPrefix("/") { return path }
+        guard let current = getcwd(nil, 0) else { return nil }
+        defer { free(current) }
+        return String(cString: current) + "/" + path
+    }
+}

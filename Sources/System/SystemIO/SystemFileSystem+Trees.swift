@@ -1,0 +1,31 @@
+internal import Glibc
+package import IOInterfaces
+
+extension SystemFileSystem {
+    /// Creates a directory and its missing parents, and makes their names durable.
+    package func createDirectoryAndParents(_ path: String) throws(IOError) {
+        var about = stat()
+        if path.isEmpty { return }
+        guard stat(path, &about) != 0, errno == ENOENT else { return try createDirectory(path) }
+        let parent = path.dropLast().lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
+        try createDirectoryAndParents(parent)
+        try createDirectory(path)
+        try syncDirectory(parent.isEmpty ? "/" : parent)
+    }
+
+    /// Returns whether a directory, or a link to one, has this path.
+    package func isDirectory(_ path: String) throws(IOError) -> Bool {
+        var about = stat()
+        if stat(path, &about) == 0 { return about.st_mode & S_IFMT == S_IFDIR }
+        if errno == ENOENT || errno == ENOTDIR { return false }
+        throw IOError(.exists, path, errno: errno)
+    }
+
+    /// Removes a file or a directory with all its files, as far as possible. Does not follow links.
+    package func removeTree(_ path: String) {
+        // Removes a file, a link or an empty directory.
+        guard Glibc.remove(path) != 0, errno == ENOTEMPTY || errno == EEXIST else { return }
+        for name in (try? list(path)) ?? [] { removeTree(path + "/" + name) }
+        rmdir(path)
+    }
+}
