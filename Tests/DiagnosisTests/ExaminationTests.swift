@@ -46,6 +46,14 @@ struct ExaminationTests {
         var examination = Examination(cluster)
         examination.checkCluster()
         #expect(examination.findings.map(\.rule) == ["repairing"])
+
+        // One member is down, and one does not vote.
+        (report.leader, report.peerRepairs) = ("", [])
+        for place in 0..<2 { cluster.members[place].report = report }
+        cluster.members[1].report?.isRecovering = true
+        examination = Examination(cluster)
+        examination.checkCluster()
+        #expect(examination.findings.map(\.rule) == ["recovering", "quorum-lost"])
     }
 
     @Test func peerPort() {

@@ -84,6 +84,8 @@ extension ClusterTests {
 
             // Another cluster answers at the token's address.
             for host in [a, b] { host.kill() }
+            try FileManager.default.removeItem(atPath: a.data + "/member")
+            #expect(try await a.refusal("--cluster-init").contains("has lost its member"))
             try FileManager.default.removeItem(atPath: a.data)
             try await a.start("--cluster-init")
             #expect(try await c.refusal("--join", token).contains("not of the cluster that answers"))

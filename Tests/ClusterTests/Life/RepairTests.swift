@@ -70,6 +70,23 @@ extension ClusterTests {
             }
         }
 
+        @Test("doctor shows the repair of a member that waits for the others")
+        func waitingRepair() async throws {
+            try await withCluster(3) { cluster in
+                let (member, store) = try await stopped(in: cluster)
+                for other in cluster.members.prefix(2) { await other.server.killHard() }
+                try FileManager.default.removeItem(at: store)
+                let url = "http://127.0.0.1:\(try FreePorts.next())"
+                try member.server.launch(["--listen-metrics-urls", url])
+                try await eventually("the repair has begun") {
+                    member.server.logText.contains("repairing the store")
+                }
+                let doctor = try await Shell.run([try Binaries.martlet() + "ctl", "doctor", "--endpoints", url])
+                #expect(doctor.exitStatus == 1 && doctor.output.contains("1. CRITICAL: This member repairs its store"))
+                #expect(!doctor.output.contains("cannot be reached"))
+            }
+        }
+
         @Test("a member is not repaired from a cluster that was founded again")
         func otherFounding() async throws {
             try await withCluster(3) { cluster in

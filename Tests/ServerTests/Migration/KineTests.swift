@@ -209,6 +209,8 @@ extension ServerTests {
                 let path = try await make(Self.schema() + Self.history() + torn, in: members.folder)
                 try flip(path + "-wal", at: try Data(contentsOf: URL(filePath: path + "-wal")).count - 1)
                 #expect(lines(try await move(path, to: members).kvs) == Self.expected)
+                let again = try await Tool.run(["migrate", "from-kine", path, "--data-dir", members.folder.path("b")])
+                #expect(again.exitStatus == 0 && again.errors.contains("ends within a write"))
             }
         }
 

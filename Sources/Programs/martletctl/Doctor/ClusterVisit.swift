@@ -34,12 +34,14 @@ struct ClusterVisit {
             single.endpoints = [endpoint]
             return EtcdClient(single, group: global.eventLoops)
         }
-        if let sight = await askConsoles(clients) {
+        var repairs: [Finding] = []
+        if let sight = await askConsoles(clients, &repairs) {
             let verdict = await judge(sight)
             for client in clients { await client.close() }
             return verdict
         }
         for client in clients { await client.close() }
+        if !repairs.isEmpty { return Verdict(subject: "No member that serves gives a report.", findings: repairs) }
         let sampler = try ClusterSampler(global, answerTimeout: configuration.requestTimeout)
         let verdict: Verdict
         do { verdict = await judge(try await askMembers(sampler)) } catch { verdict = unreachable(error) }
@@ -77,16 +79,29 @@ struct ClusterVisit {
     }
 
     /// The report of the member that reaches the most others; nil if no console answers.
-    private func askConsoles(_ clients: [EtcdClient]) async -> Sight? {
+    ///
+    /// - Parameter repairs: gets a finding for each member that has no report, because it repairs its store.
+    private func askConsoles(_ clients: [EtcdClient], _ repairs: inout [Finding]) async -> Sight? {
         var best: Sight?
         for client in clients {
-            guard let cluster: ClusterReport = try? await client.consoleReport("cluster") else { continue }
+            var report: ClusterReport?
+            do { report = try await client.consoleReport("cluster") } catch {
+                if error.message.hasPrefix(PeerRepair.answer) { repairs.append(repairing(error.message)) }
+            }
+            guard let cluster = report else { continue }
             if cluster.answering > best?.cluster.answering ?? 0 {
                 best = Sight(cluster: cluster, client: client, isFromConsole: true)
             }
             if cluster.answering > cluster.members.count / 2 { break }
         }
         return best
+    }
+
+    private func repairing(_ progress: String) -> Finding {
+        Finding(
+            .critical, "repairing", progress, why: "It neither votes nor serves until it has another member's store.",
+            remedy: "Start the other members if they are stopped. Its log says what each has answered:",
+            command: "journalctl -u martlet -n 20")
     }
 
     private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> Sight {

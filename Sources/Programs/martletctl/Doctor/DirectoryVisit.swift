@@ -90,7 +90,9 @@ struct DirectoryVisit {
         do { log = try WriteAheadLog.examine(in: logDirectory, files, after: store.appliedIndex) } catch {
             if error.code == .failed { throw error }
             guard error.code != .notFound else {
-                throw CommandError.failure("\(logDirectory) holds no log: name a separate log with --wal-dir")
+                throw CommandError.failure(
+                    "\(logDirectory) holds no log: name a separate log with --wal-dir. If it is lost, a member of a "
+                        + "cluster recovers at its next start")
             }
             return damagedLog("\(error)")
         }
@@ -125,6 +127,12 @@ struct DirectoryVisit {
                 .critical, "member-removed", "The member was removed from its cluster.", why: "It refuses to start.",
                 remedy: "Add it again, and start it with an empty data directory:",
                 command: "martletctl member add NAME --learner --peer-urls URL")
+        }
+        if try LostLog(in: logDirectory, files).isRecovering() {
+            examination.add(
+                .warning, "recovering", "The member has lost its log, and has not recovered yet.",
+                why: "It may lack acknowledged writes, and does not vote.",
+                remedy: "Start it and the other members:", command: "systemctl start martlet")
         }
         if let fault = store.opening.catalogFault {
             examination.add(
@@ -195,7 +203,8 @@ struct DirectoryVisit {
     private func damage(_ rule: String, _ problem: String, source: String, arguments: String) -> Verdict {
         let finding = Finding(
             .critical, rule, problem, why: "The member cannot run on these files. Its disk may be failing.",
-            remedy: "In a cluster, replace the member. Restore a single member from \(source):",
+            remedy: "In a cluster, start the member: it repairs itself, or says why not. "
+                + "Restore a single member from \(source):",
             command: "martletctl snapshot restore \(arguments) --data-dir NEW")
         return Verdict(subject: subject + ".", findings: [finding], notChecked: ["everything behind the damage"])
     }

@@ -55,7 +55,14 @@ struct KineFile: KineSource {
         let log = try Self.companion(path + "-wal")
         if let log {
             let sizeBytes = try log.size()
-            try SQLiteLogCheck.run(log) { progress.update("verifying the log", done: $0, total: sizeBytes) }
+            let isWhole = try SQLiteLogCheck.run(log) {
+                progress.update("verifying the log", done: $0, total: sizeBytes)
+            }
+            if !isWhole {
+                Output.error(
+                    "Warning: \(log.path) ends within a write, which is left out. That is normal after a crash. "
+                        + "If the file is a copy, it may be incomplete.")
+            }
         }
         progress.update("verifying")
         let reader = try SQLiteReader(path: path, hasLog: log != nil)

@@ -37,10 +37,11 @@ enum SQLiteLogCheck {
         }
     }
 
-    /// Throws if the header is damaged, or if a commit follows a damaged frame. A torn last transaction is accepted.
-    static func run(_ file: any File, progress: (_ doneBytes: Int) -> Void) throws {
+    /// Throws if the header is damaged, or if a commit follows a damaged frame. Returns false if the file ends within a
+    /// transaction, as after a crash or an incomplete copy.
+    static func run(_ file: any File, progress: (_ doneBytes: Int) -> Void) throws -> Bool {
         let header = try file.read(count: headerBytes, at: 0)
-        guard header.count == headerBytes else { return }
+        guard header.count == headerBytes else { return header.isEmpty }
         var checksum = Checksum(isBigEndian: word(header, 0) & 1 == 1)
         checksum.add(header, 0..<24)
         let pageBytes = Int(word(header, 8))
@@ -49,6 +50,7 @@ enum SQLiteLogCheck {
         else { throw damage(file, at: 0) }
         let frameBytes = frameHeaderBytes + pageBytes
         var end: Int?
+        var endsWithCommit = true
         for offset in stride(from: headerBytes, through: try file.size() - frameBytes, by: frameBytes) {
             progress(offset)
             let frame = try file.read(count: frameBytes, at: offset)
@@ -62,7 +64,10 @@ enum SQLiteLogCheck {
             checksum.add(frame, 0..<8)
             checksum.add(frame, frameHeaderBytes..<frameBytes)
             if !isCurrent || !checksum.isStored(in: frame, at: 16) { end = offset }
+            if isCurrent { endsWithCommit = end == nil && word(frame, 4) != 0 }
         }
+        let hasWholeFrames = try (file.size() - headerBytes) % frameBytes == 0
+        return endsWithCommit && (end != nil || hasWholeFrames)
     }
 
     private static func word(_ bytes: Bytes, _ offset: Int) -> UInt32 {

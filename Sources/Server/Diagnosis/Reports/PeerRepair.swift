@@ -4,6 +4,9 @@ package struct PeerRepair: Report {
     package var member = ""
     package var receivedBytes = 0
 
+    /// The beginning of what the console of the repairing member itself answers.
+    package static let answer = "This member repairs its store"
+
     package init() {}
 
     package init(member: String, receivedBytes: Int) {

@@ -2,7 +2,7 @@
 extension Examination {
     mutating func checkQuorum() {
         let voters = cluster.members.count { !$0.isLearner }
-        let answering = cluster.members.count { !$0.isLearner && $0.answers }
+        let answering = cluster.members.count { !$0.isLearner && $0.answers && $0.report?.isRecovering != true }
         let needed = voters / 2 + 1
         let silent = cluster.members.filter { !$0.answers }
         let problem =
@@ -12,6 +12,8 @@ extension Examination {
         let reasons = links.map { " " + $0.text }.joined()
         let refusal = links.first(where: \.isRefusal).map(advice)
         guard answering >= needed else {
+            // If all members answer, the finding about their recovery says it all.
+            if silent.isEmpty { return }
             return add(
                 .critical, "quorum-lost", problem,
                 why: "Writes and linearizable reads fail until \(needed) members reach each other." + reasons,
@@ -49,7 +51,9 @@ extension Examination {
         } else if voters == 2 {
             add(
                 .warning, "quorum-at-risk", "The cluster has two voting members.",
-                why: "The failure of either stops all writes.", remedy: "Add a third member, and promote it:",
+                why: "The failure of either stops all writes.",
+                remedy: "Add a third member: by `martletctl token create` if the cluster has its own CA. Otherwise add "
+                    + "it as a learner, and promote it:",
                 command: "martletctl member add NAME --learner --peer-urls URL")
         }
     }

@@ -65,10 +65,12 @@ extension Examination {
     mutating func checkRecovery(_ member: ObservedMember, _ report: MemberReport) {
         guard report.isRecovering else { return }
         let hasLeader = !report.leader.isEmpty
+        let state =
+            hasLeader
+            ? "has recovered \(report.appliedIndex) of \(cluster.newest?.appliedIndex ?? 0) entries"
+            : "waits for a majority of other members"
         add(
-            hasLeader ? .warning : .critical, "recovering",
-            "\(member.title) has lost its log, and has recovered \(report.appliedIndex) of "
-                + "\(cluster.newest?.appliedIndex ?? 0) entries.",
+            hasLeader ? .warning : .critical, "recovering", "\(member.title) has lost its log, and \(state).",
             why: "It does not vote until a majority of other members has brought it up to date.",
             remedy: hasLeader
                 ? "It recovers by itself. Look for errors of the device on its host:"

@@ -29,6 +29,8 @@ package struct Examination {
 
     /// Applies all rules for a running cluster.
     package mutating func checkCluster() {
+        // A recovery comes first, because it can be why there is no leader.
+        for member in cluster.members { member.report.map { checkRecovery(member, $0) } }
         checkQuorum()
         checkLinks()
         checkData()
@@ -39,7 +41,6 @@ package struct Examination {
             guard let report = member.report else { continue }
             checkCertificates(report.certificates, of: member.title, now: report.time)
             checkPeerPort(member, report)
-            checkRecovery(member, report)
             checkLag(member, report)
             checkWatches(member, report)
             checkBackups(member, report)

@@ -77,6 +77,12 @@ enum ManagedStart {
             throw StartError(
                 "\(pki.administratorFolder) holds other certificates, which would be replaced: move it away")
         }
+        if configuration.joinToken == nil, content == .nothing, MemberPKI.exists(pki.administratorRoot) {
+            throw StartError(
+                "\(directory) has lost its member, and --cluster-init would found an empty cluster. Join with the token "
+                    + "of `martletctl member replace \(configuration.name)`, or restore a backup. For a new cluster, "
+                    + "move \(pki.administratorFolder) away")
+        }
     }
 
     /// Throws if the member has peers that would not admit its key. A CA that was made for this start is removed again.

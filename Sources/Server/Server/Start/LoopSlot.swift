@@ -1,6 +1,8 @@
+import Diagnosis
 import NIOCore
 import Primitives
 import StateMachine
+import Synchronization
 import Transport
 
 /// The place of the member's services on one event loop. It outlives them, as the clients' connections do.
@@ -140,7 +142,7 @@ final class LoopSlot: RPCDispatcher {
         }
     }
 
-    /// The member is alive but not ready. Returns nil for a request that is no probe or scrape.
+    /// The member is alive but not ready. Returns nil for a request that waits for the services.
     private func answerWithoutServices(_ request: HTTPRequest) -> HTTPResponse? {
         let query = HTTPQuery(request.query)
         switch request.path.split(separator: "/").first {
@@ -157,6 +159,11 @@ final class LoopSlot: RPCDispatcher {
             return HTTPResponse(
                 status: isGood ? 200 : 503, contentType: "application/json",
                 text: HTTPEndpoints.healthText(isGood ? nil : Self.reason))
+        case "console", "version":
+            // A repair can take longer than a request is held.
+            let bytes = carry.repairBytes.load(ordering: .relaxed)
+            let text = "\(PeerRepair.answer), and has received \(Wording.bytes(max(0, bytes))).\n"
+            return bytes < 0 ? nil : HTTPResponse(status: 503, text: text)
         default: return nil
         }
     }
