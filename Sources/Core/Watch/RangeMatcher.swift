@@ -11,10 +11,6 @@ struct RangeMatcher {
     private var singleKeys: [Bytes: WatcherGroup] = [:]
     private var tree = IntervalTree()
     private var recent: [WatcherGroup] = []
-    private let interest: WatchInterest
-
-    /// - Parameter interest: updated whenever the matcher adds or removes a range.
-    init(interest: WatchInterest = WatchInterest()) { self.interest = interest }
 
     /// Returns the group of watchers of a range, and creates it if needed. Each call must be balanced by one of
     /// `release`.
@@ -28,7 +24,6 @@ struct RangeMatcher {
         group.watcherCount -= 1
         guard group.watcherCount == 0 else { return }
         groups.removeValue(forKey: group.range)
-        interest.count(group.range, by: -1)
         if group.range.end == nil {
             singleKeys.removeValue(forKey: group.range.key)
         } else if group.slot >= 0 {
@@ -56,7 +51,6 @@ struct RangeMatcher {
     private mutating func insert(_ range: WatchRange) -> WatcherGroup {
         let group = WatcherGroup(range: range)
         groups[range] = group
-        interest.count(range, by: 1)
         if range.end == nil { singleKeys[range.key] = group } else { recent.append(group) }
         return group
     }

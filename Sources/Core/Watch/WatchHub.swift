@@ -44,7 +44,7 @@ package final class WatchHub {
     private(set) var compactRevision: Int64
     private(set) var isTurnScheduled = false
 
-    var matcher: RangeMatcher
+    var matcher = RangeMatcher()
     /// The queue of lagging watchers whose stream had room when they were added. Entries whose state has changed since
     /// are skipped.
     var lagging = Deque<Watcher>()
@@ -72,18 +72,16 @@ package final class WatchHub {
     ///
     /// - Parameters:
     ///   - random: Determines the random part of the intervals between progress notifications.
-    ///   - interest: Receives the keys that the hub watches.
     ///   - scheduleTurn: Called when there is work and no turn is scheduled. The owner must then call `turn()` once,
     ///     soon, after its other pending work.
     package init(
         source: any WatchSource, configuration: WatchConfiguration = WatchConfiguration(), random: PRNG,
-        interest: WatchInterest = WatchInterest(), scheduleTurn: @escaping () -> Void
+        scheduleTurn: @escaping () -> Void
     ) {
         self.source = source
         self.configuration = configuration
         self.random = random
         self.scheduleTurn = scheduleTurn
-        matcher = RangeMatcher(interest: interest)
         // A response that is split into fragments is always shared.
         payload = EventPayload(sharedBytesMin: min(configuration.sharedBytesMin, configuration.fragmentBytesMax / 2))
         position = source.currentRevision

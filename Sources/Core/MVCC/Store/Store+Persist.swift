@@ -98,7 +98,7 @@ extension Store {
         isBatchOut.store(false, ordering: .relaxed)
         guard batch.endsEntry else { return }
         let mark = batch.through
-        withState { state in
+        let mustTrim = withState { state in
             invariant(mark.revision >= state.persisted, "the persisted revision would go back")
             state.persisted = mark.revision
             state.persistedIndex = mark.appliedIndex
@@ -106,8 +106,10 @@ extension Store {
             state.tailBytesPersisted = mark.tailBytes
             state.deletedBytesPersisted = mark.deletedBytes
             noteTailSize(state)
+            // While writes go on, the apply thread trims. It frees its own memory more cheaply than this thread can.
+            return state.persisted == state.current || state.tail.bytes > options.tailBytesMax
         }
-        trimTailToBudget()
+        if mustTrim { trimTailToBudget() }
     }
 
     private func trimTailToBudget() {

@@ -3,6 +3,7 @@ import Glibc
 import IOInterfaces
 import Primitives
 import SystemIO
+import ToolSupport
 
 /// The SQLite file of a stopped kine, with the writes in its write-ahead file.
 struct KineFile: KineSource {

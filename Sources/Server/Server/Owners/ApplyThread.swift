@@ -7,7 +7,6 @@ import RaftCore
 import StateMachine
 import Synchronization
 import SystemIO
-import Watch
 
 /// Runs `ApplyTurn`: applies committed entries, publishes the new state, and passes results on to the replica and the
 /// loops. The replica may run a turn as a guest (`Mailbox`).
@@ -27,7 +26,8 @@ final class ApplyThread {
     /// Results for each loop, by loop index.
     private var outcomes: [[Applied]]
     private var reads: [[UInt64]]
-    private var news: RevisionNews
+    /// The newest revision that the loops were told of.
+    private var toldRevision: Int64
     private var thread = OwnerThread()
     private var nextUpkeep: UInt64 = 0
 
@@ -50,7 +50,7 @@ final class ApplyThread {
             metrics: context.metrics, logger: logger)
         outcomes = Array(repeating: [], count: inboxes.loops.count)
         reads = Array(repeating: [], count: inboxes.loops.count)
-        news = RevisionNews(store: stateMachine.store)
+        toldRevision = stateMachine.store.currentRevision
     }
 
     /// Returns when the inbox is closed and everything in it is applied.
@@ -128,14 +128,12 @@ final class ApplyThread {
         for read in actions.readable {
             if let loop = RequestID.loop(of: read, member: member), loop < reads.count { reads[loop].append(read) }
         }
-        news.update()
+        let isNew = exchange(&toldRevision, with: store.currentRevision) != toldRevision
         for (index, inbox) in inboxes.loops.enumerated() {
-            let tellsRevision = news.concerns(inbox.interest)
-            guard !outcomes[index].isEmpty || !reads[index].isEmpty || tellsRevision else { continue }
-            inbox.deliver { content in
+            guard !outcomes[index].isEmpty || !reads[index].isEmpty || isNew else { continue }
+            inbox.deliver(revision: isNew ? toldRevision : 0) { content in
                 content.outcomes.append(contentsOf: outcomes[index])
                 content.reads.append(contentsOf: reads[index])
-                if tellsRevision { content.revision = news.revision }
             }
             outcomes[index].removeAll(keepingCapacity: true)
             reads[index].removeAll(keepingCapacity: true)

@@ -2,7 +2,6 @@ package import NIOCore
 import Primitives
 package import StateMachine
 import Synchronization
-package import Watch
 
 /// The inbox of an event loop: results of requests, completed reads, and new revisions. Other threads fill it. The loop
 /// is woken once for everything that arrives while it is busy.
@@ -29,11 +28,10 @@ package final class LoopInbox: Sendable {
     private struct State {
         var content = Content()
         var isScheduled = false
+        var wantsRevisions = false
     }
 
     package let eventLoop: any EventLoop
-    /// The keys that the loop's clients watch.
-    package let interest = WatchInterest()
     private let state = Mutex(State())
     // Handles new content; only the loop uses it. The default drops the content, because no client exists yet.
     nonisolated(unsafe) private var onContent: (LoopInbox) -> Void = { _ = $0.take() }
@@ -43,9 +41,15 @@ package final class LoopInbox: Sendable {
     /// Sets the action of the loop for new content. Called once, on the loop.
     package func whenFilled(_ action: @escaping () -> Void) { onContent = { _ in action() } }
 
+    /// Sets whether the loop is told of new revisions. It must then read the store's current one itself.
+    func setWantsRevisions(_ wants: Bool) { state.withLock { $0.wantsRevisions = wants } }
+
     /// Adds to the inbox and wakes the loop unless it has been woken already. Any thread.
-    package func deliver(_ add: (inout Content) -> Void) {
+    ///
+    /// - Parameter revision: a newly published revision, or 0.
+    package func deliver(revision: Int64 = 0, _ add: (inout Content) -> Void) {
         let wake = state.withLock { state in
+            if revision > 0, state.wantsRevisions { state.content.revision = revision }
             add(&state.content)
             if state.isScheduled || state.content.isEmpty { return false }
             state.isScheduled = true

@@ -164,7 +164,7 @@ final class ClientLoop {
                 raftTerm: raft.term.load(ordering: .relaxed))
         }
         return LoopWatches(
-            interest: inbox.interest, work: work, store: store, source: source, configuration: options,
+            inbox: inbox, work: work, store: store, source: source, configuration: options,
             applied: status.applied, failStop: context.failStop, random: random)
     }
 

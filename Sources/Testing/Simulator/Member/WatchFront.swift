@@ -80,15 +80,15 @@ final class WatchFront {
     private let store: Store
     private let state: State
     private var streams: [WatchStream] = []
-    private let interest = WatchInterest()
-    private var news: RevisionNews
+    /// The newest revision that the hub was told of.
+    private var told: Int64
 
     private final class State {
         var wantsTurn = false
     }
 
     init(store: Store, clusterID: UInt64, memberID: MemberID, random: inout PRNG) throws(StoreError) {
-        news = RevisionNews(store: store, skippedBytesMax: 1500)
+        told = store.currentRevision
         self.store = store
         var configuration = WatchConfiguration()
         configuration.batchBytesMax = [500, 5000, 256 << 10][random.next(in: 0..<3)]
@@ -102,7 +102,7 @@ final class WatchFront {
         hub = WatchHub(
             source: StoreWatchSource(store: store, reader: try store.makeReader()) {
                 WatchIdentity(clusterID: clusterID, memberID: memberID.rawValue, raftTerm: 1)
-            }, configuration: configuration, random: PRNG(seed: random.next()), interest: interest
+            }, configuration: configuration, random: PRNG(seed: random.next())
         ) { state.wantsTurn = true }
     }
 
@@ -110,12 +110,12 @@ final class WatchFront {
     deinit { for stream in streams { stream.close() } }
 
     /// True if the event loop has something to do for watchers.
-    var hasWork: Bool { state.wantsTurn || news.revision < store.currentRevision }
+    var hasWork: Bool { state.wantsTurn || told < store.currentRevision }
 
     /// One turn of the event loop.
     func turn(now: UInt64) throws(StoreError) {
-        news.update()
-        if news.concerns(interest) { hub.newRevisions(upTo: store.currentRevision) }
+        told = store.currentRevision
+        hub.newRevisions(upTo: told)
         if state.wantsTurn {
             state.wantsTurn = false
             try hub.turn()

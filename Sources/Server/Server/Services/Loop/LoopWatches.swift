@@ -9,6 +9,7 @@ import Watch
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {
+    private let inbox: LoopInbox
     private let store: Store
     private let applied: AppliedStatus
     private let clock = SystemClock()
@@ -19,13 +20,14 @@ final class LoopWatches {
 
     /// - Parameter source: reads the history for the hub.
     init(
-        interest: WatchInterest, work: LongWork, store: Store, source: StoreWatchSource,
+        inbox: LoopInbox, work: LongWork, store: Store, source: StoreWatchSource,
         configuration: WatchConfiguration, applied: AppliedStatus, failStop: FailStop, random: PRNG
     ) {
+        self.inbox = inbox
         self.store = store
         self.applied = applied
         self.failStop = failStop
-        hub = WatchHub(source: source, configuration: configuration, random: random, interest: interest) {
+        hub = WatchHub(source: source, configuration: configuration, random: random) {
             [unowned self] in
             work.add(turn)
         }
@@ -43,28 +45,29 @@ final class LoopWatches {
     /// - Parameter end: ends the stream's call with a status.
     func open(_ sink: some WatchStreamSink, end: @escaping (RPCStatus) -> Void) -> WatchStream {
         streams[ObjectIdentifier(sink)] = end
+        inbox.setWantsRevisions(true)
         return hub.openStream(sink: sink)
     }
 
-    func closed(_ sink: some WatchStreamSink) { streams[ObjectIdentifier(sink)] = nil }
+    func closed(_ sink: some WatchStreamSink) {
+        streams[ObjectIdentifier(sink)] = nil
+        inbox.setWantsRevisions(!streams.isEmpty)
+    }
 
     /// Lets a stream handle a request. Brings the hub up to date first, because a progress answer must include all
-    /// revisions. Does so again afterwards, because a new watcher's first event may have been published meanwhile.
+    /// revisions.
     func handleRequest(_ handle: () -> WatchRequestOutcome) -> WatchRequestOutcome {
         catchUp()
-        defer { catchUp() }
         return handle()
     }
 
-    /// Gives the hub the store's current revision. The loop is not notified of revisions that change no watched key
-    /// (`RevisionNews`).
+    /// Gives the hub the store's current revision. A loop without streams is not told of revisions.
     private func catchUp() { hub.newRevisions(upTo: store.currentRevision) }
 
     func receive(revision: Int64) { hub.newRevisions(upTo: revision) }
 
     func tick() {
         endIfCorrupt()
-        catchUp()
         hub.tick(now: clock.now())
     }
 
