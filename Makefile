@@ -123,6 +123,8 @@ test: lint reference
 	@$(MAKE) --no-print-directory package image
 	$(TEST) $(COMPUTING)
 	./scripts/surface check $(TESTED)
+	@first=$$(date +%s)000; echo "a minute of new seeds, from $$first"; \
+	    .build/debug/martlet-simulate --seeds $$first.. --jobs 2 --seconds 60
 	$(TEST) network --no-parallel --filter '^($(NETWORK))\.'
 	$(TEST) suites --filter '^($(SUITES))\.'
 	$(TEST) servers --filter '^($(SERVERS))\.'
@@ -228,11 +230,18 @@ PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
 upgrade: $(PREVIOUS)/martlet test-programs
 	MARTLET_PREVIOUS=$(abspath $(PREVIOUS)) $(TEST) upgrade --filter RollingUpgradeTests
 
+# A server with the thread sanitizer, under load and damage.
+.PHONY: sanitize
+sanitize: build bench-program
+	$(SWIFT_BUILD) --scratch-path .build-sanitize --sanitize=thread -Xswiftc -use-ld=lld -Xswiftc -gline-tables-only \
+	    --product martlet
+	./scripts/sanitize .build-sanitize/debug/martlet $(RELEASE)
+
 # Until a failure or Ctrl-C: the long forms of the random tests, kill -9 and faults with real processes for hours, then
 # simulated clusters from new seeds.
 soak: TESTED := $(RELEASE)
 soak: export MARTLET_SOAK := 1
-soak: reference build bench-program upgrade
+soak: reference build bench-program upgrade sanitize
 	$(BUILD) martlet-simulate
 	$(PROGRAMS)
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'

@@ -193,6 +193,17 @@ struct Fixture {
         }
     }
 
+    @Test("The tail keeps all that is not persisted, and only a little of the rest")
+    func tailShrinks() throws {
+        var options = StoreOptions()
+        options.tailBytesKept = 3000
+        let fixture = try Fixture(options: options)
+        for _ in 0..<100 { try fixture.put("k", Bytes([UInt8](repeating: 1, count: 100))) }
+        #expect(fixture.store.tailEvents(after: 1, through: 101, maxBytes: .max)?.count == 100)
+        try fixture.persistAll()
+        #expect((1...3000).contains(fixture.store.numbers().tailBytes))
+    }
+
     @Test func aFullTailSaysSo() throws {
         let fixture = try Fixture(tailBytesMax: 3000)
         var puts = 0
