@@ -65,9 +65,6 @@ package struct DurabilityChecker {
         disks[member, default: Disk()].attemptedFrom = nil
     }
 
-    /// A member's disk was emptied.
-    package mutating func wiped(_ member: MemberID) { disks[member] = nil }
-
     /// A member has lost its log, and knows it or will be told.
     mutating func forgot(_ member: MemberID) {
         if let disk = disks.removeValue(forKey: member) { lostDisks[member, default: []].append(disk) }
