@@ -160,8 +160,8 @@ package final class Store: @unchecked Sendable {
 
     /// Makes a finished revision visible to readers, and trims the tail. Apply thread.
     func publish(_ events: RevisionEvents, footprintBytes: Int, deletedBytes: Int) {
-        // Remove at most two revisions for each new one. The tail then shrinks to its budget without a long hold of the
-        // lock.
+        // Usually one revision leaves for each new one, so that the allocator can reuse its memory at once. At most two
+        // do, which keeps the hold of the lock short.
         let outgoing = withState { state in
             let main = state.current + 1
             state.tail.append(events, footprintBytes: footprintBytes)
@@ -170,7 +170,9 @@ package final class Store: @unchecked Sendable {
             state.current = main
             publishedRevision.store(main, ordering: .releasing)
             noteTailSize(state)
-            return (trimTail(&state), trimTail(&state))
+            let (before, first) = (state.tail.bytes, trimTail(&state))
+            let grows = 2 * (before - state.tail.bytes) < footprintBytes || state.tail.bytes > options.tailBytesMax
+            return (first, grows ? trimTail(&state) : nil)
         }
         // Released after the lock, because freeing memory takes time.
         withExtendedLifetime(outgoing) {}
