@@ -222,9 +222,11 @@ let package = Package(
             in: "Sources/Testing"),
         library(
             "ToolSupport", ["Primitives", "RemoteStore", "Transport", "YAML", arguments], in: "Sources/Programs"),
+        library("HostRecords", [], in: "Sources/Programs"),
         executable(
             "martletctl",
             [
+                "HostRecords",
                 "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
                 "TransportSecurity", "MemberCore",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
