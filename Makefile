@@ -265,7 +265,7 @@ conformance-arm64: build
 	./scripts/arm64-conformance $(RELEASE)
 
 # A cluster of the previous release is upgraded one member at a time. Building that release takes minutes.
-PREVIOUS_COMMIT := ab71adb
+PREVIOUS_COMMIT := 49d8a1d
 PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
 .build-previous/$(PREVIOUS_COMMIT)/.build/release/martlet: | $(LINK)/replacements.o
 	mkdir -p .build-previous/$(PREVIOUS_COMMIT)

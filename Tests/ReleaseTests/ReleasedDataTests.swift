@@ -25,30 +25,44 @@ import Testing
         try #require(result.exitStatus == 0, "\(command): \(result.errors)")
     }
 
+    private func unpack(_ archive: String, of released: ReleasedState, into folder: TemporaryFolder) async throws {
+        try await succeed(["tar", "-xzf", "\(released.folder)/\(archive)", "--no-same-owner", "-C", folder.root])
+    }
+
+    /// The members of an unpacked `data.tar.gz`. With their quota the stored alarm stays.
+    private func members(of name: String, in folder: TemporaryFolder) throws -> [TestServer] {
+        let quota = ["--quota-backend-bytes", "100000"]
+        for (kind, size) in [("cluster", 3), ("pair", 2)] where name.hasSuffix(kind) {
+            return try (1...size).map {
+                try server("m\($0)", directory: folder.path("\(kind)/m\($0)"), peerPort: $0 * 10_000 + 2380, quota)
+            }
+        }
+        return [try server("s", directory: folder.path("single"), peerPort: try FreePorts.next(), quota)]
+    }
+
+    /// `/health` fails during an alarm, so the log says when a member serves.
+    private func wait(for text: String, count: Int = 1, in server: TestServer) async throws {
+        try await eventually("the log says \(text)") {
+            try #require(server.isRunning, "\(server.logTail)")
+            return server.logText.ranges(of: text).count >= count
+        }
+    }
+
     @Test(
         "a data directory serves what it served, also after another kill",
         arguments: [
             "0.1.0/single", "0.1.0/log-only", "0.1.0/cluster", "0.2.0/single", "0.2.0/cluster", "0.3.0/single",
-            "0.3.0/cluster",
+            "0.3.0/cluster", "0.4.0/single", "0.4.0/cluster", "0.4.0/pair", "0.4.0/backup-chain/restored",
         ])
     func directory(_ name: String) async throws {
         let released = try ReleasedState(name)
         let folder = try TemporaryFolder("released")
-        try await succeed(["tar", "-xzf", released.folder + "/data.tar.gz", "--no-same-owner", "-C", folder.root])
-        // With this quota the stored alarm stays. `/health` fails then, so the log says when a member serves.
-        let quota = ["--quota-backend-bytes", "100000"]
-        let servers =
-            name.hasSuffix("cluster")
-            ? try (1...3).map {
-                try server("m\($0)", directory: folder.path("cluster/m\($0)"), peerPort: $0 * 10_000 + 2380, quota)
-            } : [try server("s", directory: folder.path("single"), peerPort: try FreePorts.next(), quota)]
+        try await unpack("data.tar.gz", of: released, into: folder)
+        let servers = try members(of: name, in: folder)
         for start in 1...2 {
             for server in servers { try server.launch() }
             for server in servers {
-                try await eventually("a member serves") {
-                    try #require(server.isRunning, "\(server.logTail)")
-                    return server.logText.ranges(of: "ready to serve client requests").count >= start
-                }
+                try await wait(for: "ready to serve client requests", count: start, in: server)
                 try await released.compareContents(server)
                 try await released.compareCluster(server)
             }
@@ -58,12 +72,45 @@ import Testing
         folder.remove()
     }
 
+    @Test("the stored record of a recovery exposes a disk from before it")
+    func fence() async throws {
+        let released = try ReleasedState("0.4.0/cluster")
+        let folder = try TemporaryFolder("released")
+        try await unpack("data.tar.gz", of: released, into: folder)
+        try FileManager.default.removeItem(atPath: folder.path("cluster/m3"))
+        try await unpack("m3-before-recovery.tar.gz", of: released, into: folder)
+        try await expectRecoveryOfLast(try members(of: "cluster", in: folder), to: released)
+        folder.remove()
+    }
+
+    @Test("the stored record of a pair lets one of the two recover its log without a command")
+    func pair() async throws {
+        let released = try ReleasedState("0.4.0/pair")
+        let folder = try TemporaryFolder("released")
+        try await unpack("data.tar.gz", of: released, into: folder)
+        try FileManager.default.removeItem(atPath: folder.path("pair/m2/member/wal"))
+        try await expectRecoveryOfLast(try members(of: "pair", in: folder), to: released)
+        folder.remove()
+    }
+
+    private func expectRecoveryOfLast(_ servers: [TestServer], to released: ReleasedState) async throws {
+        for server in servers { try server.launch() }
+        try await wait(for: "recovered: this member votes again", in: try #require(servers.last))
+        for server in servers {
+            try await wait(for: "ready to serve client requests", in: server)
+            try await released.compareContents(server)
+            try await released.compareCluster(server)
+        }
+        for server in servers { await server.discard() }
+    }
+
     @Test(
         "a snapshot restores what was saved",
         arguments: [
             ("0.1.0/single", "martlet-format.snapshot"), ("0.2.0/single", "martlet-format.snapshot"),
             ("0.2.0/single", "etcd-format.snapshot.gz"), ("0.3.0/single", "martlet-format.snapshot"),
-            ("0.3.0/single", "etcd-format.snapshot.gz"),
+            ("0.3.0/single", "etcd-format.snapshot.gz"), ("0.4.0/single", "martlet-format.snapshot"),
+            ("0.4.0/single", "etcd-format.snapshot.gz"),
         ])
     func snapshot(_ name: String, file: String) async throws {
         let released = try ReleasedState(name)
@@ -75,27 +122,40 @@ import Testing
         folder.remove()
     }
 
-    @Test("a chain of backups restores its newest state, and an earlier one", arguments: ["plain", "encrypted"])
-    func chain(_ kind: String) async throws {
-        let released = try ReleasedState("0.3.0/backup-chain/" + kind)
+    @Test(
+        "a location of backups restores its newest state, and earlier ones",
+        arguments: [
+            ("0.3.0", "plain"), ("0.3.0", "encrypted"), ("0.4.0", "plain"), ("0.4.0", "encrypted"), ("0.4.0", "timer"),
+            ("0.4.0", "restored"),
+        ])
+    func chain(_ release: String, kind: String) async throws {
+        let released = try ReleasedState("\(release)/backup-chain/\(kind)")
         let folder = try TemporaryFolder("released")
-        try await succeed(["tar", "-xzf", released.folder + "/place.tar.gz", "--no-same-owner", "-C", folder.root])
-        let place = [folder.path("place")] + (kind == "plain" ? [] : ["--identity", released.folder + "/identity.txt"])
+        try await unpack("place.tar.gz", of: released, into: folder)
+        let identity = kind == "encrypted" ? ["--identity", released.folder + "/identity.txt"] : []
+        let place = [folder.path("place")] + identity
         try await succeed([try Binaries.martlet() + "ctl", "backup", "verify"] + place)
         let newest = try await restored(place, to: folder.path("newest"))
         try await released.compareContents(newest)
         await newest.discard()
-        let earlier = try await restored(place + ["--to-revision", "12"], to: folder.path("earlier"))
-        try await released.compareKeys(["--endpoints", earlier.endpoint], with: "expected-at-12.json.gz")
-        await earlier.discard()
+        // Revision 27 is one that the restore has left out. Authentication is off at revision 12.
+        for revision in kind == "restored" ? [12, 27] : [12] {
+            let earlier = try await restored(place + ["--to-revision", "\(revision)"], to: folder.path("\(revision)"))
+            let user = revision == 12 ? [] : ["--user", "root:rootpw"]
+            try await released.compareKeys(
+                ["--endpoints", earlier.endpoint] + user, with: "expected-at-\(revision).json.gz")
+            await earlier.discard()
+        }
         folder.remove()
     }
 
-    @Test("a cluster with its own CA serves its administrator, and a user with an issued certificate")
-    func ownAuthority() async throws {
-        let released = try ReleasedState("0.3.0/own-ca")
+    @Test(
+        "a cluster with its own CA serves its administrator, and a user with an issued certificate",
+        arguments: ["0.3.0", "0.4.0"])
+    func ownAuthority(_ release: String) async throws {
+        let released = try ReleasedState(release + "/own-ca")
         let folder = try TemporaryFolder("released")
-        try await succeed(["tar", "-xzf", released.folder + "/data.tar.gz", "--no-same-owner", "-C", folder.root])
+        try await unpack("data.tar.gz", of: released, into: folder)
         let servers = try (1...3).map { number in
             let peerPort = number * 10_000 + 2380
             return try server(
