@@ -1,6 +1,8 @@
 import Client
 import EtcdAPI
 import Foundation
+import NIOCore
+import NIOPosix
 import Primitives
 import SwiftProtobuf
 import TestSupport
@@ -50,19 +52,33 @@ extension ServerTests {
             try await withServer { server in
                 let client = try server.client()
                 try await client.put("a", "b")
-                for (path, message) in [
-                    ("/etcdserverpb.KV/Range", Data([0x0a, 0xff, 0xff])), ("/etcdserverpb.KV/Put", Data([0xff])),
-                    ("/etcdserverpb.KV/Txn", Data([0x12, 0x05, 1])), ("/etcdserverpb.KV/Nothing", Data()),
-                    ("/etcdserverpb.Lease/LeaseGrant", Data([0x08])), ("/nonsense", Data()),
-                    ("/etcdserverpb.KV/Compact", Data([0x0a])), ("/etcdserverpb.KV/DeleteRange", Data([0x0a, 0x7f])),
-                    ("/etcdserverpb.Maintenance/HashKV", Data([0x0a])),
-                ] {
-                    _ = try await onThread {
-                        let call = try RawCall(port: server.clientPort, path: path, message: message)
-                        try call.halfClose()
-                        return try call.drain()
+                // A channel is one connection, and never makes another.
+                let channel = try await RPCChannel.connect(
+                    to: .tcp(host: "127.0.0.1", port: server.clientPort), on: MultiThreadedEventLoopGroup.singleton)
+                let requests: [(path: StaticString, message: [UInt8], code: RPCCode)] = [
+                    ("/etcdserverpb.KV/Range", [0x0a, 0xff, 0xff], .internal),
+                    ("/etcdserverpb.KV/Put", [0xff], .internal),
+                    ("/etcdserverpb.KV/Txn", [0x12, 0x05, 1], .internal),
+                    ("/etcdserverpb.KV/Compact", [0x0a], .internal),
+                    ("/etcdserverpb.KV/DeleteRange", [0x0a, 0x7f], .internal),
+                    ("/etcdserverpb.Lease/LeaseGrant", [0x08], .internal),
+                    ("/etcdserverpb.Maintenance/HashKV", [0x0a], .internal),
+                    ("/etcdserverpb.KV/Nothing", [], .unimplemented),
+                    ("/nonsense", [], .unimplemented),
+                ]
+                var read = Etcdserverpb_RangeRequest()
+                read.key = Data("a".utf8)
+                for (path, message, code) in requests {
+                    let refusal = await #expect(throws: RPCStatus.self, "\(path)") {
+                        _ = try await channel.unary(RPCPath(path), message, deadline: .now() + .seconds(60))
                     }
+                    #expect(refusal?.code == code, "\(path)")
+                    let answer = try await channel.unary(
+                        RPCPath("/etcdserverpb.KV/Range"), try read.serializedBytes(), deadline: .now() + .seconds(60))
+                    #expect(
+                        try Etcdserverpb_RangeResponse(serializedBytes: answer).kvs.map(\.value) == [Data("b".utf8)])
                 }
+                await channel.close()
                 #expect(try await client.get("a").header.revision == 2)
                 await client.close()
             }
