@@ -100,6 +100,7 @@ let package = Package(
 
         // The core: no I/O of its own, no clock, no threads.
         core("Primitives", ["CPlatform"]),
+        core("Versioning", []),
         core("IOInterfaces", ["Primitives", "CPlatform"]),
         core("Wire", ["Primitives"]),
         core("RaftCore", ["Primitives"]),
@@ -202,7 +203,7 @@ let package = Package(
                 "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC",
                 "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
-                "DataTransfer", "Console", "Diagnosis", "Backups", "CZlib",
+                "DataTransfer", "Console", "Diagnosis", "Backups", "CZlib", "Versioning",
                 "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections, concurrencyHelpers,
             ], in: "Sources/Server"),
         executable("martlet", ["SystemIO", "Server", "IOInterfaces"]),
@@ -228,7 +229,7 @@ let package = Package(
             [
                 "HostRecords",
                 "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
-                "TransportSecurity", "MemberCore",
+                "TransportSecurity", "MemberCore", "Versioning",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
                 "Backups", "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
             ]),
@@ -348,7 +349,8 @@ let package = Package(
                 "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,
             ]),
         tests(
-            "ReleaseTests", ["TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", nio, protobuf],
+            "ReleaseTests",
+            ["TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", "Versioning", nio, protobuf],
             resources: [.copy("Data")]),
         tests(
             "ClusterTests",

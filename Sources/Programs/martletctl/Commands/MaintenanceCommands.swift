@@ -4,6 +4,7 @@ import DataTransfer
 import EtcdAPI
 import ToolSupport
 import Transport
+import Versioning
 
 struct AlarmCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -175,7 +176,7 @@ struct VersionCommand: ParsableCommand {
 /// The versions that the tool prints.
 enum Versions {
     /// Martlet's own version.
-    static let product = "0.3.0"
+    static let product = Release.version
     /// The version of etcd's API.
     static let api = "3.7"
 }
