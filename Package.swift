@@ -217,6 +217,12 @@ let package = Package(
             "EmbeddedStore",
             ["SystemIO", "IOInterfaces", "RemoteStore", "Server", "Client", "Transport", nio, posix, logging],
             in: "Sources/Libraries"),
+        library(
+            "Kine",
+            [
+                "SystemIO", "IOInterfaces", "Primitives", "Wire", "MVCC", "Leasing", "StateMachine", "MemberCore",
+                "DataTransfer", "Diagnosis", "Client", "EtcdAPI", "Transport", "TransportSecurity",
+            ], in: "Sources/Libraries"),
         library("ResourceStore", ["RemoteStore", "EmbeddedStore"], in: "Sources/Libraries"),
         library(
             "ServerProcesses", ["SystemIO", "IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
@@ -229,7 +235,7 @@ let package = Package(
             [
                 "HostRecords",
                 "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
-                "TransportSecurity", "MemberCore", "Versioning",
+                "TransportSecurity", "MemberCore", "Versioning", "Kine",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
                 "Backups", "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
             ]),

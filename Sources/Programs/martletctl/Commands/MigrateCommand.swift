@@ -4,9 +4,9 @@ import ToolSupport
 
 struct MigrateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "migrate", abstract: "Move data to etcd, or from kine",
+        commandName: "migrate", abstract: "Move data to etcd, or from and to kine",
         discussion: "The move from etcd needs no command: martlet converts etcd's data directory when it starts.",
-        subcommands: [MigrateToEtcdCommand.self, MigrateFromKineCommand.self])
+        subcommands: [MigrateToEtcdCommand.self, MigrateFromKineCommand.self, MigrateToKineCommand.self])
 }
 
 struct MigrateToEtcdCommand: ParsableCommand {

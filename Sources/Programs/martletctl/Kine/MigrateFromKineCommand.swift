@@ -2,12 +2,10 @@ import ArgumentParser
 import Client
 import DataTransfer
 import Glibc
-import MemberCore
+import Kine
 import Primitives
-import StateMachine
 import ToolSupport
 import Transport
-import TransportSecurity
 
 struct MigrateFromKineCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -53,8 +51,8 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
         let progress = ProgressDisplay(global)
         defer { progress.end() }
         do {
-            let copy = KineImport(try await openSource(progress))
-            let result = try copy.run(plan, progress: progress)
+            let copy = KineImport(try await openSource(progress.kine))
+            let result = try copy.run(plan, progress: progress.kine)
             progress.print(
                 "\(plan.dataDirectory) has kine's \(copy.keyCount) keys, \(copy.expiringKeyCount) of them with a time "
                     + "to live, at revision \(result.currentRevision).\n"
@@ -67,19 +65,9 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
 
     private func plan() throws -> DataDirectoryRestore.Plan {
         guard !dataDir.isEmpty else { throw CommandError.badArguments("--data-dir is empty") }
-        let advertised = try ServerURL.list(initialAdvertisePeerURLs)
-        let alone = advertised.map { "\(name)=\($0)" }.joined(separator: ",")
-        let cluster = try InitialCluster(parsing: initialCluster.isEmpty ? alone : initialCluster)
-        try cluster.validate(own: name, advertised: advertised)
-        func member(_ name: String, _ urls: [ServerURL]) -> ClusterMember {
-            let urls = urls.map(\.description).sorted()
-            let id = ClusterIdentity.memberID(peerURLs: urls, token: initialClusterToken, sha1: Digest.sha1)
-            return ClusterMember(id: id, name: name, peerURLs: urls)
-        }
-        var plan = DataDirectoryRestore.Plan(
-            dataDirectory: Self.withoutSlashes(dataDir), members: cluster.members.map(member),
-            memberID: member(name, cluster.urls(of: name) ?? []).id, revisionBump: 0, marksCompacted: true,
-            salt: .random(in: 0...UInt64.max))
+        var plan = try KineImport.plan(
+            dataDirectory: Self.withoutSlashes(dataDir), name: name, peerURLs: initialAdvertisePeerURLs,
+            initialCluster: initialCluster, token: initialClusterToken)
         plan.walDirectory = Self.withoutSlashes(walDir)
         return plan
     }
@@ -90,10 +78,19 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
         return path
     }
 
-    private func openSource(_ progress: ProgressDisplay) async throws -> any KineSource {
-        guard let address = try endpoint() else { return try KineFile(path: source, progress: progress) }
+    private func openSource(_ progress: KineProgress) async throws -> any KineSource {
+        guard let address = try endpoint() else {
+            let file = try KineFile(path: source, progress: progress)
+            for warning in file.warnings { Output.error(warning) }
+            return file
+        }
         let endpoint = try KineEndpoint(address, beside: dataDir, progress: progress)
-        try await endpoint.download(global)
+        try await global.session(endpoints: [address]) { try await endpoint.begin($0) }
+        var options = global
+        options.maxRecvBytes = KineEndpoint.pageBytesMax
+        let pageTimeout = GoDuration.seconds(KineEndpoint.pageTimeoutSeconds)
+        if options.commandTimeout.nanoseconds < pageTimeout.nanoseconds { options.commandTimeout = pageTimeout }
+        try await options.session(endpoints: [address]) { try await endpoint.download($0) }
         return endpoint
     }
 

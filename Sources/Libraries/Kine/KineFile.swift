@@ -1,12 +1,11 @@
 import DataTransfer
 import Glibc
-import IOInterfaces
+package import IOInterfaces
 import Primitives
 import SystemIO
-import ToolSupport
 
 /// The SQLite file of a stopped kine, with the writes in its write-ahead file.
-struct KineFile: KineSource {
+package struct KineFile: KineSource {
     /// A table of rows, and the SQL expressions for the parts of a row.
     private struct Table {
         var name: String
@@ -28,18 +27,20 @@ struct KineFile: KineSource {
     /// This byte of the header tells whether the database uses a write-ahead file. Source: SQLite's file format.
     private static let writeVersionOffset = 18
     private static let writeVersionWithLog = Bytes([2])
-    private static let endings = ["", "-wal", "-shm", "-journal"]
+    static let endings = ["", "-wal", "-shm", "-journal"]
 
-    let file: any File
-    let revision: Int64
-    let keyCount: Int
-    let hasNewestWrite: Bool
+    package let file: any File
+    package let revision: Int64
+    package let keyCount: Int
+    package let hasNewestWrite: Bool
+    /// Lines for the operator about writes that the file may lack.
+    package private(set) var warnings: [String] = []
     private let reader: SQLiteReader
     private let table: Table
     private let stamps: [Int]
 
     /// Opens and verifies the file.
-    init(path given: String, progress: ProgressDisplay) throws {
+    package init(path given: String, progress: KineProgress) throws {
         // SQLite keeps its other files beside the target of a link.
         guard let resolved = realpath(given, nil) else {
             throw TransferError("open \(given): \(errorText(errno).lowercased())")
@@ -63,7 +64,7 @@ struct KineFile: KineSource {
                 progress.update("verifying the log", done: $0, total: sizeBytes)
             }
             if !isWhole {
-                Output.error(
+                warnings.append(
                     "Warning: \(log.path) ends within a write, which is left out. That is normal after a crash. "
                         + "If the file is a copy, it may be incomplete.")
             }
@@ -88,13 +89,24 @@ struct KineFile: KineSource {
         try warnOfMissingLog()
     }
 
+    /// Estimates the number of keys in a file that kine may be writing. Returns nil if it cannot be read just now.
+    package static func keyCountWhileInUse(path given: String) -> Int? {
+        guard let resolved = realpath(given, nil) else { return nil }
+        defer { free(resolved) }
+        let path: String = String(cString: resolved)
+        do {
+            let reader: SQLiteReader = try SQLiteReader(path: path, hasLog: try companion(path + "-wal") != nil)
+            return Int(try reader.number("SELECT COUNT(*) \(try table(reader, path).current)"))
+        } catch { return nil }
+    }
+
     /// SQLite removes its write-ahead file when it is closed in order, so a missing one cannot be refused. But k3s
     /// usually leaves that file behind, with the newest writes, and a copy to a full disk cuts it.
-    private func warnOfMissingLog() throws {
+    private mutating func warnOfMissingLog() throws {
         guard try file.read(count: 1, at: Self.writeVersionOffset) == Self.writeVersionWithLog else { return }
         let (files, log) = (SystemFileSystem(), file.path + "-wal")
         guard try files.exists(log) else {
-            return Output.error(
+            return warnings.append(
                 "Warning: \(log) is missing, so the newest writes may be lost. If \(file.path) is a copy, and the "
                     + "original has such a file beside it, copy both, empty the data directory, and run this again.")
         }
@@ -105,12 +117,12 @@ struct KineFile: KineSource {
         // Without the index, an empty file may be sound too, and a cut between two writes does not show.
         guard expectedBytes.map({ sizeBytes < $0 }) ?? (sizeBytes == 0) else { return }
         let problem = expectedBytes.map { "has only \(sizeBytes) of its \($0) bytes" } ?? "is empty"
-        Output.error(
+        warnings.append(
             "Warning: \(log) \(problem), so the newest writes may be lost. If it is a copy, and the original is "
                 + "larger, copy it again, empty the data directory, and run this again.")
     }
 
-    func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
+    package func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
         let query = "SELECT name, value, \(table.createRevision), id, \(table.lease) \(table.current) ORDER BY id"
         try reader.run(query) { row in
             try body(
@@ -151,7 +163,7 @@ struct KineFile: KineSource {
 
     // MARK: Other processes
 
-    private static func checkUnused(_ path: String) throws {
+    static func checkUnused(_ path: String) throws {
         guard let user = lockHolder(path) ?? lockHolder(path + "-shm") ?? opener(path) else { return }
         throw TransferError(
             "\(path) is open in \(user > 0 ? "process \(user)" : "another process"): stop k3s or kine first")

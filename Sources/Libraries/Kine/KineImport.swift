@@ -4,18 +4,20 @@
 // The rows with which kine fills gaps between revisions are marked so, too. Only current values are copied, and the member
 // starts with its history compacted. Source: pkg/logstructured and pkg/server of kine 0.1 to 0.16.
 
-import DataTransfer
-import IOInterfaces
+package import DataTransfer
+package import IOInterfaces
 import Leasing
 import MVCC
 import MemberCore
 import Primitives
 import StateMachine
 import SystemIO
+import Transport
+import TransportSecurity
 import Wire
 
 /// The current value of a key, as Martlet stores it.
-struct KineRecord {
+package struct KineRecord {
     /// The API server's name for its compaction marker. kine has a row of its own under this name.
     static let markerKey: Bytes = "compact_rev_key"
     /// The name under which kine keeps the API server's marker.
@@ -64,7 +66,7 @@ extension KineRecord {
 }
 
 /// The data of a kine that does not change.
-protocol KineSource {
+package protocol KineSource {
     /// The file that the records are read from.
     var file: any File { get }
     /// kine's current revision.
@@ -78,7 +80,7 @@ protocol KineSource {
 }
 
 /// See the head of this file.
-final class KineImport {
+package final class KineImport {
     /// The size of the records in one commit.
     private static let commitBytes = 8 << 20
     /// The default of the server's `--max-request-bytes`. kine takes 2 MiB.
@@ -90,13 +92,35 @@ final class KineImport {
     private let source: any KineSource
     /// The keys that a server with the default limit could not write again.
     private var largeKeys: [(key: String, requestBytes: Int)] = []
-    private(set) var keyCount = 0
-    private(set) var expiringKeyCount = 0
+    package private(set) var keyCount = 0
+    package private(set) var expiringKeyCount = 0
 
-    init(_ source: any KineSource) { self.source = source }
+    package init(_ source: any KineSource) { self.source = source }
+
+    /// Describes the new member. The parameters have the meaning of the server's flags.
+    ///
+    /// - Parameter initialCluster: Empty for this member alone.
+    package static func plan(
+        dataDirectory: String, name: String, peerURLs: String, initialCluster: String = "",
+        token: String = "etcd-cluster"
+    ) throws -> DataDirectoryRestore.Plan {
+        let advertised = try ServerURL.list(peerURLs)
+        let alone = advertised.map { "\(name)=\($0)" }.joined(separator: ",")
+        let cluster = try InitialCluster(parsing: initialCluster.isEmpty ? alone : initialCluster)
+        try cluster.validate(own: name, advertised: advertised)
+        func member(_ name: String, _ urls: [ServerURL]) -> ClusterMember {
+            let urls = urls.map(\.description).sorted()
+            let id = ClusterIdentity.memberID(peerURLs: urls, token: token, sha1: Digest.sha1)
+            return ClusterMember(id: id, name: name, peerURLs: urls)
+        }
+        return DataDirectoryRestore.Plan(
+            dataDirectory: dataDirectory, members: cluster.members.map(member),
+            memberID: member(name, cluster.urls(of: name) ?? []).id, revisionBump: 0, marksCompacted: true,
+            salt: .random(in: 0...UInt64.max))
+    }
 
     /// Names the objects that need more than the server's default limit; nil if there is none.
-    var warningOfLargeObjects: String? {
+    package var warningOfLargeObjects: String? {
         guard let largest = largeKeys.map(\.requestBytes).max() else { return nil }
         let others = largeKeys.count - Self.namedKeysMax
         let names = largeKeys.prefix(Self.namedKeysMax).map(\.key).joined(separator: ", ")
@@ -108,7 +132,7 @@ final class KineImport {
     }
 
     /// Creates the data directory. Leaves no files behind if it fails.
-    func run(_ plan: DataDirectoryRestore.Plan, progress: ProgressDisplay) throws -> DataDirectoryRestore.Result {
+    package func run(_ plan: DataDirectoryRestore.Plan, progress: KineProgress) throws -> DataDirectoryRestore.Result {
         var plan = plan
         plan.marksCompacted = true
         // The records get their checksums here, so reading them again would find nothing.
@@ -130,7 +154,7 @@ final class KineImport {
     }
 
     private func copy(
-        into backend: any Backend, _ progress: ProgressDisplay, adjusting adjust: DataDirectoryRestore.Adjustment
+        into backend: any Backend, _ progress: KineProgress, adjusting adjust: DataDirectoryRestore.Adjustment
     ) throws {
         var batch = PersistBatch()
         var ttls = Set<Int64>()

@@ -1,12 +1,10 @@
 import DataTransfer
-import Glibc
 import Primitives
 
 /// Runs queries on a SQLite file, and changes neither it nor the files beside it.
 ///
-/// libsqlite3 is loaded at run time, so that `martletctl` starts on a host without it. The reader takes no locks: no other
-/// process may write the file. The connection is never closed, because SQLite would then try to move the write-ahead file's
-/// content into the database, and remove that file.
+/// The reader takes no locks: no other process may write the file. The connection is never closed, because SQLite would then
+/// try to move the write-ahead file's content into the database, and remove that file.
 final class SQLiteReader {
     private typealias Handle = OpaquePointer?
     private typealias Text = UnsafePointer<CChar>?
@@ -47,20 +45,15 @@ final class SQLiteReader {
     ///   - path: An absolute path without links.
     ///   - hasLog: True if the write-ahead file has content.
     init(path: String, hasLog: Bool) throws {
-        let missing = TransferError("reading kine's file needs libsqlite3.so.0: install libsqlite3-0 or sqlite-libs")
-        guard let library = dlopen("libsqlite3.so.0", RTLD_NOW | RTLD_LOCAL) else { throw missing }
-        func find<Function>(_ name: String) throws -> Function {
-            guard let address = dlsym(library, "sqlite3_" + name) else { throw missing }
-            return unsafeBitCast(address, to: Function.self)
-        }
-        let open: @convention(c) (Text, Result, Int32, Text) -> Int32 = try find("open_v2")
-        prepare = try find("prepare_v2")
-        step = try find("step")
-        finalize = try find("finalize")
-        message = try find("errmsg")
-        columnNumber = try find("column_int64")
-        columnBytes = try find("column_blob")
-        columnCount = try find("column_bytes")
+        let library = try SQLiteLibrary()
+        let open: @convention(c) (Text, Result, Int32, Text) -> Int32 = try library.find("open_v2")
+        prepare = try library.find("prepare_v2")
+        step = try library.find("step")
+        finalize = try library.find("finalize")
+        message = try library.find("errmsg")
+        columnNumber = try library.find("column_int64")
+        columnBytes = try library.find("column_blob")
+        columnCount = try library.find("column_bytes")
         self.path = path
         // Unless the file is immutable, SQLite creates a missing write-ahead file. If it is, SQLite ignores that file.
         let uri = "file:" + path.utf8.map { "%" + $0.hex(width: 2) }.joined() + (hasLog ? "" : "?immutable=1")

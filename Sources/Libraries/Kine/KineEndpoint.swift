@@ -1,16 +1,15 @@
-import Client
+package import Client
 import DataTransfer
 import EtcdAPI
 import FoundationEssentials
 import Glibc
-import IOInterfaces
-import NIOCore
+package import IOInterfaces
 import Primitives
 import SystemIO
 import Transport
 
 /// The keys of a running kine. They arrive in key order and are stored in revision order, so they wait in a file.
-final class KineEndpoint: KineSource {
+package final class KineEndpoint: KineSource {
     private typealias KeyRange = (start: Data, end: Data)
 
     /// The position of a record in `file`.
@@ -24,9 +23,9 @@ final class KineEndpoint: KineSource {
     /// An API server renews its leases every 10 seconds, so it cannot be silent for this long.
     private static let silence = Duration.seconds(12)
     /// A database may need long for a page, because kine counts the remaining keys for each.
-    private static let pageTimeout = GoDuration.seconds(120)
+    package static let pageTimeoutSeconds: Int64 = 120
     private static let pageBytes = 8 << 20
-    private static let pageBytesMax = 24 << 20
+    package static let pageBytesMax = 24 << 20
     /// The number of keys in a page. Each page may repeat a key and the compaction marker.
     private static let pageKeys: ClosedRange<Int64> = 4...10_000
     /// Ranges that may have all keys. Before 0.16.3 kine lists only below a prefix that ends with a slash. MySQL compares
@@ -36,18 +35,19 @@ final class KineEndpoint: KineSource {
         ("/", "0"), ("/", "zzzzzz"), ("\u{1}", "\u{7f}"), ("\u{1}", "\u{10ffff}"),
     ].map { (Data($0.utf8), Data($1.utf8)) }
 
-    let file: any File
-    private(set) var revision: Int64 = 0
+    package let file: any File
+    package private(set) var revision: Int64 = 0
     private let endpoint: String
-    private let progress: ProgressDisplay
+    private let progress: KineProgress
     private var places: [Place] = []
     private var fileBytes = 0
+    private var start = ContinuousClock.now
 
-    var keyCount: Int { places.count }
-    var hasNewestWrite: Bool { places.last?.revision == revision }
+    package var keyCount: Int { places.count }
+    package var hasNewestWrite: Bool { places.last?.revision == revision }
 
     /// - Parameter directory: The file is made on the disk of this directory, which need not exist yet. /tmp may be memory.
-    init(_ endpoint: String, beside directory: String, progress: ProgressDisplay) throws {
+    package init(_ endpoint: String, beside directory: String, progress: KineProgress) throws {
         let files = SystemFileSystem()
         var folder = directory
         while try !files.exists(folder), folder != parentDirectory(of: folder) { folder = parentDirectory(of: folder) }
@@ -57,31 +57,30 @@ final class KineEndpoint: KineSource {
         (self.endpoint, self.progress) = (endpoint, progress)
     }
 
-    /// Reads all keys. Throws if anything writes to kine meanwhile.
-    func download(_ global: GlobalOptions) async throws {
-        let start = ContinuousClock.now
-        revision = try await global.session(endpoints: [endpoint]) { try await currentRevision($0) }
-        var options = global
-        options.maxRecvBytes = Self.pageBytesMax
-        if options.commandTimeout.nanoseconds < Self.pageTimeout.nanoseconds {
-            options.commandTimeout = Self.pageTimeout
-        }
-        try await options.session(endpoints: [endpoint]) { client in
-            let (range, count) = try await widestRange(client)
-            try await list(range, count: count, client)
-            // Newer versions of kine answer with the marker as the API server sees it.
-            let marker = try await get(KineRecord.storedMarkerKey, client).kvs
-            for pair in marker { try keep(pair) }
-            progress.update("making sure that nothing writes")
-            repeat {
-                try await Task.pause(for: .milliseconds(500))
-                try await checkUnmoved(client)
-            } while ContinuousClock.now - start < Self.silence
-        }
+    /// Makes sure that the endpoint is kine, and reads its revision.
+    package func begin(_ client: EtcdClient) async throws {
+        start = ContinuousClock.now
+        revision = try await currentRevision(client)
+    }
+
+    /// Reads all keys. Throws if anything has written to kine since `begin`.
+    ///
+    /// - Parameter client: It waits for `pageTimeoutSeconds`, and takes answers of up to `pageBytesMax`.
+    package func download(_ client: EtcdClient) async throws {
+        let (range, count) = try await widestRange(client)
+        try await list(range, count: count, client)
+        // Newer versions of kine answer with the marker as the API server sees it.
+        let marker = try await get(KineRecord.storedMarkerKey, client).kvs
+        for pair in marker { try keep(pair) }
+        progress.update("making sure that nothing writes")
+        repeat {
+            try await Task.pause(for: .milliseconds(500))
+            try await checkUnmoved(client)
+        } while ContinuousClock.now - start < Self.silence
         places.sort { $0.revision < $1.revision }
     }
 
-    func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
+    package func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
         for place in places {
             let encoded = try file.read(count: place.count, at: place.offset)
             try body(KineRecord(revision: place.revision, ttlSeconds: place.ttlSeconds, encoded: encoded))

@@ -1,0 +1,100 @@
+import DataTransfer
+import Glibc
+import IOInterfaces
+import SystemIO
+
+/// Puts a new SQLite file at a path, and keeps the files that were there. Every step may be repeated after a crash.
+///
+/// The old files go first: SQLite would apply an old write-ahead file to the new database, and so damage it.
+struct KineFileReplacement {
+    /// The most links that Linux follows in a path.
+    private static let linksMax: Int = 40
+
+    /// The absolute path of the database. It is no link, because SQLite keeps its other files beside a link's target.
+    let path: String
+    private let files: SystemFileSystem = SystemFileSystem()
+    private let lock: FolderLock
+
+    var folder: String { parentDirectory(of: path) }
+    /// The new file, until it is whole.
+    var part: String { path + ".part" }
+
+    /// Makes the folder if it is missing, and keeps other exports out of it.
+    init(path given: String) throws {
+        let files: SystemFileSystem = SystemFileSystem()
+        let target: String = Self.followingLinks(given)
+        guard let name = target.split(separator: "/").last, !target.hasSuffix("/"), try !files.isDirectory(target)
+        else { throw TransferError("\"\(given)\" is not the path of a file: name kine's state.db") }
+        try files.createDirectoryAndParents(parentDirectory(of: target))
+        guard let resolved = realpath(parentDirectory(of: target), nil) else {
+            throw TransferError("open \(parentDirectory(of: target)): \(errorText(errno).lowercased())")
+        }
+        defer { free(resolved) }
+        let folder: String = String(cString: resolved)
+        path = folder + "/" + name
+        var about: stat = stat()
+        guard stat(path, &about) != 0 || about.st_mode & S_IFMT == S_IFREG else {
+            throw TransferError("\(path) exists and is not a regular file")
+        }
+        lock = try FolderLock(folder)
+    }
+
+    /// Makes `part` an empty file that only the folder's owner can read.
+    func createPart() throws {
+        discardPart()
+        try files.open(part, .createExclusive).close()
+        var about: stat = stat()
+        guard geteuid() == 0, stat(folder, &about) == 0 else { return }
+        // Some file systems have no owners.
+        _ = chown(part, about.st_uid, about.st_gid)
+    }
+
+    func discardPart() { try? files.remove(part) }
+
+    /// Syncs `part`, and renames it. Returns the folder with the old files; nil if there were none.
+    func finish() throws -> String? {
+        let file: any File = try files.open(part, .readOnly)
+        try file.syncData()
+        try file.close()
+        try KineFile.checkUnused(path)
+        let kept: String? = try setAside()
+        try files.rename(part, to: path)
+        try files.syncDirectory(folder)
+        return kept
+    }
+
+    private func setAside() throws -> String? {
+        let name: String = String(path.dropFirst(folder.count).drop { $0 == "/" })
+        let names: [String] = try KineFile.endings.filter { try files.exists(path + $0) }.map { name + $0 }
+        guard !names.isEmpty else { return nil }
+        let prefix: String = name + ".before-"
+        let numbers: [Int] = try files.list(folder).filter { $0.hasPrefix(prefix) }.compactMap {
+            Int($0.dropFirst(prefix.count))
+        }
+        let newest: Int = numbers.max() ?? 1
+        // The files that an interrupted move has left belong to the database in the newest folder.
+        let isTaken: Bool = try names.contains { try files.exists("\(folder)/\(prefix)\(newest)/\($0)") }
+        let kept: String = "\(folder)/\(prefix)\(isTaken ? newest + 1 : newest)"
+        try files.createDirectoryAndParents(kept)
+        for name in names {
+            try files.syncDirectory(folder)
+            try files.rename("\(folder)/\(name)", to: "\(kept)/\(name)")
+            try files.syncDirectory(kept)
+        }
+        try files.syncDirectory(folder)
+        return kept
+    }
+
+    /// Unlike `realpath`, this also follows a link whose target has just been set aside.
+    private static func followingLinks(_ given: String) -> String {
+        var path: String = given
+        var buffer: [CChar] = [CChar](repeating: 0, count: Int(PATH_MAX))
+        for _ in 0..<linksMax {
+            let count: Int = readlink(path, &buffer, Int(PATH_MAX))
+            guard count > 0 else { break }
+            let target: String = String(decoding: buffer[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+            path = target.hasPrefix("/") ? target : parentDirectory(of: path) + "/" + target
+        }
+        return path
+    }
+}

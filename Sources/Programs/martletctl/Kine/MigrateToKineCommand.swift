@@ -1,0 +1,97 @@
+import ArgumentParser
+import Client
+import DataTransfer
+import EtcdAPI
+import FoundationEssentials
+import Kine
+import SystemIO
+import ToolSupport
+
+struct MigrateToKineCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "to-kine", abstract: "Write the store into a SQLite file for kine, the default store of k3s",
+        usage: "martletctl migrate to-kine FILE [<options>]",
+        discussion: """
+            Stop k3s first. The keys come from the running store, unless --data-dir or --snapshot is given, and the \
+            source is not changed. They keep their values and times to live, and the revision does not fall. History \
+            and users are not copied. An old file is moved into a folder beside it. After an interruption, run the \
+            command again.
+            """)
+
+    @Argument(help: "kine's SQLite file, state.db.", completion: .file())
+    var file: String
+
+    @Option(help: "Read the data directory of a stopped member.", completion: .directory)
+    var dataDir: String?
+
+    @Option(help: "Read a snapshot.", completion: .file())
+    var snapshot: String?
+
+    @Option(help: "Give kine a revision above this one, too.")
+    var revisionAbove: Int64 = 0
+
+    @Flag(help: "Also replace a file that has a higher revision than the store, or that cannot be read.")
+    var replace: Bool = false
+
+    @OptionGroup var global: GlobalOptions
+
+    private var export: KineExport { KineExport(path: file, revisionAbove: revisionAbove, replacesNewer: replace) }
+
+    func run() async throws {
+        guard dataDir == nil || snapshot == nil else {
+            throw CommandError.badArguments("give --data-dir or --snapshot, but not both")
+        }
+        guard !file.isEmpty, dataDir != "", snapshot != "" else { throw CommandError.badArguments("a path is empty") }
+        guard (0...KineExport.revisionMax).contains(revisionAbove) else {
+            throw CommandError.badArguments("--revision-above must be between 0 and \(KineExport.revisionMax)")
+        }
+        let result: KineExport.Result
+        if let dataDir {
+            result = try global.showingProgress { progress in
+                try failingCommand { try export.run(dataDirectory: dataDir, progress: progress.kine) }
+            }
+        } else if let snapshot {
+            result = try exportSnapshot(at: snapshot).result
+        } else {
+            result = try await exportRunningStore()
+        }
+        for warning in result.warnings { Output.error(warning) }
+        Output.write(
+            text: "\(file) has the store's \(result.keyCount) keys, \(result.expiringKeyCount) of them with a time to "
+                + "live, at revision \(result.revision).\n")
+        if let kept = result.keptDirectory { Output.write(text: "The old files are in \(kept)\n") }
+    }
+
+    /// - Parameter opened: Called when the file's name is no longer needed.
+    private func exportSnapshot(
+        at path: String, opened: () -> Void = {}
+    ) throws -> (result: KineExport.Result, storeRevision: Int64) {
+        let progress: ProgressDisplay = ProgressDisplay(global)
+        defer { progress.end() }
+        return try failingCommand {
+            let saved: SavedSnapshot = try SavedSnapshot(path: path, checksHash: true, progress: progress.transfer)
+            opened()
+            return (try export.run(saved, progress: progress.kine), saved.image.currentRevision)
+        }
+    }
+
+    private func exportRunningStore() async throws -> KineExport.Result {
+        let directory: TemporaryDirectory = try failingCommand { try TemporaryDirectory("to-kine") }
+        defer { directory.remove() }
+        let path: String = directory.path("snapshot")
+        try await SnapshotSaveCommand.receive(.martlet, global) { try SnapshotFile(partOf: path) }
+        let (result, storeRevision) = try exportSnapshot(at: path) { directory.remove() }
+        // The revision alone would not tell, because keys go on expiring after k3s has stopped.
+        var request: Etcdserverpb_RangeRequest = Etcdserverpb_RangeRequest()
+        request.key = Data([0])
+        request.rangeEnd = Data([0])
+        request.minModRevision = storeRevision + 1
+        request.keysOnly = true
+        request.limit = 1
+        let later: Etcdserverpb_RangeResponse = try await global.session { try await $0.range(request) }
+        guard let pair = later.kvs.first else { return result }
+        throw CommandError.failure(
+            "\(file) lacks a write to \(String(decoding: pair.key, as: UTF8.self)) that came during the export: stop "
+                + "every k3s server and all else that writes, and run this again")
+    }
+}
