@@ -134,10 +134,13 @@ class Store:
         for member in self.members:
             member.stop()
 
-    def revision(self) -> int:
+    def client_flags(self, index: int) -> list[str]:
         tls = self.tls
         flags = [f"--cacert={tls}/ca.crt", f"--cert={tls}/client.crt", f"--key={tls}/client.key"] if tls else []
-        answer = run(self.martletctl, "--endpoints", self.clients[0], *flags, "get", "/registry/health", "-w", "json")
+        return ["--endpoints", self.clients[index], *flags]
+
+    def revision(self) -> int:
+        answer = run(self.martletctl, *self.client_flags(0), "get", "/registry/health", "-w", "json")
         return int(json.loads(answer)["header"]["revision"])
 
     def cpu_seconds(self) -> float:
@@ -203,6 +206,15 @@ class Plane:
     def call_once(self, method: str, name: str) -> None:
         with self.connect() as connection:
             self.call(connection, method, name)
+
+    def read(self, path: str) -> str:
+        with self.connect() as connection:
+            connection.request("GET", path, None, self.headers)
+            response = connection.getresponse()
+            answer = response.read().decode()
+        if response.status >= 300:
+            raise Failure(f"GET {path} on {self.store.name}: {answer}")
+        return answer
 
     def request(self, method: str, path: str, body: object) -> bool:
         """Makes any call on a new connection, and returns whether it succeeded."""

@@ -1,5 +1,7 @@
-"""The table of bench-kubernetes for single k3s servers: the wear of an idle one, and its fate when the card stalls."""
+"""The table of bench-kubernetes for k3s servers: the wear of an idle one, and its fate when the card stalls."""
+import base64
 import contextlib
+import os
 import re
 import tempfile
 import time
@@ -7,18 +9,31 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from control_planes import CONFIG_MAPS, ROOT, Disk, Failure, Plane, Process, Store, run, say, wait_until
+from control_planes import CONFIG_MAPS, ROOT, Failure, Plane, Process, Store, run, say, wait_until
+from k3s_doctor import DoctorTimer
+from k3s_timers import JOINED_TIMERS, K3S_TIMERS
 from k3s_writes import K3sWrites
 
 # A store commits the writes of the plane's start within a minute.
 SETTLING_SECONDS = 75
-FROZEN_SECONDS, THAWED_SECONDS = 30, 10
+FROZEN_SECONDS, THAWED_SECONDS = 20, 15
+# k3s ends when it could not renew its own election for this long.
+RENEW_DEADLINE_SECONDS = 30
+# kine compacts only what lies before its last 1,000 revisions.
+KINE_KEPT_REVISIONS = 1000
+# A filled store has this many objects of this size. Every fifth is like a release of Helm, which is compressed already.
+FILLING_COUNT, FILLING_BYTES = 200, 50_000
+# Kubernetes turns this gate on from 1.36. The API server then renews one more key every ten seconds.
+GATE_SETTINGS = "kube-apiserver-arg+:\n  - feature-gates=UnknownVersionInteroperabilityProxy=true\n"
+# A public key of age. The backups are never read.
+RECIPIENT = "age1m04a82nskq7dd3ew8260eseh4srgkd4k39yldxtse44vhefzxpwqtjrlm9"
+BACKUP_FLAGS = ["--backup-to=backups", "--backup-changes-interval=10s", f"--backup-recipient={RECIPIENT}"]
 
 
 def k3s_settings(names: list[str], folder: Path, run_folder: str = "/run/") -> list[Path]:
     """Copies shipped settings files of k3s into a new folder, with another folder in the place of /run."""
     folder.mkdir()
-    (folder / "empty.yaml").touch()
+    (folder / "gate.yaml").write_text(GATE_SETTINGS)
     for name in names:
         text = (ROOT / f"manifests/deploy/k3s/martlet-{name}.yaml").read_text()
         (folder / f"{name}.yaml").write_text(text.replace("/run/", run_folder))
@@ -27,21 +42,26 @@ def k3s_settings(names: list[str], folder: Path, run_folder: str = "/run/") -> l
 
 @dataclass
 class Setup:
-    """A row of the table of single k3s servers."""
+    """A row of the table of k3s servers."""
     title: str
     store: str
     settings: list[str]
-    has_backups: bool = False
+    member_count: int = 1
+    is_filled: bool = False
+    # Backups on the card, and the timer of `doctor`.
+    is_tended: bool = False
 
 
+IN_MEMORY = ["socket", "one-server", "volatile"]
 SETUPS = [
     # k3s runs no election on SQLite.
     Setup("kine on SQLite", "kine", ["socket", "one-server"]),
     Setup("etcd, four elections", "etcd", []),
-    Setup("Martlet, four elections", "Martlet", ["socket"]),
     Setup("Martlet, three elections off", "Martlet", ["socket", "one-server"]),
-    Setup("Martlet, four elections, Leases in memory", "Martlet", ["socket", "volatile"]),
-    Setup("the same with continuous backups", "Martlet", ["socket", "volatile"], has_backups=True),
+    Setup("Martlet, Leases in memory", "Martlet", IN_MEMORY),
+    Setup("the same with 10 MB, backups and doctor", "Martlet", IN_MEMORY, is_filled=True, is_tended=True),
+    Setup("three members of etcd, 10 MB", "etcd", [], member_count=3, is_filled=True),
+    Setup("three members as join leaves them, 10 MB", "Martlet", [], member_count=3, is_filled=True, is_tended=True),
 ]
 
 
@@ -51,27 +71,49 @@ class K3sServer:
     def __init__(self, setup: Setup, number: int, programs: dict[str, Path], folder: Path,
                  cleanup: contextlib.ExitStack) -> None:
         self.setup, self.memory = setup, Path(f"/run/{number}")
-        port, martletctl = 12000 + 10 * number, programs["Martlet"].with_name("martletctl")
+        port = 12000 + 10 * number
         folder.mkdir()
-        (self.memory / "martlet").mkdir(parents=True)
-        socket = f"unix://{self.memory}/martlet/martlet.sock"
-        store = Store(setup.store, programs[setup.store], 1, port, None, martletctl, folder, cleanup)
-        if setup.store == "kine":
-            store.clients = [socket]
-        elif setup.store == "Martlet":
-            store.more_flags = [f"--listen-client-urls={store.clients[0]},{socket}"]
-        self.backups = Disk(folder / "backups", cleanup) if setup.has_backups else None
-        if self.backups:
-            store.more_flags += [f"--backup-to={self.backups.folder}/place", "--backup-changes-interval=10s"]
-        store.start([])
+        store = self.start_store(programs, port, folder, cleanup)
         self.volatile = self.start_volatile(store, folder, cleanup) if "volatile" in setup.settings else None
         files = k3s_settings(setup.settings, folder / "settings", f"{self.memory}/")
-        self.plane = Plane(store, port + 6, folder, cleanup, "--bare", "--k3s", str(folder / "settings"))
+        # A server uses only the member on its own host.
+        self.plane = Plane(store, port + 6, folder, cleanup, "--bare", "--k3s", str(folder / "settings"),
+                           "--store", store.clients[0])
         elections = [] if setup.store == "kine" else ["k3s"]
         if "--leader-elect=false" not in run(ROOT / "scripts/k3s-flags", "kube-cloud-controller-manager", *files):
             elections.append("k3s-cloud-controller-manager")
-        self.writes = K3sWrites(self.plane.request, elections)
+        self.writes = K3sWrites(self.plane.request, elections, setup.member_count)
         cleanup.callback(self.writes.stop)
+        if setup.is_filled:
+            self.fill()
+        if setup.store == "kine":
+            self.age()
+        self.doctors = [DoctorTimer(store, index, self.memory / f"doctor-{index}")
+                        for index in range(setup.member_count if setup.is_tended else 0)]
+        for doctor in self.doctors:
+            cleanup.callback(doctor.stop)
+
+    def start_store(self, programs: dict[str, Path], port: int, folder: Path, cleanup: contextlib.ExitStack) -> Store:
+        setup = self.setup
+        (self.memory / "martlet").mkdir(parents=True)
+        socket = f"unix://{self.memory}/martlet/martlet.sock"
+        tls = folder / "tls" if setup.member_count > 1 else None
+        if tls:
+            run(ROOT / "scripts/certificates", tls, "127.0.0.1")
+        store = Store(setup.store, programs[setup.store], setup.member_count, port, tls,
+                      programs["Martlet"].with_name("martletctl"), folder, cleanup)
+        if setup.store == "kine":
+            store.clients = [socket]
+        elif setup.store == "etcd":
+            store.more_flags = K3S_TIMERS.flags()
+        elif setup.member_count > 1:
+            store.more_flags = JOINED_TIMERS.flags()
+        else:
+            store.more_flags = [f"--listen-client-urls={store.clients[0]},{socket}"]
+        if setup.is_tended:
+            store.more_flags += BACKUP_FLAGS
+        store.start([])
+        return store
 
     def start_volatile(self, store: Store, folder: Path, cleanup: contextlib.ExitStack) -> Process:
         """Starts the volatile store with the settings of its unit."""
@@ -84,24 +126,50 @@ class K3sServer:
         wait_until(lambda: run(store.martletctl, "--endpoints", socket, "get", "/"), [process])
         return process
 
+    def fill(self) -> None:
+        """Adds objects that compress as real ones do. Schemas stand for the definitions of custom resources."""
+        schemas = self.plane.read("/openapi/v3/apis/apps/v1")
+        for number in range(FILLING_COUNT):
+            start = number * FILLING_BYTES % (len(schemas) - FILLING_BYTES)
+            value = schemas[start:start + FILLING_BYTES]
+            if number % 5 == 0:
+                value = base64.b64encode(os.urandom(FILLING_BYTES * 3 // 4)).decode()
+            if not self.plane.request("POST", CONFIG_MAPS, {"metadata": {"name": f"f{number}"}, "data": {"v": value}}):
+                raise Failure(f"the store was not filled: {self.setup.title}")
+
+    def age(self) -> None:
+        """Makes enough revisions that kine compacts from the start, as it does on a server that is an hour old."""
+        self.plane.request("POST", CONFIG_MAPS, {"metadata": {"name": "age"}})
+        for number in range(KINE_KEPT_REVISIONS):
+            if not self.plane.request("PATCH", f"{CONFIG_MAPS}/age", {"data": {"v": str(number)}}):
+                raise Failure("kine takes no writes")
+
     def counters(self) -> list[float]:
+        """The time, the revision, the seconds of CPU time, and the bytes that each card has written."""
         store = self.plane.store
-        return [store.revision(), store.written_bytes(), self.backups.written_bytes() if self.backups else 0,
-                time.monotonic()]
+        cpu_seconds = store.cpu_seconds() + (self.volatile.cpu_seconds() if self.volatile else 0)
+        return [time.monotonic(), store.revision(), cpu_seconds, *(disk.written_bytes() for disk in store.disks)]
 
     def wear(self, before: list[float]) -> list[str]:
-        """Writes a second, GB a day to the card and to the backups' disk, and the MB of the volatile store."""
+        """Writes a second, GB a day to each card, CPU time, and the MB of the volatile store and of a snapshot."""
         self.plane.process.check()
-        writes, card, backups, elapsed = (b - a for a, b in zip(before, self.counters(), strict=True))
+        for doctor in self.doctors:
+            doctor.check()
+        elapsed, writes, cpu_seconds, *cards = (b - a for a, b in zip(before, self.counters(), strict=True))
         size = ""
         if self.volatile:
             files = int(run("du", "--summarize", "--block-size=1", self.memory).split()[0])
             size = f"{(files + self.volatile.anonymous_bytes()) / 1e6:.1f}"
-        return [f"{writes / elapsed:.2g}", f"{card / elapsed * 86400 / 1e9:.3f}",
-                f"{backups / elapsed * 86400 / 1e9:.3f}" if self.backups else "", size]
+        gigabytes = ", ".join(f"{card / elapsed * 86400 / 1e9:.3f}" for card in sorted(cards, reverse=True))
+        snapshots = [file.stat().st_size for disk in self.plane.store.disks
+                     for file in disk.folder.glob("backups/*.snapshot.age")]
+        return [f"{writes / elapsed:.2g}", gigabytes, f"{cpu_seconds / elapsed * 60_000:,.0f}", size,
+                f"{max(snapshots) / 1e6:.1f}" if snapshots else ""]
 
     def stall(self) -> list[str]:
-        """Freezes the card. Returns the longest pause of k3s' own election, and the fate of the controllers."""
+        """Freezes the card of a single server. Returns the longest pause of k3s' own election, and k3s' fate."""
+        if self.setup.member_count > 1:
+            return ["", ""]
         plane, begin = self.plane, time.monotonic()
         with ThreadPoolExecutor(1) as pool, plane.store.disks[0].frozen():
             # An idle store would not notice.
@@ -115,33 +183,47 @@ class K3sServer:
             if not plane.request("GET", "/api/v1/namespaces/after/serviceaccounts/default", None):
                 raise Failure("the controllers do not work")
 
+        pause = self.writes.longest_gap("k3s", begin) if "k3s" in self.writes.times else 0
         try:
             wait_until(check_account, [plane.process])
-            fate = "live"
+            fate = "lives" if pause < RENEW_DEADLINE_SECONDS else "ends"
         except Failure:
-            fate = "die"
-        return [f"{self.writes.longest_gap('k3s', begin):.1f}" if "k3s" in self.writes.times else "", fate]
+            fate = "ends"
+        return [f"{pause:.1f}" if pause else "", fate]
 
 
 def measure_k3s(programs: dict[str, Path], seconds: int, work: Path) -> None:
+    failures: list[str] = []
+
+    def finish(server: K3sServer, before: list[float]) -> list[str]:
+        # One plane that has ended must not cost the hour of the others.
+        try:
+            row = server.wear(before)
+        except Failure as failure:
+            failures.append(f"{server.setup.title}: {failure}")
+            return ["failed", *[""] * 6]
+        say(f"{server.setup.title}: {row[1]} GB a day")
+        row += server.stall()
+        if server.volatile and row[-1] != "lives":
+            failures.append(f"{server.setup.title}: the controllers have not outlived the stall")
+        return row
+
     with contextlib.ExitStack() as cleanup:
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="k3s-", dir=work)))
         servers: list[K3sServer] = []
         for number, setup in enumerate(setup for setup in SETUPS if setup.store in programs):
-            say(f"starting a single server: {setup.title}")
+            say(f"starting: {setup.title}")
             servers.append(K3sServer(setup, number, programs, folder / str(number), cleanup))
         say(f"the controllers settle for {SETTLING_SECONDS} s; then the servers idle for {seconds} s")
         time.sleep(SETTLING_SECONDS)
         before = [server.counters() for server in servers]
         time.sleep(seconds)
-        rows = [server.wear(first) for server, first in zip(servers, before, strict=True)]
-        say(f"GB a day: {', '.join(row[1] for row in rows)}; the cards stall for {FROZEN_SECONDS} s")
         with ThreadPoolExecutor(len(servers)) as pool:
-            stalls = list(pool.map(K3sServer.stall, servers))
-        print("\n| single k3s server, idle | writes a second | GB a day | GB a day to the backups' disk "
-              f"| volatile store, MB | frozen card: longest pause of an election, s | controllers |\n|{'---|' * 7}")
-        for server, row, stall in zip(servers, rows, stalls, strict=True):
-            print(f"| {' | '.join([server.setup.title, *row, *stall])} |", flush=True)
-    for number, server in enumerate(servers):
-        if server.volatile and stalls[number][1] != "live":
-            raise Failure(f"the controllers have not outlived the stall: {server.setup.title}")
+            rows = list(pool.map(finish, servers, before))
+        print("\n| k3s, idle | writes a second | GB a day to each card | CPU, ms a minute | volatile store, MB "
+              f"| snapshot, MB | card frozen for {FROZEN_SECONDS} s: longest pause of k3s' election, s | k3s |\n"
+              f"|{'---|' * 8}")
+        for server, row in zip(servers, rows, strict=True):
+            print(f"| {' | '.join([server.setup.title, *row])} |", flush=True)
+    if failures:
+        raise Failure("\n".join(failures))

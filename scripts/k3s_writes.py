@@ -10,6 +10,8 @@ Request = Callable[[str, str, object], bool]
 NODE = "server"
 # The defaults of client-go's elections and of the kubelet.
 ELECTION_SECONDS, NODE_LEASE_SECONDS, NODE_STATUS_SECONDS = 2, 10, 300
+# An API server renews its Lease, its address, and its address for peers, each at this interval.
+API_SERVER_SECONDS = 10
 
 
 def now() -> str:
@@ -28,17 +30,26 @@ def node_status() -> dict[str, object]:
 class K3sWrites:
     """Writes in the background until `stop`."""
 
-    def __init__(self, request: Request, elections: list[str]) -> None:
+    def __init__(self, request: Request, elections: list[str], server_count: int) -> None:
         self.request = request
         self.stopped = threading.Event()
         # The times of the successful writes, by the object's name.
         self.times: dict[str, list[float]] = {}
-        if not request("POST", "/api/v1/nodes", {"metadata": {"name": NODE}, "status": node_status()}):
-            raise OSError("the Node was not created")
-        self.repeat("status", f"/api/v1/nodes/{NODE}/status", lambda: {"status": node_status()}, NODE_STATUS_SECONDS)
-        self.renew("kube-node-lease", NODE, NODE_LEASE_SECONDS)
+        for number in range(server_count):
+            self.add_node(f"{NODE}-{number}")
+        # Only the first server's API server runs. Leases stand in for the writes of the others.
+        for number in range(1, server_count):
+            for kind in ("identity", "address", "peer-address"):
+                self.renew("kube-system", f"{kind}-{number}", API_SERVER_SECONDS)
         for name in elections:
             self.renew("kube-system", name, ELECTION_SECONDS)
+
+    def add_node(self, name: str) -> None:
+        if not self.request("POST", "/api/v1/nodes", {"metadata": {"name": name}, "status": node_status()}):
+            raise OSError(f"the Node {name} was not created")
+        self.repeat(f"{name}/status", f"/api/v1/nodes/{name}/status", lambda: {"status": node_status()},
+                    NODE_STATUS_SECONDS)
+        self.renew("kube-node-lease", name, NODE_LEASE_SECONDS)
 
     def renew(self, namespace: str, name: str, seconds: int) -> None:
         path = f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
