@@ -129,6 +129,11 @@ struct BackupFolder: BackupPlace {
 
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
         let file = try explaining { try SnapshotFile(partOf: "\(path)/\(name)", checksHash: false) }
+        // The members' users may have different numbers, and then share the folder through its group.
+        var folder = stat()
+        if name.hasSuffix(".age"), stat(path, &folder) == 0, folder.st_mode & S_ISGID != 0 {
+            chmod("\(path)/\(name)\(SnapshotFile.partSuffix)", 0o640)
+        }
         while let chunk = try next() {
             try checkRoom(for: chunk.count)
             try explaining { try chunk.withUnsafeBytes(file.append) }

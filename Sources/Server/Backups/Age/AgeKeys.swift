@@ -59,14 +59,29 @@ package struct AgeIdentity: Sendable {
 }
 
 /// Decodes a key; nil if its checksum or size is wrong. `prefix` ends with the separator `1`. Source: BIP 173.
-private func decodeBech32(_ text: String, prefix: String) -> [UInt8]? {
-    let alphabet = Array("qpzry9x8gf2tvdw0s3jn54khce6mua7l".utf8)
-    let generator: [UInt32] = [0x3b6a_57b2, 0x2650_8e6d, 0x1ea1_19fa, 0x3d42_33dd, 0x2a14_62b3]
+func decodeBech32(_ text: String, prefix: String) -> [UInt8]? {
     let text = text.lowercased()
-    let digits = text.utf8.dropFirst(prefix.count).map { alphabet.firstIndex(of: $0) }
+    let digits = text.utf8.dropFirst(prefix.count).map { bech32Alphabet.firstIndex(of: $0) }
     // 52 digits of five bits hold the key, and 6 the checksum.
     guard text.hasPrefix(prefix), digits.count == 58, !digits.contains(nil) else { return nil }
     let values: [UInt32] = digits.map { UInt32($0 ?? 0) }
+    guard bech32Checksum(of: values, prefix: prefix) == 1 else { return nil }
+    var (key, group, bits) = ([UInt8](), UInt32(0), UInt32(0))
+    for value in values.dropLast(6) {
+        group = (group << 5) | value
+        bits += 5
+        guard bits >= 8 else { continue }
+        bits -= 8
+        key.append(UInt8(truncatingIfNeeded: group >> bits))
+    }
+    return key
+}
+
+let bech32Alphabet = Array("qpzry9x8gf2tvdw0s3jn54khce6mua7l".utf8)
+
+/// The remainder of the prefix and the digits. It is 1 if the last six digits are their checksum.
+func bech32Checksum(of values: [UInt32], prefix: String) -> UInt32 {
+    let generator: [UInt32] = [0x3b6a_57b2, 0x2650_8e6d, 0x1ea1_19fa, 0x3d42_33dd, 0x2a14_62b3]
     let name: [UInt32] = prefix.utf8.dropLast().map { UInt32($0) }
     var summed: [UInt32] = name.map { $0 >> 5 }
     summed.append(0)
@@ -77,14 +92,5 @@ private func decodeBech32(_ text: String, prefix: String) -> [UInt8]? {
         checksum = ((checksum & 0x1ff_ffff) << 5) ^ value
         for (bit, word) in generator.enumerated() where (top >> UInt32(bit)) & 1 == 1 { checksum ^= word }
     }
-    guard checksum == 1 else { return nil }
-    var (key, group, bits) = ([UInt8](), UInt32(0), UInt32(0))
-    for value in values.dropLast(6) {
-        group = (group << 5) | value
-        bits += 5
-        guard bits >= 8 else { continue }
-        bits -= 8
-        key.append(UInt8(truncatingIfNeeded: group >> bits))
-    }
-    return key
+    return checksum
 }
