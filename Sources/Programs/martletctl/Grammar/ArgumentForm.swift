@@ -54,7 +54,10 @@ struct ArgumentForm {
         } else if tree.isGroup {
             return
         }
-        if tool != .etcdutl { try scan.addMissing(flags, isOfEndpoint: tree.path.first == "endpoint", environment) }
+        // A command that has no endpoints may have a `--key` of another meaning.
+        if tool != .etcdutl, flags["--endpoints"] != nil {
+            try scan.addMissing(flags, isOfEndpoint: tree.path.first == "endpoint", environment)
+        }
         scan.joinEndpoints()
         arguments += scan.arguments(allowsOctal: tool != .martletctl)
     }
