@@ -230,10 +230,18 @@ let package = Package(
         library(
             "ToolSupport", ["Primitives", "RemoteStore", "Transport", "YAML", arguments], in: "Sources/Programs"),
         library("HostRecords", [], in: "Sources/Programs"),
+        library("HostPlans", ["HostRecords", "Primitives"], in: "Sources/Programs"),
+        library(
+            "HostSetup",
+            [
+                "HostPlans", "HostRecords", "Backups", "Client", "DataTransfer", "EtcdAPI", "IOInterfaces",
+                "MemberCore", "MVCC", "Primitives", "StateMachine", "SystemIO", "ToolSupport", "Transport",
+                "TransportSecurity", "YAML", nio, posix, protobuf,
+            ], in: "Sources/Programs"),
         executable(
             "martletctl",
             [
-                "HostRecords",
+                "HostRecords", "HostPlans", "HostSetup",
                 "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
                 "TransportSecurity", "MemberCore", "Versioning", "Kine",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
@@ -278,6 +286,7 @@ let package = Package(
             ["Fakes", "SystemIO", "DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
         tests("FileFuzzingTests", ["FileFuzzing", "Primitives"]),
         tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
+        tests("HostPlansTests", ["HostPlans", "HostRecords"]),
         tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),
         tests(

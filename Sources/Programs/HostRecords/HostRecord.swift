@@ -25,12 +25,15 @@ package struct HostRecord: Equatable, Sendable {
     package var recoveryFile = ""
     /// The secret of k3s' token that the recovery file has.
     package var k3sToken = ""
+    /// The ID of the invitation by which the member has joined.
+    package var invitation = ""
 
     private static var fields: [(name: String, value: WritableKeyPath<HostRecord, String>)] {
         [
             ("ENDPOINT", \.endpoint), ("CACERT", \.caFile), ("CERT", \.certificateFile), ("KEY", \.keyFile),
             ("BACKUP_TO", \.backupLocation), ("IDENTITY", \.identityFile), ("NOTIFY", \.notifyURL),
             ("HEARTBEAT", \.heartbeatURL), ("RECOVERY_FILE", \.recoveryFile), ("K3S_TOKEN", \.k3sToken),
+            ("INVITATION", \.invitation),
         ]
     }
 

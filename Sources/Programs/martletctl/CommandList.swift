@@ -13,6 +13,15 @@ extension Martletctl {
                 AlarmCommand.self,
             ]),
         CommandGroup(
+            name: "Host",
+            subcommands: [
+                SetupCommand.self,
+                InviteCommand.self,
+                JoinCommand.self,
+                RestoreCommand.self,
+                LeaveCommand.self,
+            ]),
+        CommandGroup(
             name: "Backup and migration",
             subcommands: [
                 BackupCommand.self,

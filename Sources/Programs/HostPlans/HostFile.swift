@@ -1,0 +1,109 @@
+/// The files that the commands write.
+package enum HostFile: String, CaseIterable, Sendable {
+    case record = "/etc/martlet/host.conf"
+    case settings = "/etc/martlet/setup.env"
+    case dropIn = "/etc/systemd/system/martlet.service.d/00-setup.conf"
+    /// The host's own copy of the recovery file.
+    case identity = "/etc/martlet/backup-identity.txt"
+    case recovery = "/root/martlet-recovery.key"
+    /// A recovery file that `join` or `restore` hands to `setup`.
+    case inheritance = "/etc/martlet/inherited.key"
+    case unfinished = "/etc/martlet/unfinished"
+    case k3sTLS = "/etc/rancher/k3s/config.yaml.d/martlet-tls.yaml"
+    case k3sOneServer = "/etc/rancher/k3s/config.yaml.d/martlet-one-server.yaml"
+    case k3sVolatile = "/etc/rancher/k3s/config.yaml.d/martlet-volatile.yaml"
+    case k3sToken = "/etc/rancher/k3s/config.yaml.d/martlet-token.yaml"
+    /// The manual has these two for a set-up by hand.
+    case k3sSocket = "/etc/rancher/k3s/config.yaml.d/martlet-socket.yaml"
+    case k3sCluster = "/etc/rancher/k3s/config.yaml.d/martlet-cluster.yaml"
+
+    /// The files that connect k3s to Martlet.
+    static let k3sConnections: [HostFile] = [.k3sSocket, .k3sCluster, .k3sTLS]
+
+    private static let overrides = ["coordination.k8s.io/leases", "/apiServerIPInfo", "/apiServerPeerIPInfo"]
+        .map { "\($0)#\(HostPath.volatileSocket)" }.joined(separator: ",")
+
+    package var isSecret: Bool { ![.dropIn, .unfinished, .k3sTLS, .k3sOneServer, .k3sVolatile].contains(self) }
+
+    /// The content of a file that is the same on all hosts. Those for k3s have the lines of
+    /// `manifests/deploy/k3s`, which the tarball lacks.
+    package var fixedText: String {
+        switch self {
+        case .dropIn:
+            """
+            # Written by martletctl. Later files override earlier ones, and the last holds flags for one start.
+            [Service]
+            EnvironmentFile=
+            EnvironmentFile=\(HostFile.settings.rawValue)
+            EnvironmentFile=-/etc/martlet/martlet.env
+            EnvironmentFile=-/etc/default/martlet
+            EnvironmentFile=-\(HostPath.oneTimeSettings)
+
+            """
+        case .k3sTLS:
+            """
+            # Written by martletctl: the datastore is the Martlet on this machine. `martletctl leave` undoes it.
+            datastore-endpoint: https://localhost:2379
+            datastore-cafile: /var/lib/martlet/pki/ca.crt
+            datastore-certfile: /var/lib/martlet/pki/client.crt
+            datastore-keyfile: /var/lib/martlet/pki/client.key
+            kube-apiserver-arg+:
+              - etcd-servers=\(HostPath.socket)
+              - etcd-cafile=
+              - etcd-certfile=
+              - etcd-keyfile=
+
+            """
+        case .k3sOneServer:
+            """
+            # Written by martletctl: a single server needs no elections. `martletctl invite` turns them on.
+            kube-controller-manager-arg+:
+              - leader-elect=false
+            kube-scheduler-arg+:
+              - leader-elect=false
+            kube-cloud-controller-manager-arg+:
+              - leader-elect=false
+
+            """
+        case .k3sVolatile:
+            """
+            # Written by martletctl: a single server keeps its Leases in memory. `martletctl invite` ends that.
+            kube-apiserver-arg+:
+              - etcd-servers-overrides=\(Self.overrides)
+
+            """
+        default: ""
+        }
+    }
+}
+
+/// The other paths that the commands know.
+package enum HostPath {
+    package static let data = "/var/lib/martlet"
+    package static let socket = "unix:///run/martlet/martlet.sock"
+    static let volatileSocket = "unix:///run/martlet-volatile/martlet.sock"
+    package static let oneTimeSettings = "/run/martlet-once.env"
+    package static let localBackups = "/var/lib/martlet-backups"
+    package static let k3sServer = "/var/lib/rancher/k3s/server"
+    package static let sqlite = k3sServer + "/db/state.db"
+    package static let k3sSettings = "/etc/rancher/k3s/config.yaml"
+    static let moves = "docs/getting-started/k3s-migration.md"
+    static let manual = "docs/operating/by-hand.md"
+}
+
+/// The keys that the commands use in the store.
+package enum HostKey {
+    package static let volatileMark = "/martlet/volatile-store"
+    /// The backups' public key, in a cluster that had several members before its first `setup`.
+    package static let recipient = "/martlet/backup-recipient"
+}
+
+/// The units of systemd that the commands start and stop.
+package enum Unit: String, CaseIterable, Sendable {
+    case martlet = "martlet.service"
+    case volatileStore = "martlet-volatile.service"
+    case doctorTimer = "martlet-doctor.timer"
+    case backupTimer = "martlet-backup.timer"
+    case k3s = "k3s.service"
+    case k3sAgent = "k3s-agent.service"
+}

@@ -1,0 +1,48 @@
+// Plans for `martletctl setup`, `invite`, `join`, `restore` and `leave`: pure functions from `HostFindings` to steps.
+//
+// Owner thread: none.
+//
+// Invariants:
+// - A plan is refused before its first step, or not at all.
+// - After any prefix of a plan, the same command reaches the same end. `Unfinished` records what the files cannot show.
+// - No step deletes data.
+// - k3s uses Martlet exactly while `HostFile.k3sTLS` exists. So an import writes that file last, and an export removes
+//   it only afterwards.
+// - `join` and `restore` bring the data and the secrets, and leave the rest to the plan of `setup`.
+
+/// What a command will do on this host.
+package struct HostPlan: Equatable, Sendable {
+    /// The plan in words.
+    package var summary: [Line] = []
+    /// What the user must agree to; nil if nothing is stopped or given up.
+    package var question: String?
+    /// True if only a person can agree, and `--yes` cannot.
+    package var needsPerson = false
+    package var steps: [Step] = []
+
+    mutating func tell(_ topic: String, _ text: String) { summary.append(Line(topic, text)) }
+}
+
+/// A line of output.
+package struct Line: Equatable, Sendable, CustomStringConvertible {
+    package let topic: String
+    package let text: String
+
+    package init(_ topic: String, _ text: String) {
+        self.topic = topic
+        self.text = text
+    }
+
+    package var description: String {
+        topic.isEmpty ? text : topic + String(repeating: " ", count: max(1, 9 - topic.count)) + text
+    }
+}
+
+/// The reason why there is no plan, with its remedy.
+package struct Refusal: Error, Equatable, CustomStringConvertible {
+    package let description: String
+    /// Set if the user can choose between `--afresh` and `--no-afresh`.
+    package var afreshQuestion: String?
+
+    package init(_ description: String) { self.description = description }
+}

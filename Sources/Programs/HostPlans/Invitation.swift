@@ -1,0 +1,66 @@
+import Primitives
+
+/// The code that `invite` prints and `join` takes.
+///
+/// It has no lasting secret. Those wait in the store under `storeKey`, encrypted for `secret` and on a lease. The new
+/// member receives them with the data, over the connection that the join token pins, and deletes the key.
+///
+/// Format: the join token, a dot, then in Base64 for URLs lines of `Settings` and their CRC-32C in hexadecimal.
+package struct Invitation: Equatable, Sendable {
+    package var token = ""
+    package var id = ""
+    /// 32 bytes.
+    package var secret: [UInt8] = []
+    /// In seconds since 1970.
+    package var expiry: Int64 = 0
+    /// The members that stay.
+    package var names: [String] = []
+    package var peerURLs: [String] = []
+    /// True if the inviting host has its backups on another disk than its store.
+    package var hasBackupsElsewhere = false
+    /// The shared settings. Empty with a bucket, whose settings may be secret.
+    package var settings = Settings()
+
+    package init() {}
+
+    package init(code: String) throws(Refusal) {
+        let code = code.filter { !$0.isWhitespace }
+        let parts = code.split(separator: ".")
+        guard parts.count == 3, let bytes = Base64.url.decode(parts[2].utf8), bytes.count > 8 else {
+            throw Refusal("this is not a code of `martletctl invite`, or only a part of one: copy the whole line")
+        }
+        token = "\(parts[0]).\(parts[1])"
+        let text = String(decoding: bytes.dropLast(8), as: UTF8.self)
+        let fields = Settings(text: text)
+        guard bytes.suffix(8).elementsEqual(Self.checksum(token + text).utf8), let id = fields["i"],
+            let secret = Base64.url.decode((fields["s"] ?? "").utf8), secret.count == 32,
+            let expiry = fields["e"].flatMap({ Int64($0) })
+        else { throw Refusal("the code is cut off or mistyped: copy the whole line") }
+        self.id = id
+        self.secret = secret
+        self.expiry = expiry
+        names = (fields["n"] ?? "").split(separator: ",").map { String($0) }
+        peerURLs = (fields["p"] ?? "").split(separator: ",").map { String($0) }
+        hasBackupsElsewhere = fields["b"] != nil
+        settings = fields.shared
+    }
+
+    package var storeKey: String { "/martlet/invitations/" + id }
+
+    package var code: String {
+        var fields = settings
+        fields["i"] = id
+        fields["s"] = Self.encode(secret)
+        fields["e"] = "\(expiry)"
+        fields["n"] = names.joined(separator: ",")
+        fields["p"] = peerURLs.joined(separator: ",")
+        fields["b"] = hasBackupsElsewhere ? "1" : nil
+        return token + "." + Self.encode(Array((fields.text + Self.checksum(token + fields.text)).utf8))
+    }
+
+    private static func encode(_ bytes: [UInt8]) -> String { String(decoding: Base64.url.encode(bytes), as: UTF8.self) }
+
+    private static func checksum(_ text: String) -> String {
+        Array(text.utf8).withUnsafeBytes { CRC32C.checksum($0) }.hex(width: 8)
+    }
+}

@@ -1,0 +1,118 @@
+/// The service's settings after a command, and the steps that write them.
+struct MemberSettings {
+    private static let backupDefaults = Settings([
+        "ETCD_BACKUP_CHANGES_INTERVAL": "10s", "ETCD_BACKUP_KEEP_DAILY": "7", "ETCD_BACKUP_KEEP_WEEKLY": "6",
+    ])
+
+    let name: String
+    /// The address for the other members; nil for a member that listens only on loopback.
+    let address: String?
+    /// The content of `HostFile.settings`.
+    private(set) var own: Settings
+    private let host: HostFindings
+    /// The names that no hand-made file may set any longer.
+    private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name]
+
+    /// - Parameter isShared: True if other hosts must reach the member, also if they could not so far.
+    init(_ request: SetupRequest, isShared: Bool, on host: HostFindings) throws(Refusal) {
+        self.host = host
+        name = request.name ?? host.settings[Settings.name] ?? host.hostName
+        guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) }) else {
+            throw Refusal("a member's name has letters, digits, dots and dashes: give one with --name")
+        }
+        address = try Self.address(request.address, isShared: isShared, on: host)
+        own = host.ownSettings
+        own[Settings.name] = name
+        let listened = address.map { $0.contains(":") ? "::" : "0.0.0.0" } ?? "localhost"
+        own["ETCD_LISTEN_CLIENT_URLS"] = MemberURL.make(listened, port: 2379) + "," + HostPath.socket
+        own["ETCD_ADVERTISE_CLIENT_URLS"] = MemberURL.make(address ?? "localhost", port: 2379)
+        own["ETCD_LISTEN_PEER_URLS"] = MemberURL.make(listened, port: 2380)
+        own[Settings.peerURL] = peerURL
+        own.values = own.values.filter { Settings.clusterTimers[$0.key] != $0.value }
+        // One hand-made timer might not suit the other.
+        let hasOwnTimers = host.handMade.contains { file in
+            Settings.clusterTimers.keys.contains { file.settings[$0] != nil }
+        }
+        if address != nil, !hasOwnTimers { own = Settings(Settings.clusterTimers).overridden(by: own) }
+    }
+
+    var peerURL: String { MemberURL.make(address ?? "localhost", port: 2380) }
+
+    /// The settings with which the member will start.
+    var effective: Settings {
+        host.handMade.reduce(own) { result, file in
+            result.overridden(by: Settings(file.settings.values.filter { !claimed.contains($0.key) }))
+        }
+    }
+
+    /// Sets values that override hand-made ones.
+    mutating func claim(_ settings: Settings) {
+        if let location = settings[Settings.location] { own.moveBackups(to: location) }
+        own = own.overridden(by: settings)
+        claimed += settings.values.keys
+    }
+
+    mutating func backUp(to location: String, for recipients: [String]) {
+        claim(Settings([Settings.location: location, Settings.recipients: recipients.joined(separator: ",")]))
+        own = Self.backupDefaults.overridden(by: own)
+    }
+
+    /// For a member whose backups' settings are yet to come.
+    mutating func forgetBackups() {
+        claimed += [Settings.location, Settings.recipients, "ETCD_BACKUP_CHANGES_INTERVAL"]
+        own.values = own.values.filter { !$0.key.hasPrefix("ETCD_BACKUP_") }
+    }
+
+    /// The hand-made lines that become comments.
+    var takenOver: [(file: String, names: [String])] {
+        host.handMade.map { (file: $0.file, names: $0.settings.values.keys.filter(claimed.contains).sorted()) }
+            .filter { !$0.names.isEmpty }
+    }
+
+    /// Empty if nothing changes. A value is in the new file before it leaves the old.
+    var steps: [Step] {
+        let head = "# Written by martletctl. Put your own settings into /etc/default/martlet, which overrides these.\n"
+        return host.writing(.settings, head + own.text) + host.writing(.dropIn, HostFile.dropIn.fixedText)
+            + takenOver.map { Step.takeOver(names: $0.names, file: $0.file) }
+    }
+
+    private static func address(_ given: String?, isShared: Bool, on host: HostFindings) throws(Refusal) -> String? {
+        let isOfThisHost: (String) -> Bool = { !MemberURL.isNumeric($0) || host.addresses.contains($0) }
+        if let given {
+            if MemberURL.isLoopback(given) {
+                guard isShared else { return nil }
+                throw Refusal("the other members cannot dial \(given): give --address an address of the network")
+            }
+            let isName = !given.isEmpty && given.allSatisfy { $0.isLetter || $0.isNumber || "-.:".contains($0) }
+            guard isName, isOfThisHost(given) else {
+                throw Refusal(
+                    "--address takes a name of this host, or one of \(host.addresses.joined(separator: ", "))")
+            }
+            return given
+        }
+        let before = host.settings[Settings.peerURL].flatMap(MemberURL.host).flatMap {
+            MemberURL.isLoopback($0) ? nil : $0
+        }
+        guard isShared || before != nil else { return nil }
+        if let before, isOfThisHost(before) { return before }
+        guard let address = host.addresses.first ?? before else {
+            throw Refusal("this host has no network address: connect it, or give its name with --address")
+        }
+        return address
+    }
+}
+
+extension HostFindings {
+    /// The step that gives a file this content; none if it has that.
+    func writing(_ file: HostFile, _ text: String) -> [Step] { files[file] == text ? [] : [.write(file, text)] }
+
+    func removing(_ some: [HostFile]) -> [Step] { some.filter { files[$0] != nil }.map { .remove($0) } }
+
+    func stopping(_ units: [Unit]) -> [Step] { units.filter(running.contains).map { .stop($0) } }
+
+    func enabling(_ unit: Unit) -> [Step] { installed.contains(unit) && !enabled.contains(unit) ? [.enable(unit)] : [] }
+
+    func disabling(_ units: [Unit]) -> [Step] {
+        units.filter { enabled.contains($0) || running.contains($0) }.map { .disable($0) }
+    }
+}

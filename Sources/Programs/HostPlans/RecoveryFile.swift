@@ -1,0 +1,83 @@
+import Primitives
+
+/// All that a new machine needs besides the backups.
+///
+/// Format: a file of private keys for the tool age, whose comments `# NAME: value` hold the rest. So `age -d -i` and
+/// `--identity` take it too. A reader skips names that it does not know.
+package struct RecoveryFile: Equatable, Sendable {
+    /// A key of age.
+    package struct Key: Equatable, Sendable {
+        package let secret: String
+        package let recipient: String
+
+        package init(secret: String, recipient: String) {
+            self.secret = secret
+            self.recipient = recipient
+        }
+    }
+
+    package var keys: [Key] = []
+    /// Empty if it is unknown.
+    package var k3sToken = ""
+    /// Older backups may need these.
+    package var earlierK3sTokens: [String] = []
+    package var notifyURL = ""
+    package var heartbeatURL = ""
+    /// The settings that all members share.
+    package var settings = Settings()
+    /// The contents of the files that the settings name, by their paths.
+    package var attachments: [String: String] = [:]
+    /// Set by a restore whose cluster is to grow again.
+    var hadOtherMembers = false
+
+    package init() {}
+
+    /// - Parameter keys: Those of the text.
+    package init(text: String, keys: [Key]) {
+        self.keys = keys
+        for line in text.split(whereSeparator: \.isNewline) {
+            let parts = line.split(separator: " ", maxSplits: 2)
+            guard parts.count == 3, parts[0] == "#" else { continue }
+            let value = parts[2].trimmed
+            switch parts[1] {
+            case "k3s-token:": k3sToken = value
+            case "earlier-k3s-token:": earlierK3sTokens.append(value)
+            case "notify:": notifyURL = value
+            case "heartbeat:": heartbeatURL = value
+            case "other-members:": hadOtherMembers = true
+            case "setting:": settings = settings.overridden(by: Settings(text: value).shared)
+            case "file:":
+                let fields = value.split(separator: " ", maxSplits: 1)
+                guard fields.count == 2, let bytes = Base64.standard.decode(fields[0].utf8) else { continue }
+                attachments[String(fields[1])] = String(decoding: bytes, as: UTF8.self)
+            default: continue
+            }
+        }
+    }
+
+    /// The files that the settings name. Others are not written, wherever their paths point.
+    package var namedAttachments: [String: String] {
+        attachments.filter { file in Settings.attachments.contains { settings[$0] == file.key } }
+    }
+
+    package var k3sTokens: [String] { ([k3sToken] + earlierK3sTokens).filter { !$0.isEmpty } }
+
+    package var text: String {
+        var fields: [(name: String, value: String)] = [("k3s-token", k3sToken)]
+        fields += earlierK3sTokens.map { ("earlier-k3s-token", $0) }
+        fields += [("notify", notifyURL), ("heartbeat", heartbeatURL), ("other-members", hadOtherMembers ? "yes" : "")]
+        fields += settings.text.split(separator: "\n").map { ("setting", String($0)) }
+        for (path, text) in attachments.sorted(by: { $0.key < $1.key }) {
+            fields.append(("file", String(decoding: Base64.standard.encode(text.utf8), as: UTF8.self) + " " + path))
+        }
+        let head = "# Martlet's recovery file. On a new machine, run `martletctl restore LOCATION --key THIS-FILE`.\n"
+        let comments: [String] = fields.filter { !$0.value.isEmpty }.map { "# \($0.name): \($0.value)\n" }
+        let secrets: [String] = keys.map { $0.secret + "\n" }
+        return head + comments.joined() + secrets.joined()
+    }
+}
+
+extension Array where Element: Equatable {
+    /// The first occurrence of each element.
+    var distinct: [Element] { reduce([]) { $0.contains($1) ? $0 : $0 + [$1] } }
+}

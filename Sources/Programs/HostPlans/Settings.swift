@@ -1,0 +1,118 @@
+import Primitives
+
+/// Variables, in the format of systemd's `EnvironmentFile`.
+package struct Settings: Equatable, Sendable {
+    package static let location = "ETCD_BACKUP_TO"
+    package static let recipients = "ETCD_BACKUP_RECIPIENT"
+    static let name = "ETCD_NAME"
+    static let peerURL = "ETCD_INITIAL_ADVERTISE_PEER_URLS"
+    static let urls = ["ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", peerURL]
+    static let oneTime = ["ETCD_CLUSTER_INIT", "ETCD_JOIN", "ETCD_FORCE_NEW_CLUSTER"]
+    /// The settings whose files a new host needs too.
+    package static let attachments = ["ETCD_BACKUP_S3_CREDENTIALS_FILE", "ETCD_BACKUP_S3_CA_FILE"]
+    /// With these timers, a card that stalls for two seconds causes no election. Every host sets them by itself.
+    static let clusterTimers = ["ETCD_HEARTBEAT_INTERVAL": "250", "ETCD_ELECTION_TIMEOUT": "2500"]
+    private static let sharedPrefixes = [
+        "ETCD_BACKUP_", "AWS_", "ETCD_QUOTA_BACKEND_BYTES", "ETCD_MAX_REQUEST_BYTES", "ETCD_AUTO_COMPACTION_",
+        "ETCD_HEARTBEAT_INTERVAL", "ETCD_ELECTION_TIMEOUT",
+    ]
+
+    package var values: [String: String]
+
+    package init(_ values: [String: String] = [:]) { self.values = values }
+
+    package init(text: String) {
+        values = [:]
+        for line in text.split(whereSeparator: \.isNewline) {
+            guard let name = Self.name(inLine: line), let equals = line.firstIndex(of: "=") else { continue }
+            values[name] = Self.words(line[equals...].dropFirst()).joined(separator: " ")
+        }
+    }
+
+    /// An empty value counts as none.
+    package subscript(name: String) -> String? {
+        get { values[name].flatMap { $0.isEmpty ? nil : $0 } }
+        set { values[name] = newValue }
+    }
+
+    package var text: String {
+        values.sorted { $0.key < $1.key }.map { "\($0.key)=\(Self.quoted($0.value))\n" }.joined()
+    }
+
+    /// The settings that all members should have alike.
+    package var shared: Settings {
+        Settings(
+            values.filter {
+                Self.sharedPrefixes.contains(where: $0.key.hasPrefix) && Self.clusterTimers[$0.key] != $0.value
+            })
+    }
+
+    package var hasBucket: Bool { self[Self.location]?.hasPrefix("s3://") == true }
+
+    /// Sets the backups' location. On the store's own card, snapshots are rare, so that they do not wear it.
+    mutating func moveBackups(to location: String) {
+        let onCard = Settings(["ETCD_BACKUP_INTERVAL": "6h", "ETCD_BACKUP_KEEP": "4"])
+        if self[Self.location] == HostPath.localBackups { values = values.filter { onCard[$0.key] != $0.value } }
+        if location == HostPath.localBackups { self = onCard.overridden(by: self) }
+        self[Self.location] = location
+    }
+
+    package func overridden(by other: Settings) -> Settings { Settings(values.merging(other.values) { $1 }) }
+
+    /// The name that a line sets; nil for a comment.
+    package static func name(inLine line: Substring) -> String? {
+        guard let equals = line.firstIndex(of: "=") else { return nil }
+        let name = line[..<equals].trimmed
+        return !name.isEmpty && name.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" } ? name : nil
+    }
+
+    /// Splits a text at blanks, and removes quotes and backslashes as a shell does.
+    package static func words(_ text: Substring) -> [String] {
+        var words: [String] = []
+        var word = ""
+        var quote: Character?
+        var isEscaped = false
+        for character in text {
+            if isEscaped {
+                word.append(character)
+                isEscaped = false
+            } else if character == "\\", quote != "'" {
+                isEscaped = true
+            } else if character == quote {
+                quote = nil
+            } else if quote == nil, character == "\"" || character == "'" {
+                quote = character
+            } else if quote == nil, character.isWhitespace {
+                if !word.isEmpty { words.append(word) }
+                word = ""
+            } else {
+                word.append(character)
+            }
+        }
+        return word.isEmpty ? words : words + [word]
+    }
+
+    static func quoted(_ value: String) -> String {
+        guard value.contains(where: { $0.isWhitespace || "\"'\\".contains($0) }) else { return value }
+        return "\"" + value.map { "\"\\".contains($0) ? "\\\($0)" : "\($0)" }.joined() + "\""
+    }
+}
+
+/// The URLs of a member.
+package enum MemberURL {
+    /// The host of the first URL in a list; nil for a socket.
+    package static func host(of urls: String) -> String? {
+        let parts = urls.prefix { $0 != "," }.split(separator: "/")
+        guard parts.count > 1, parts[0].hasPrefix("http") else { return nil }
+        if parts[1].hasPrefix("[") { return String(parts[1].dropFirst().prefix { $0 != "]" }) }
+        return String(parts[1].prefix { $0 != ":" })
+    }
+
+    package static func make(_ host: String, port: Int) -> String {
+        host.contains(":") ? "https://[\(host)]:\(port)" : "https://\(host):\(port)"
+    }
+
+    static func isLoopback(_ host: String) -> Bool { host == "localhost" || host == "::1" || host.hasPrefix("127.") }
+
+    static func isNumeric(_ host: String) -> Bool { host.contains(":") || host.allSatisfy { $0.isNumber || $0 == "." } }
+}

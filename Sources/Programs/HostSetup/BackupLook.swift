@@ -1,0 +1,153 @@
+import Backups
+import Client
+import DataTransfer
+import FoundationEssentials
+import Glibc
+import HostPlans
+import HostRecords
+import MVCC
+import MemberCore
+import Primitives
+import StateMachine
+import SystemIO
+import ToolSupport
+import TransportSecurity
+
+/// Restores backups into a scratch folder, to see what they hold. It writes nothing to their location.
+struct BackupLook {
+    /// `/tmp` may be small, or in memory.
+    private static let scratchParent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
+    private static let counted = [
+        ("namespaces", "namespaces"), ("minions", "nodes"), ("pods", "pods"), ("secrets", "Secrets"),
+    ]
+
+    private var place = PlaceSettings()
+    private let identities: [AgeIdentity]
+
+    /// - Parameter settings: The service's, which name the location.
+    init(_ settings: Settings, keys: [RecoveryFile.Key]) {
+        identities = keys.compactMap { AgeIdentity(text: $0.secret) }
+        place.address = settings[Settings.location] ?? ""
+        place.s3Endpoint = settings["ETCD_BACKUP_S3_ENDPOINT"] ?? ""
+        place.s3Region = settings["ETCD_BACKUP_S3_REGION"] ?? place.s3Region
+        place.s3CAFile = settings["ETCD_BACKUP_S3_CA_FILE"] ?? ""
+        place.s3CredentialsFile = settings["ETCD_BACKUP_S3_CREDENTIALS_FILE"] ?? ""
+        place.s3UsesVirtualHost = ["true", "t", "1"].contains(settings["ETCD_BACKUP_S3_VIRTUAL_HOST"]?.lowercased())
+        for (name, value) in settings.values where name.hasPrefix("AWS_") { setenv(name, value, 1) }
+    }
+
+    func archive(history: String? = nil, chain: String? = nil) throws -> BackupArchive {
+        let opened = try place.open(createsFolder: false) { milliseconds in
+            usleep(UInt32(milliseconds) * 1000)
+            return false
+        }
+        let archive = try BackupArchive(
+            opened, address: place.address, identities: identities, chain: chain, history: history)
+        archive.scratchParent = Self.scratchParent
+        return archive
+    }
+
+    /// True if the newest state of a history has the key.
+    func hasKey(_ key: String, history: UInt64?) throws -> Bool {
+        try archive(history: history?.hex(width: 16)).withState(at: .newest, warn: { _ in }) { saved, _, _ in
+            try saved.withStore(in: Self.scratchParent) { $0.count(prefix: key) > 0 }
+        }
+    }
+
+    static func findings(_ request: RestoreRequest, on host: HostFindings) throws -> BackupFindings {
+        let files = [request.key, host.recoveryFile(.identity), host.recoveryFile(.recovery)].compactMap { $0 }
+        var backup = BackupFindings()
+        backup.settings = files.reversed().reduce(Settings()) { $0.overridden(by: $1.settings) }
+            .overridden(by: host.settings.shared)
+        let present = host.files[.record].map { HostRecord(text: $0).backupLocation }
+        guard let location = request.location ?? present ?? backup.settings[Settings.location] else {
+            throw CommandError.badArguments(
+                "this host knows no backups. As root, give their location and the recovery file: martletctl restore "
+                    + "LOCATION --key FILE")
+        }
+        backup.location = location
+        var settings = backup.settings
+        settings[Settings.location] = location
+        // A new machine lacks the files for a bucket.
+        let scratch = try TemporaryDirectory("bucket", in: scratchParent)
+        defer { scratch.remove() }
+        for name in Settings.attachments {
+            guard let path = settings[name], !HostFiles.exists(path), let text = request.key?.attachments[path] else {
+                continue
+            }
+            try SecretFile.write(Array(text.utf8), to: scratch.path(name), isSecret: true)
+            settings[name] = scratch.path(name)
+        }
+        let archive = try BackupLook(settings, keys: files.flatMap(\.keys)).archive(
+            history: request.history, chain: request.chain)
+        if files.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }) {
+            throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
+        }
+        let tokens = [host.k3s.token, host.k3s.handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value) }]
+        try read(archive, request, tokens: files.flatMap(\.k3sTokens) + tokens.compactMap { $0 }, into: &backup)
+        let keyFiles: [HostFile] = [.identity, .recovery].filter { host.keys[$0]?.isEmpty == false }
+        for file in (request.key == nil ? [] : [HostFile.inheritance]) + keyFiles {
+            backup.arguments += ["--identity", file.rawValue]
+        }
+        return backup
+    }
+
+    private static func read(
+        _ archive: BackupArchive, _ request: RestoreRequest, tokens: [String], into backup: inout BackupFindings
+    ) throws {
+        let target = try target(of: request, in: archive)
+        var warnings: [String] = []
+        try archive.withState(at: target, warn: { warnings.append($0) }) { saved, moment, title in
+            backup.moment = moment.description
+            backup.history = archive.chains.first { $0.title == title }?.history?.hex(width: 16) ?? ""
+            try saved.withStore(in: scratchParent) { store in
+                backup.revision = store.currentRevision
+                backup.members = try store.metaEntries(prefix: MetaKeys.memberPrefix).map {
+                    StoreFindings.Member(try MemberCodec.decode($0.value))
+                }
+                let counts = counted.map { (name: $0.1, count: store.count(prefix: "/registry/\($0.0)/")) }
+                let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
+                backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
+                backup.hasK3sData = store.count(prefix: "/bootstrap/") > 0
+                backup.k3sToken = tokens.first { store.count(prefix: bootstrapKey(of: $0)) > 0 }
+            }
+        }
+        let end = archive.histories.first { $0.id?.hex(width: 16) == backup.history }?.end
+        backup.newestRevision = end?.revision ?? backup.revision
+        backup.newestSeconds = Int64(end?.seconds ?? 0)
+        backup.warnings = warnings
+        let hasForked = warnings.contains { $0.split(separator: " ").contains("forked,") }
+        backup.hasSeveralHistories = hasForked || archive.histories.count > 1 && !warnings.isEmpty
+        if !backup.history.isEmpty { backup.arguments += ["--history", backup.history] }
+        if let chain = request.chain { backup.arguments += ["--chain", chain] }
+        switch target {
+        case .newest: break
+        case .revision(let revision): backup.arguments += ["--to-revision", "\(revision)"]
+        case .time(let seconds): backup.arguments += ["--to-time", UTCTime.text(seconds)]
+        }
+    }
+
+    private static func target(of request: RestoreRequest, in archive: BackupArchive) throws -> BackupTarget {
+        if let revision = request.toRevision { return .revision(revision) }
+        guard let text = request.toTime else { return .newest }
+        if UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
+        guard let seconds = UTCTime.parse(text, now: UTCTime.now) else {
+            throw CommandError.badArguments(
+                "--to-time takes a time such as 2026-01-31T12:00:00Z, or such as \"10m ago\"")
+        }
+        return .time(seconds)
+    }
+
+    /// k3s keeps its CAs under the first twelve digits of its token's SHA-256.
+    static func bootstrapKey(of token: String) -> String {
+        "/bootstrap/" + Array(token.utf8).withUnsafeBytes(Digest.sha256).prefix(6).hex()
+    }
+}
+
+extension Store {
+    fileprivate func count(prefix: String) -> Int {
+        let key: [UInt8] = prefix.isEmpty ? [0] : Array(prefix.utf8)
+        let end = KeyRange.prefixEnd(Array(prefix.utf8))
+        return key.withUnsafeBytes { key in end.withUnsafeBytes { usage(key: key, end: $0).keys } }
+    }
+}

@@ -1,0 +1,208 @@
+import ArgumentParser
+import FoundationEssentials
+import HostPlans
+import HostSetup
+import Primitives
+import ToolSupport
+
+/// The flags of all commands that change the host.
+struct ConsentOptions: ParsableArguments {
+    @Flag(name: [.customShort("y"), .long], help: "Agree to the plan without a question.")
+    var yes = false
+
+    @Flag(help: "Print the plan and its steps, and change nothing.")
+    var dryRun = false
+
+    func run(_ body: (HostCommand) async throws -> Void) async throws {
+        do { try await body(HostCommand(isAgreed: yes, isDryRun: dryRun)) } catch {
+            throw error as? CommandError ?? CommandError.failure("\(error)")
+        }
+    }
+}
+
+/// The flag for the address at which the other members reach this one.
+struct AddressOption: ParsableArguments {
+    @Option(help: "This host's name or address for the other members; that of the default route unless given.")
+    var address: String?
+}
+
+/// A bucket's URL as it is, and a folder as an absolute path without a slash at its end.
+private func backupLocation(_ text: String) throws(CommandError) -> String {
+    guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
+    if text.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://") { return text }
+    let path = text.hasPrefix("/") ? text : FileManager.default.currentDirectoryPath + "/" + text
+    var parts: [Substring] = []
+    for part in path.split(separator: "/") where part != "." {
+        if part == ".." { _ = parts.popLast() } else { parts.append(part) }
+    }
+    return "/" + parts.joined(separator: "/")
+}
+
+struct SetupCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "setup", abstract: "Set up this host: the store, its backups, its messages, and k3s on it",
+        discussion: """
+            It works before k3s is installed, after it, and without it, and imports k3s' SQLite. Run again, it changes \
+            only what is asked for or has changed, such as the host's address. `--address localhost` makes the last \
+            member of a cluster a single server again.
+            """)
+
+    @Option(
+        help: ArgumentHelp(
+            "A folder on another disk, or s3://BUCKET/PREFIX; a folder on this disk unless given.",
+            valueName: "location"),
+        completion: .directory)
+    var backupTo: String?
+
+    @Option(help: ArgumentHelp("Post a message there when trouble begins or ends; \"\" for none.", valueName: "url"))
+    var notify: String?
+
+    @Option(help: ArgumentHelp("Fetch this while all is well; \"\" for none.", valueName: "url"))
+    var heartbeat: String?
+
+    @Option(help: "The member's name; the host's unless given.")
+    var name: String?
+
+    @OptionGroup var network: AddressOption
+
+    @Option(
+        help: ArgumentHelp("A recovery file, or the private key of the present backups.", valueName: "file"),
+        completion: .file())
+    var key: String?
+
+    @Flag(
+        inversion: .prefixedNo,
+        help: "After a reinstall of k3s: set the store's data aside, or keep them and set k3s' new data aside.")
+    var afresh: Bool?
+
+    @OptionGroup var consent: ConsentOptions
+
+    func run() async throws {
+        try await consent.run { command in
+            var request = SetupRequest()
+            request.backupLocation = try backupTo.map { try backupLocation($0) }
+            request.notifyURL = notify
+            request.heartbeatURL = heartbeat
+            request.name = name
+            request.address = network.address
+            request.key = try key.map(HostCommand.readKey)
+            request.startsAfresh = afresh
+            try await command.setup(request)
+        }
+    }
+}
+
+struct InviteCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "invite", abstract: "Print the command with which one more host joins",
+        discussion: """
+            A single server is first made ready for others: its member listens on the network, and k3s restarts with \
+            its Leases on disk and its elections on.
+            """)
+
+    @Option(help: ArgumentHelp("The member whose place the new host takes.", valueName: "name"))
+    var replace: String?
+
+    @Option(help: "The time for which the code is valid.")
+    var ttl = GoDuration.seconds(3600)
+
+    @OptionGroup var network: AddressOption
+    @OptionGroup var consent: ConsentOptions
+
+    func run() async throws {
+        let seconds = ttl.nanoseconds / 1_000_000_000
+        guard seconds > 0 else { throw CommandError.badArguments("--ttl must be at least 1s") }
+        try await consent.run { try await $0.invite(replacing: replace, address: network.address, seconds: seconds) }
+    }
+}
+
+struct JoinCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "join", abstract: "Make this host a member, with the code of `invite`",
+        discussion: """
+            The host gets the cluster's data, k3s' token, and the settings for backups and messages. Data that it had \
+            are set aside. The command returns when the member votes.
+            """)
+
+    @Argument(help: "What `martletctl invite` has printed.")
+    var code: String
+
+    @Option(help: "The member's name; the host's unless given.")
+    var name: String?
+
+    @OptionGroup var network: AddressOption
+    @OptionGroup var consent: ConsentOptions
+
+    func run() async throws {
+        var request = SetupRequest()
+        request.name = name
+        request.address = network.address
+        try await consent.run { try await $0.join(code: code, request) }
+    }
+}
+
+struct RestoreCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore", abstract: "Bring this host's store and its k3s back to a backup",
+        discussion: """
+            The command shows the moment and what is given up, and asks. On a new machine, give the location and the \
+            recovery file. `snapshot restore` restores into any folder, and touches no service.
+            """)
+
+    @Argument(
+        help: "A folder, or s3://BUCKET/PREFIX; that of this host's backups unless given.", completion: .directory)
+    var location: String?
+
+    @Option(help: ArgumentHelp("The recovery file.", valueName: "file"), completion: .file())
+    var key: String?
+
+    @Option(help: ArgumentHelp("Restore this moment: RFC 3339, or such as \"10m ago\".", valueName: "time"))
+    var toTime: String?
+
+    @Option(help: ArgumentHelp("Restore the state right after this revision.", valueName: "revision"))
+    var toRevision: Int64?
+
+    @Option(help: ArgumentHelp("Use only the history with this ID, which `backup list` shows.", valueName: "id"))
+    var history: String?
+
+    @Option(help: ArgumentHelp("Use only the chain with this number, which `backup list` shows.", valueName: "number"))
+    var chain: String?
+
+    @Flag(help: "Restore into a scratch folder, report what is there, and change nothing.")
+    var rehearse = false
+
+    @Flag(help: "Go on although something listens at the address of another member.")
+    var ignoreMembers = false
+
+    @OptionGroup var network: AddressOption
+    @OptionGroup var consent: ConsentOptions
+
+    func run() async throws {
+        guard toTime == nil || toRevision == nil else {
+            throw CommandError.badArguments("--to-revision and --to-time exclude each other")
+        }
+        guard toRevision ?? 1 > 0 else { throw CommandError.badArguments("--to-revision must be positive") }
+        try await consent.run { command in
+            var request = RestoreRequest()
+            request.location = try location.map { try backupLocation($0) }
+            request.key = try key.map(HostCommand.readKey)
+            request.toTime = toTime
+            request.toRevision = toRevision
+            request.history = history
+            request.chain = chain
+            request.address = network.address
+            request.ignoresMembers = ignoreMembers
+            if rehearse { try HostCommand.rehearse(request) } else { try await command.restore(request) }
+        }
+    }
+}
+
+struct LeaveCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "leave", abstract: "Take this host out of its cluster; the last one gives k3s its SQLite back",
+        discussion: "SQLite gets all writes. The store's data are set aside, and the backups and their key stay.")
+
+    @OptionGroup var consent: ConsentOptions
+
+    func run() async throws { try await consent.run { try await $0.leave() } }
+}

@@ -1,0 +1,349 @@
+import HostRecords
+import Testing
+
+@testable import HostPlans
+
+/// A command on a host.
+struct Situation: Sendable, CustomTestStringConvertible {
+    enum Command: Sendable {
+        case setup(@Sendable (inout SetupRequest) -> Void = { _ in })
+        case invite(replacing: String? = nil)
+        case join
+        case restore(@Sendable (inout BackupFindings) -> Void = { _ in })
+        case leave
+    }
+
+    let testDescription: String
+    let host: ModelHost
+    let command: Command
+
+    init(_ title: String, _ host: ModelHost, _ command: Command) {
+        testDescription = title
+        self.host = host
+        self.command = command
+    }
+
+    func plan(on found: HostFindings) throws(Refusal) -> HostPlan {
+        switch command {
+        case .setup(let change):
+            var request = SetupRequest()
+            change(&request)
+            return try .setup(request, on: found)
+        case .invite(let name): return try .invite(replacing: name, address: nil, seconds: 60, on: found)
+        case .join: return try .join(ModelHost.invitation, SetupRequest(), on: found)
+        case .restore(let change):
+            var request = RestoreRequest()
+            request.key = ModelHost.recoveryFile
+            var backup = BackupFindings()
+            backup.location = "/mnt/nas/martlet"
+            backup.hasK3sData = true
+            backup.k3sToken = "theirs"
+            backup.newestSeconds = found.now
+            change(&backup)
+            if let rest = try HostPlan.finishRestore(request, on: found) { return rest }
+            return try .restore(request, from: backup, on: found)
+        case .leave: return try .leave(on: found)
+        }
+    }
+}
+
+@Suite struct PlanTableTests {
+    /// What a host has after a command.
+    struct End: Sendable {
+        /// The data that k3s gets.
+        var served: String?
+        var token: String?
+        var k3sFiles: Set<HostFile> = [.k3sTLS, .k3sOneServer, .k3sVolatile]
+        var peerURL: String? = "https://localhost:2380"
+        var recipients: String? = "age1first"
+        var asks = true
+    }
+
+    static let shared = "https://10.0.0.1:2380"
+    static let reinstalled = ModelHost.single.changed {
+        $0.uninstallK3s()
+        $0.installK3s(token: "new")
+    }
+    static let byHand = ModelHost.single.changed {
+        $0.found.files = [.k3sSocket: "socket", .k3sOneServer: "one server"]
+        $0.found.store?.isEnrolled = false
+        $0.found.enabled.insert(.backupTimer)
+        let settings = ["ETCD_LISTEN_CLIENT_URLS": HostPath.socket, Settings.location: "/mnt/backups"]
+        $0.found.handMade = [("/etc/default/martlet", Settings(settings))]
+    }
+    static let oneOfTwo = ModelHost.member(beside: [ModelHost.partner]).changed {
+        $0.found.store?.hasQuorum = false
+        $0.found.store?.contents = nil
+        $0.found.answering = []
+    }
+    static let invited = ModelHost.bare.changed { $0.found.answering = [ModelHost.partner.peerURL] }
+    static let joined = End(
+        served: "cluster theirs", token: "theirs", k3sFiles: [.k3sTLS, .k3sToken], peerURL: shared,
+        recipients: "age1theirs")
+    static let withToken: Set<HostFile> = [.k3sTLS, .k3sOneServer, .k3sVolatile, .k3sToken]
+
+    static let table: [(Situation, End)] = [
+        (
+            Situation("setup before k3s", .bare, .setup()),
+            End(served: "empty", token: "fresh", k3sFiles: withToken, asks: false)
+        ),
+        (Situation("setup on SQLite", .onSQLite, .setup()), End(served: "cluster own", token: "own")),
+        (Situation("setup again", .single, .setup()), End(served: "cluster own", token: "own", asks: false)),
+        (
+            Situation("another location", .single, .setup { $0.backupLocation = "/mnt/nas/martlet" }),
+            End(served: "cluster own", token: "own", asks: false)
+        ),
+        (
+            Situation("a host of the manual", byHand, .setup()),
+            End(served: "cluster own", token: "own", recipients: "age1second")
+        ),
+        (
+            Situation(
+                "an old k3s with overrides of its own",
+                .onSQLite.changed {
+                    $0.found.k3s.version = "1.22.3"
+                    $0.found.k3s.settings = [
+                        .init(
+                            origin: HostPath.k3sSettings, name: "kube-apiserver-arg",
+                            value: "v=2 etcd-servers-overrides=/events#x")
+                    ]
+                }, .setup()),
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sOneServer])
+        ),
+        (
+            Situation("reinstall, afresh", reinstalled, .setup { $0.startsAfresh = true }),
+            End(served: "cluster new", token: "new")
+        ),
+        (
+            Situation("reinstall, with the old data", reinstalled, .setup { $0.startsAfresh = false }),
+            End(served: "cluster own", token: "own", k3sFiles: withToken)
+        ),
+        (
+            Situation(
+                "a new address", .member(beside: [ModelHost.partner]).changed { $0.found.addresses = ["10.0.9.1"] },
+                .setup()),
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: "https://10.0.9.1:2380", asks: false)
+        ),
+        (
+            Situation("invite", .single, .invite()),
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+        ),
+        (
+            Situation(
+                "replace one of three", .member(beside: [ModelHost.partner, ModelHost.third]), .invite(replacing: "pi2")
+            ),
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared, asks: false)
+        ),
+        (
+            Situation("replace one of two", oneOfTwo, .invite(replacing: "pi2")),
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+        ),
+        (Situation("join with a k3s", invited.changed { $0.installK3s(token: "own") }, .join), joined),
+        (
+            Situation("join with old data", .single.changed { $0.found.answering = invited.found.answering }, .join),
+            joined
+        ),
+        (
+            Situation("restore on a new machine", .onSQLite, .restore()),
+            End(served: "backup", token: "theirs", k3sFiles: withToken, recipients: "age1theirs")
+        ),
+        (
+            Situation("restore of three", .bare, .restore { $0.members = [ModelHost.partner, ModelHost.third] }),
+            End(
+                served: "backup", token: "theirs", k3sFiles: [.k3sTLS, .k3sToken], peerURL: shared,
+                recipients: "age1theirs")
+        ),
+        (
+            Situation("restore after a setup", .single, .restore()),
+            End(served: "backup", token: "theirs", k3sFiles: withToken, recipients: "age1theirs,age1first")
+        ),
+        (
+            Situation(
+                "a join is given up",
+                .onSQLite.changed { $0.found.files[.unfinished] = Unfinished.joining(invitation: "abc").text }, .leave),
+            End(served: "cluster own", k3sFiles: [], peerURL: nil, recipients: nil, asks: false)
+        ),
+        (
+            Situation(
+                "setup without k3s, under another API server",
+                .bare.changed {
+                    $0.stored = "kubeadm"
+                    $0.found.store = StoreFindings()
+                    $0.found.store?.contents = StoreFindings.Contents()
+                    $0.found.store?.contents?.hasKubernetesData = true
+                }, .setup()),
+            End(token: "", k3sFiles: [], asks: false)
+        ),
+        (
+            Situation("the last one leaves", .single.changed { $0.stored = "later writes" }, .leave),
+            End(served: "later writes", k3sFiles: [], peerURL: nil, recipients: nil)
+        ),
+        (
+            Situation("one of three leaves", .member(beside: [ModelHost.partner, ModelHost.third]), .leave),
+            End(k3sFiles: [], peerURL: nil, recipients: nil)
+        ),
+    ]
+
+    private func expect(_ host: ModelHost, hasReached end: End, from start: ModelHost, _ note: Comment) {
+        let found = host.found
+        #expect(host.served == end.served, note)
+        #expect(found.record?.k3sToken == end.token, note)
+        #expect(
+            Set(found.files.keys.filter { $0.rawValue.hasPrefix("/etc/rancher") }).union([.k3sToken])
+                == end.k3sFiles.union([.k3sToken]), note)
+        #expect(found.settings[Settings.peerURL] == end.peerURL, note)
+        #expect(found.settings[Settings.recipients] == end.recipients, note)
+        #expect(found.unfinished == nil && found.files[.inheritance] == nil, note)
+        #expect(found.enabled.contains(.martlet) == (end.peerURL != nil), note)
+        #expect(found.running.contains(.volatileStore) == end.k3sFiles.contains(.k3sVolatile), note)
+        if found.installed.contains(.k3s) {
+            #expect(found.running.contains(.k3s) == (end.served != nil), note)
+            #expect(found.enabled.contains(.k3s) == (end.served != nil), note)
+            if let token = end.token { #expect(found.k3s.token == token, note) }
+        }
+        let kept = [host.stored, host.sqlite] + host.aside
+        #expect([start.stored, start.sqlite].allSatisfy { $0 == nil || kept.contains($0) }, note)
+        #expect(
+            (start.found.recoveryFile(.identity)?.keys ?? []).allSatisfy {
+                found.keys[.identity]?.contains($0) == true
+            }, note)
+    }
+
+    @Test("a command reaches its end", arguments: table)
+    func wholeRun(_ situation: Situation, _ end: End) throws {
+        let plan = try situation.plan(on: situation.host.found)
+        var host = situation.host
+        try host.run(plan.steps)
+        expect(host, hasReached: end, from: situation.host, "")
+        #expect((host.found.files[.k3sToken] != nil) == end.k3sFiles.contains(.k3sToken))
+        #expect((plan.question != nil) == end.asks)
+        #expect(!plan.needsPerson)
+    }
+
+    @Test("a command that was killed after any step reaches the same end when it is repeated", arguments: table)
+    func repetition(_ situation: Situation, _ end: End) throws {
+        let steps = try situation.plan(on: situation.host.found).steps
+        var whole = situation.host
+        try whole.run(steps)
+        for count in 0..<(whole.done.firstIndex(of: .mark(nil)) ?? 0) + 1 {
+            var host = situation.host
+            try host.run(steps, limit: count)
+            let note: Comment = "killed after \(String(describing: host.done.last))"
+            do { try host.run(try situation.plan(on: host.found).steps) } catch { Issue.record(error, note) }
+            expect(host, hasReached: end, from: situation.host, note)
+        }
+    }
+
+    @Test func aSecondSetupOnlyChecks() throws {
+        let steps = try HostPlan.setup(SetupRequest(), on: ModelHost.single.found).steps
+        #expect(steps.compactMap(\.text).allSatisfy { $0.hasPrefix("check ") })
+    }
+
+    @Test func snapshotsAreRareOnlyOnTheCard() {
+        #expect(ModelHost.single.found.settings["ETCD_BACKUP_INTERVAL"] == "6h")
+        for command in [Situation.Command.setup { $0.backupLocation = "/mnt/nas/martlet" }, .restore()] {
+            let moved = ModelHost.single.after { try Situation("", .single, command).plan(on: $0) }.found.settings
+            #expect(moved[Settings.location] == "/mnt/nas/martlet")
+            #expect(moved["ETCD_BACKUP_INTERVAL"] == nil && moved["ETCD_BACKUP_KEEP"] == nil)
+        }
+    }
+
+    @Test func inviteNamesTheRestarts() throws {
+        let first = try Situation("", .single, .invite()).plan(on: ModelHost.single.found)
+        #expect(first.summary.contains(Line("", SetupPlanner.leaseAdvice)))
+        let later = try Situation("", .single, .invite()).plan(on: ModelHost.member(beside: [ModelHost.partner]).found)
+        #expect(later == HostPlan(steps: [.invite(replacing: nil, seconds: 60)]))
+    }
+
+    static func k3s(_ origin: String, _ name: String, _ value: String) -> ModelHost {
+        .onSQLite.changed { $0.found.k3s.settings = [.init(origin: origin, name: name, value: value)] }
+    }
+
+    static func service(_ name: String, _ value: String) -> ModelHost {
+        .bare.changed { $0.found.handMade = [("/etc/default/martlet", Settings([name: value]))] }
+    }
+
+    static let refusals: [(Situation, String)] = [
+        (Situation("reinstall", reinstalled, .setup()), "--afresh"),
+        (Situation("k3s removed", .single.changed { $0.uninstallK3s() }, .setup()), "--afresh"),
+        (Situation("missing mount", .single.changed { $0.found.store = nil }, .setup()), "has lost its data"),
+        (Situation("missing mount at leave", .single.changed { $0.found.store = nil }, .leave), "Mount its disk"),
+        (
+            Situation("PostgreSQL", k3s("x.yaml", "datastore-endpoint", "postgres://u:pw@db"), .setup()),
+            "#from-postgresql"
+        ),
+        (
+            Situation("embedded etcd", .onSQLite.changed { $0.found.k3s.hasEmbeddedEtcd = true }, .setup()),
+            "#from-embedded"
+        ),
+        (
+            Situation("a list in the unit", k3s(K3sFindings.unitOrigin, "kube-apiserver-arg", "v=2"), .setup()),
+            "move it to"
+        ),
+        (
+            Situation("a later list", k3s(HostPath.k3sSettings + ".d/z.yaml", "kube-scheduler-arg", ""), .setup()),
+            "arg+:"
+        ),
+        (Situation("another token", k3s(HostPath.k3sSettings, "token", "mine"), .restore()), "another token"),
+        (
+            Situation("own certificates", service("ETCD_CERT_FILE", "/x"), .setup()),
+            "/etc/default/martlet sets ETCD_CERT_FILE"
+        ),
+        (Situation("an open port", service("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379"), .setup()), "open to all"),
+        (Situation("an unknown key", service(Settings.recipients, "age1old"), .setup()), "--key FILE"),
+        (Situation("a hidden folder", .bare, .setup { $0.backupLocation = "/home/pi/b" }), "below /home"),
+        (Situation("a bad URL", .bare, .setup { $0.notifyURL = "ntfy.example" }), "--notify takes a URL"),
+        (Situation("a foreign address", .bare, .setup { $0.address = "10.0.0.9" }), "one of 10.0.0.1"),
+        (Situation("a taken port", .bare.changed { $0.found.takenPorts = [2379] }, .setup()), "port 2379"),
+        (Situation("invite before setup", .onSQLite, .invite()), "martletctl setup"),
+        (Situation("invite without a majority", oneOfTwo, .invite()), "no majority"),
+        (
+            Situation(
+                "the other of two runs", oneOfTwo.changed { $0.found.answering = invited.found.answering },
+                .invite(replacing: "pi2")),
+            "no majority"
+        ),
+        (Situation("replace a stranger", .member(beside: [ModelHost.partner]), .invite(replacing: "pi9")), "are: pi2"),
+        (Situation("an expired code", invited.changed { $0.found.now = 3000 }, .join), "expired"),
+        (Situation("a firewall", .bare, .join), "no member answers"),
+        (Situation("the same name", invited.changed { $0.found.hostName = "pi2" }, .join), "--name"),
+        (Situation("join on a member", .member(beside: [ModelHost.third]), .join), "leave` first"),
+        (
+            Situation(
+                "the share is not mounted",
+                invited.changed {
+                    var folder = FolderFindings()
+                    folder.isOnStoreDisk = true
+                    $0.found.folders["/mnt/nas/martlet"] = folder
+                }, .join), "not mounted"
+        ),
+        (Situation("restore beside members", .member(beside: [ModelHost.partner]), .restore()), "run this on pi2"),
+        (
+            Situation(
+                "leave beside a dead member",
+                .member(beside: [ModelHost.partner, ModelHost.third]).changed {
+                    $0.found.answering = invited.found.answering
+                }, .leave), "pi3 cannot vote"
+        ),
+    ]
+
+    @Test("a refusal names the cause or the remedy", arguments: refusals)
+    func refusal(_ situation: Situation, _ words: String) {
+        let refusal = #expect(throws: Refusal.self) { try situation.plan(on: situation.host.found) }
+        #expect(refusal?.description.contains(words) == true)
+        #expect(refusal?.description.contains("pw@") == false)
+    }
+
+    static let doubts: [Situation] = [
+        Situation("several histories", .single, .restore { $0.hasSeveralHistories = true }),
+        Situation("no token", .bare, .restore { $0.k3sToken = nil }),
+        Situation(
+            "a former leader's folder", oneOfTwo.changed { $0.found.store?.revision = 900 },
+            .restore { $0.newestSeconds = 0 }),
+    ]
+
+    @Test("--yes does not settle a doubtful restore", arguments: doubts)
+    func doubt(_ situation: Situation) throws {
+        #expect(try situation.plan(on: situation.host.found).needsPerson)
+    }
+}
