@@ -3,7 +3,7 @@
 PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
 TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3-yaml curl iproute2 procps mmdebstrap \
-    systemd-container age $(CONSOLE_PACKAGES)
+    systemd-container age sqlite3 $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
 OLD_VERSION    := 3.4.23
 REFERENCE      := .build/reference
@@ -149,6 +149,13 @@ test: check lint reference
 	@$(MAKE) --no-print-directory kubernetes CHECK=1 MEMBERS=3
 	./scripts/test-undelete
 	./scripts/test-installation
+
+# The walk of Tests/Installation, with a real k3s program in the place of its stand-in.
+.PHONY: test-k3s
+test-k3s: package
+	@test -x "$(K3S)" || { echo "name a k3s program: make test-k3s K3S=PATH"; exit 2; }
+	@./scripts/dependencies $(TEST_PACKAGES)
+	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk
 
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
 .PHONY: test-link

@@ -17,8 +17,10 @@ def address(name):
 class Host:
     """A booted machine with the package's file in /root. It ends with the test case."""
 
-    def __init__(self, case, name):
+    def __init__(self, case, name, options=""):
         self.name = name
+        # More arguments for systemd-nspawn.
+        self.options = options
         self.root = case.folder / name
         self.home = self.root / "root"
         # Commands that run before each script.
@@ -43,7 +45,7 @@ class Host:
         self.container = case.start(f"""
             {self.enter_cgroups(case)}
             exec systemd-nspawn --boot --directory {self.root} --register=no --keep-unit --link-journal=no \
-                --resolv-conf=off --console=read-only --network-namespace-path /run/netns/{self.name}
+                --resolv-conf=off --console=read-only --network-namespace-path /run/netns/{self.name} {self.options}
         """, ready=target)
         self.init = int(run(f"pgrep --parent {self.container.pid} --exact systemd"))
         case.addCleanup(self.power_off)

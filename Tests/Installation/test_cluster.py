@@ -6,7 +6,7 @@ from hosts import NAMES, Host, address
 from support import ROOT, Case, blocks, needs_kubernetes
 from waiting import eventually
 
-GUIDE = "docs/operating/cluster.md"
+GUIDE = "docs/operating/by-hand.md"
 API_SERVER = ("kube-apiserver --etcd-servers=https://store-0.example.com:2379 --etcd-cafile={pki}/ca.crt "
               "--etcd-certfile={pki}/apiserver.crt --etcd-keyfile={pki}/apiserver.key --tls-cert-file=server.crt "
               "--tls-private-key-file=server.key --client-ca-file=ca.crt --service-account-issuer=test "
@@ -32,7 +32,7 @@ class Growth(Case):
     def test_from_one_host_to_three(self):
         found, variables = blocks(GUIDE, "Found the cluster")
         make_token, join = blocks(GUIDE, "Add a member")
-        issue, renew = blocks(GUIDE, "Certificates for clients")
+        issue, renew = blocks("docs/operating/cluster.md", "Certificates for clients")
         hosts = [Host(self, name) for name in NAMES]
         for host in hosts:
             host.run("apt-get install -y ./martlet_*.deb")
@@ -73,7 +73,7 @@ class Growth(Case):
         eventually(self.run_here, KUBECTL + "label --overwrite namespace default renewed=yes")
 
     def move_all(self, hosts: list[Host]) -> None:
-        [tell] = blocks(GUIDE, "All members have new addresses")
+        [tell] = blocks("docs/operating/cluster.md", "All members have new addresses")
         moved = [address(host.name).replace(".0.1", ".0.2") for host in hosts]
         for host, new in zip(hosts, moved, strict=True):
             host.run(f"systemctl stop martlet; sed -i s/{host.name}.example.com/{new}/ /etc/default/martlet")

@@ -1,4 +1,4 @@
-"""The guide for k3s on a clean machine. A real API server, with flags from the settings files, stands in for k3s."""
+"""The shipped settings for k3s. A real API server, with flags from these files, stands in for k3s."""
 import contextlib
 import json
 import sqlite3
@@ -7,7 +7,8 @@ from hosts import NAMES, Host
 from support import CACHE, ROOT, Case, blocks, needs_kubernetes, run
 from waiting import eventually
 
-GUIDE = "docs/getting-started/k3s.md"
+GUIDE = "docs/operating/by-hand.md"
+MOVES = "docs/getting-started/k3s-migration.md"
 VOLATILE = "ETCDCTL_ENDPOINTS=unix:///run/martlet-volatile/martlet.sock martletctl"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 FINALIZER = "wrangler.cattle.io/managed-etcd-controller"
@@ -52,8 +53,7 @@ class K3s(Case):
         self.keep_leases_in_memory()
         self.empty_with_the_clock_set_back()
         self.reboot_with_tls()
-        self.prepare_for_a_second_server()
-        self.go_back()
+        self.put_leases_on_disk()
 
     def install(self) -> None:
         host = self.host
@@ -103,7 +103,7 @@ class K3s(Case):
                 INSERT INTO kine VALUES (7, '/bootstrap/0a1b', 1, 0, 0, 0, 'sealed'),
                     (8, '/large', 1, 0, 0, 0, zeroblob(2000000));
             """)
-        [move] = blocks(GUIDE, "From SQLite")
+        [move] = blocks(MOVES, "From SQLite")
         [connect] = blocks(GUIDE, "With the socket")
         find_flags, check = blocks(GUIDE, "Start k3s and check it")
         host.run(move + connect)
@@ -118,7 +118,7 @@ class K3s(Case):
         self.assertIn("postgres://old", host.run(f"{find_flags}rm {overriding}; systemctl daemon-reload"))
 
     def remove_finalizer(self) -> None:
-        _, remove = blocks(GUIDE, "From embedded etcd")
+        _, remove = blocks(MOVES, "From embedded etcd")
         self.create("v1", "Node", name="server", finalizers=[FINALIZER, "example.com/other"])
         self.host.run(remove)
         self.assertEqual(self.host.run("k3s kubectl get node server -o 'jsonpath={.metadata.finalizers[*]}'"),
@@ -175,10 +175,9 @@ END
         """)
         self.assertEqual(bootstrap, "sealed")
 
-    def prepare_for_a_second_server(self) -> None:
+    def put_leases_on_disk(self) -> None:
         host = self.host
         [turn_off] = blocks(GUIDE, "Turn it off")
-        [elect] = blocks(GUIDE, "Several servers")
         parts = "kube-scheduler kube-controller-manager kube-cloud-controller-manager"
         flags = f"for part in {parts}; do k3s-flags $part /etc/rancher/k3s/config.yaml.d/*; done"
         self.assertEqual(host.run(flags).split(), ["--leader-elect=false"] * 3)
@@ -186,12 +185,3 @@ END
         self.create_lease("shared")
         self.assertEqual(eventually(self.leases, "martletctl"), ["on-disk", "shared"])
         self.assertEqual(host.run("martletctl get /martlet/volatile-store"), "")
-        # The API server has no part in the rest, and its start takes seconds.
-        host.run(elect.replace("restart", "restart --no-block"))
-        self.assertEqual(host.run(flags), "")
-
-    def go_back(self) -> None:
-        [leave] = blocks(GUIDE, "The way back")
-        self.host.run(leave + "test -s backup.etcd\n! (: </dev/tcp/127.0.0.1/2379)")
-        states = self.host.run("systemctl is-enabled martlet martlet-volatile || true")
-        self.assertEqual(states.split(), ["disabled"] * 2)

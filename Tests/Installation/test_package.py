@@ -51,7 +51,7 @@ class OneHost(Case):
     def setUp(self):
         super().setUp()
         self.host = Host(self, NAMES[0])
-        [install] = blocks("docs/getting-started/install.md", "Install")
+        [install] = blocks("docs/operating/by-hand.md", "One member")
         begin = time.monotonic()
         self.host.run(install + "martletctl put /registry/hello world")
         print(f"(first write after {time.monotonic() - begin:.1f} s)", end=" ", flush=True)
@@ -75,7 +75,7 @@ class OneHost(Case):
 
     def test_socket(self):
         host = self.host
-        read, close = blocks("docs/getting-started/install.md", "A socket for one machine")
+        read, close = blocks("docs/operating/by-hand.md", "A socket for one machine")
         self.assertIn("is healthy", host.run(read))
         self.assertEqual(host.run("stat -c %a:%G /run/martlet /run/martlet/martlet.sock").split(),
                          ["750:martlet", "770:martlet"])
