@@ -31,8 +31,10 @@ final class KineTableWriter {
             create_revision INTEGER, prev_revision INTEGER, lease INTEGER, value BLOB, old_value BLOB);
         """
     /// The row that creates a key leaves out the create revision. No row has a predecessor, as after a compaction.
-    private static let insertion: String =
-        "INSERT INTO kine VALUES (?1, ?2, ?1 = ?3, 0, CASE WHEN ?1 = ?3 THEN 0 ELSE ?3 END, 0, ?4, IFNULL(?5, x''), NULL)"
+    private static let insertion: String = """
+        INSERT INTO kine
+        VALUES (?1, ?2, ?1 = ?3, 0, CASE WHEN ?1 = ?3 THEN 0 ELSE ?3 END, 0, ?4, IFNULL(?5, x''), NULL)
+        """
 
     private let path: String
     private let execute: @convention(c) (Handle, Text, UnsafeRawPointer?, UnsafeRawPointer?, UnsafeRawPointer?) -> Int32
