@@ -87,7 +87,7 @@ import Testing
     /// left.
     private static func fill(
         _ policy: AutoCompactor.Policy, rate: Int64, seconds: UInt64,
-        liveBytes: Int = 50_000_000, quotaBytes: Int = 1_000_000_000
+        liveBytes: Int = 50_000_000, quotaBytes: Int = 1_000_000_000, hasAPIServer: Bool = false
     ) -> (refusedSeconds: Int, kept: [Int64], reasons: Set<AutoCompactor.Compaction.Reason>) {
         var compactor = AutoCompactor(policy)
         var (revision, compacted) = (Int64(1), Int64(-1))
@@ -103,7 +103,9 @@ import Testing
             let space = HistorySpace(
                 currentRevision: revision, compactRevision: compacted, isSwept: true, historyBytes: historyBytes,
                 usedBytes: used, freeBytes: max(0, quotaBytes - used), isOutOfSpace: isFull)
-            guard let compaction = compactor.due(now: (tick + 770) * (second / 10), space) else { continue }
+            let now = (tick + 770) * (second / 10)
+            let due = hasAPIServer ? compactor.giveWay(now: now, space) : compactor.due(now: now, space)
+            guard let compaction = due else { continue }
             #expect(compaction.revision > compacted && compaction.revision <= revision)
             compacted = compaction.revision
             kept.append(revision - compacted)
@@ -137,6 +139,15 @@ import Testing
         // Live data alone fills the quota, so a compaction would free nothing.
         let live = Self.fill(.periodic(seconds: 36_000), rate: 0, seconds: 100, liveBytes: 999_999_999)
         #expect(live.kept.isEmpty)
+    }
+
+    @Test("Under an API server, history gives way before the quota is full, and not while it is small")
+    func givesWay() {
+        let run = Self.fill(.off, rate: 20_000, seconds: 600, hasAPIServer: true)
+        #expect(run.refusedSeconds == 0 && run.reasons == [.largeHistory] && run.kept.allSatisfy { $0 > 230_000 })
+        #expect(Self.fill(.off, rate: 100, seconds: 900, hasAPIServer: true).kept.isEmpty)
+        let live = Self.fill(.off, rate: 1000, seconds: 100, liveBytes: 990_000_000, hasAPIServer: true)
+        #expect(live.kept.isEmpty, "a compaction would free too little")
     }
 
     @Test("A large history needs ticks only while an early compaction can become due")

@@ -34,6 +34,10 @@ package struct APIServerCompactor {
             return
         }
         version += 1
-        if before != 0 { try await client.compact(before) }
+        guard before != 0 else { return }
+        do { try await client.compact(before) } catch let error as ClientError {
+            // The store may have compacted early. An API server logs that, and goes on.
+            guard error.message.hasSuffix("has been compacted") else { throw error }
+        }
     }
 }

@@ -99,11 +99,11 @@ extension ServerTests {
                 var compactor = APIServerCompactor()
                 // The first round only records the revision, because the compactor's key does not exist yet.
                 try await compactor.round(client)
+                #expect(await failure { try await client.put("/registry/new", "x") }?.message == Self.refusal)
                 for object in try await client.list("/registry/").kvs {
                     let key = String(decoding: object.key, as: UTF8.self)
                     #expect(try await client.optimisticDelete(key, expected: object.modRevision).succeeded)
                 }
-                #expect(await failure { try await client.put("/registry/new", "x") }?.message == Self.refusal)
                 for _ in 0..<2 { try await compactor.round(client) }
                 try await eventually("writes are taken again") {
                     await failure { try await client.put("/registry/new", Data(count: 100_000)) } == nil

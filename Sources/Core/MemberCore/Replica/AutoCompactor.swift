@@ -18,6 +18,8 @@ package struct HistorySpace: Sendable {
     var isLarge: Bool { isOutOfSpace || historyBytes > freeBytes / 2 }
     /// Writes are refused or soon will be, and compacting history would make room.
     var isLastResort: Bool { historyBytes > usedBytes / 8 && (isOutOfSpace || historyBytes / 8 > freeBytes) }
+    /// History takes more of the quota than is free, and enough of the store to be worth a compaction.
+    var isCrowding: Bool { historyBytes > max(freeBytes, usedBytes / 16) }
 }
 
 extension HistorySpace {
@@ -39,6 +41,8 @@ extension HistorySpace {
 ///
 /// Unlike etcd, the leader also compacts early when history takes much of the free space. Such a compaction respects
 /// the retention. If writes would still be refused, the older half of the retained history is compacted too.
+///
+/// Without a policy it compacts only under an API server, which expects history to go: see `giveWay`.
 package struct AutoCompactor {
     package enum Policy: Sendable, Equatable {
         case off
@@ -92,6 +96,18 @@ package struct AutoCompactor {
         return early(now: now, space, expendable: expendable)
     }
 
+    /// The compaction to propose now for a store that has no policy, but an API server: the older half of a history
+    /// that crowds the quota. The API server's own compaction may be ten minutes away, and a controller that rewrites a
+    /// large object can fill the quota sooner.
+    mutating func giveWay(now: UInt64, _ space: HistorySpace) -> Compaction? {
+        compacted = max(compacted, space.compactRevision)
+        guard space.isCrowding, isSettled(now: now, space), sinceEarly(now) >= Self.lastResortInterval else {
+            return nil
+        }
+        lastEarly = now
+        return compact(to: middleOfHistory(space), .largeHistory)
+    }
+
     /// The newest revision that the retention does not protect; 0 for none, nil when nothing is ever compacted.
     private func expendable(now: UInt64, _ current: Int64) -> Int64? {
         switch policy {
@@ -124,10 +140,8 @@ package struct AutoCompactor {
     }
 
     private mutating func early(now: UInt64, _ space: HistorySpace, expendable: Int64) -> Compaction? {
-        let sinceLast = lastEarly.map { now - $0 } ?? .max
-        // The last proposal is applied or lost.
-        let isSettled = space.compactRevision >= compacted || sinceLast >= Self.earlyInterval
-        guard isSettled, space.isSwept, space.isLarge else { return nil }
+        let sinceLast = sinceEarly(now)
+        guard isSettled(now: now, space), space.isLarge else { return nil }
         let kept = space.currentRevision - compacted
         // A compaction that frees little waits until writes would be refused.
         if expendable - compacted > kept / 8, sinceLast >= Self.earlyInterval {
@@ -136,7 +150,18 @@ package struct AutoCompactor {
         }
         guard space.isLastResort, sinceLast >= Self.lastResortInterval else { return nil }
         lastEarly = now
-        return compact(to: max(expendable, compacted + (kept + 1) / 2), .lastResort)
+        return compact(to: max(expendable, middleOfHistory(space)), .lastResort)
+    }
+
+    private func sinceEarly(_ now: UInt64) -> UInt64 { lastEarly.map { now - $0 } ?? .max }
+
+    /// The last proposal is applied or lost, and the sizes show its effect.
+    private func isSettled(now: UInt64, _ space: HistorySpace) -> Bool {
+        space.isSwept && (space.compactRevision >= compacted || sinceEarly(now) >= Self.earlyInterval)
+    }
+
+    private func middleOfHistory(_ space: HistorySpace) -> Int64 {
+        compacted + (space.currentRevision - compacted + 1) / 2
     }
 
     /// An early compaction waits for the end of a sweep or of an interval. No event reports either. History that

@@ -17,7 +17,7 @@ extension ReplicaTurn {
         revokeExpired(now: now, view, into: &actions)
         published.isRevokingLeases = lessor.isRevoking
         proposeCheckpoints(now: now, into: &actions)
-        if !autoCompactor.isOff { compact(now: now, view, into: &actions) }
+        compact(now: now, view, into: &actions)
     }
 
     /// Proposes to revoke expired leases. The lessor returns a few at a time, so that they do not displace clients'
@@ -48,7 +48,9 @@ extension ReplicaTurn {
         let isOutOfSpace =
             view.isDiskFull || alarms.contains { $0.kind == .diskFull || $0.kind == .noSpace && !hasRoom }
         let space = HistorySpace(numbers, quota: options.quota, isOutOfSpace: isOutOfSpace)
-        guard let compaction = autoCompactor.due(now: now, space) else { return }
+        let givesWay = autoCompactor.isOff && space.isCrowding && stateMachine.store.hasAPIServer
+        let due = givesWay ? autoCompactor.giveWay(now: now, space) : autoCompactor.due(now: now, space)
+        guard let compaction = due else { return }
         if compaction.reason != .scheduled { actions.notes.append(.compactsEarly(compaction, space)) }
         propose(
             InternalRaftRequest.FieldNumber.compaction, CompactionRequest(revision: compaction.revision).encoded(),
