@@ -124,6 +124,8 @@ final class PeerCore: Sendable {
 
     // MARK: Reports and log lines
 
+    var hasHeardRemoval: Bool { state.withLockedValue { $0.hasSaidRemoved } }
+
     /// Called when another member says that this one was removed from the cluster. The delegate is told only once.
     func wasRemoved(saidBy member: MemberID) {
         let delegate = state.withLockedValue { state -> (any PeerDelegate)? in

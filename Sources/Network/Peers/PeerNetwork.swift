@@ -155,6 +155,9 @@ package final class PeerNetwork: Sendable {
     /// `setMembers`. May be called on any thread.
     package func setKeys(_ keys: [MemberID: [UInt8]]) { core.keys?.set(keys) }
 
+    /// True once another member has said that this one was removed from the cluster. May be called on any thread.
+    package var hasHeardRemoval: Bool { core.hasHeardRemoval }
+
     /// Returns the status of each other member, ordered by ID. May be called on any thread.
     package func statuses() -> [PeerStatus] {
         core.links.values.map(\.status).sorted { $0.member < $1.member }

@@ -64,11 +64,20 @@ final class ClusterService {
         let body = Bytes(copying: message)
         if let error = membership.refusalWithoutLeader(request, body) { return call.fail(RPCStatus(error)) }
         leader.send(request, body) { [self] result in
+            // The leader hangs up on a removed member, which may then never get its answer.
+            if isOwnEnd, case .failure = result, membership.isRemoved { return confirmOwnRemoval(call) }
             // Answers after this member has applied the change, so that the client's next request sees it. The leader
             // has applied it already. A removed member does not wait.
             guard case .success = result, !isOwnEnd, !isLeader else { return call.end(result) }
             requests.linearize { _ in call.end(result) }
         }
+    }
+
+    private func confirmOwnRemoval(_ call: RPCCall) {
+        let others = stateMachine.published.withLock { $0.members }.filter { $0.id != own }
+        // A `MemberRemoveResponse` has the same fields.
+        let response = MemberListResponse(header: headers.make(revision: 0), members: others.map { Wire.Member($0) })
+        call.reply(response.encoded().array)
     }
 
     /// Transfers leadership to another member, and answers when that member leads.

@@ -58,6 +58,9 @@ final class MembershipChanges {
 
     private var own: MemberID { stateMachine.identity.memberID }
 
+    /// True if this member has applied its own removal, or has been told of it.
+    var isRemoved: Bool { peers.hasHeardRemoval || stateMachine.published.withLock { $0.removed.contains(own) } }
+
     /// Checks and proposes a change. Reads the state linearizably first, because a leader with a slow disk can apply
     /// later than other members.
     func change(_ request: LeaderRequest, _ body: Bytes, then answer: @escaping (Result<Bytes, RequestError>) -> Void) {
