@@ -51,8 +51,13 @@ extension ClusterTests {
             try await a.lines("put k 3", as: api)
             #expect(try await !a.run("doctor").output.contains("certificate"))
             let renewed = Shell.read(api.0)
-            #expect(try await a.lines("certificate issue api --out-dir \(a.path("out")) --ttl 1h")[0].hasPrefix("Kept"))
-            #expect(Shell.read(api.0) == renewed)
+            let shorter = "certificate issue api --out-dir \(a.path("out")) --ttl 1h"
+            // The file seems to be written at a time that the member's clock has not reached.
+            try FileManager.default.setAttributes([.modificationDate: Date() + 30 * 86_400], ofItemAtPath: api.0)
+            let refused = try await a.run(shorter)
+            #expect(refused.exitStatus == 1 && refused.errors.contains("Kept") && Shell.read(api.0) == renewed)
+            try FileManager.default.setAttributes([.modificationDate: Date()], ofItemAtPath: api.0)
+            #expect(try await a.lines(shorter)[0].hasPrefix("Wrote") && Shell.read(api.0) != renewed)
 
             try FileManager.default.removeItem(atPath: a.path("out"))
             #expect(try await a.run("certificate renew \(records)").errors.contains("api.key is missing"))

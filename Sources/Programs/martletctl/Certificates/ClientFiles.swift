@@ -6,6 +6,8 @@ import TransportSecurity
 
 /// The certificate, the key and the root of one client of a cluster that has a CA of its own.
 struct ClientFiles {
+    private static let clockToleranceSeconds: Int64 = 3600
+
     let name: String
     let folder: String
 
@@ -34,7 +36,9 @@ struct ClientFiles {
     }
 
     /// Has the key signed, and writes the files. Returns the reason if it has kept the old certificate instead.
-    func issue(for ttl: GoDuration, _ global: GlobalOptions) async throws -> String? {
+    ///
+    /// - Parameter mayShorten: the user has chosen `ttl`, so only a clock that is behind keeps the old certificate.
+    func issue(for ttl: GoDuration, mayShorten: Bool = false, _ global: GlobalOptions) async throws -> String? {
         // A folder that cannot be made shows when the key is written.
         for end in folder.indices.dropFirst() where folder[end] == "/" && !folder[end...].allSatisfy({ $0 == "/" }) {
             mkdir(String(folder[..<end]), 0o755)
@@ -50,7 +54,7 @@ struct ClientFiles {
             guard parts.count == 2 else { throw CommandError.failure("the member's answer cannot be read") }
             try store(root: parts[1])
             let newEnd = try PeerCertificate(pem: parts[0]).notAfter
-            if let end, end > newEnd {
+            if let end, end > newEnd, !mayShorten || isBehind(memberTime: newEnd - Int64(ttl.seconds)) {
                 return
                     "Kept \(certificate), which is valid until \(CalendarText.second(end)). By the member's clock, a "
                     + "new one would expire at \(CalendarText.second(newEnd))."
@@ -62,6 +66,13 @@ struct ClientFiles {
             if madeFolder { rmdir(folder) }
             throw (error as? TLSError).map { CommandError(.io, $0.message) } ?? error
         }
+    }
+
+    /// True if the member's clock is behind this host's, or behind the time at which the old certificate was written.
+    private func isBehind(memberTime: Int64) -> Bool {
+        var status = stat()
+        let written = stat(certificate, &status) == 0 ? Int64(status.st_mtim.tv_sec) : 0
+        return memberTime < max(written, Int64(time(nil))) - Self.clockToleranceSeconds
     }
 
     /// A CA is known by its key. After a restore, its root has other bytes.

@@ -102,8 +102,8 @@ struct CertificateIssueCommand: AsyncParsableCommand {
         commandName: "issue", abstract: "Write NAME.crt, NAME.key and ca.crt for a client, such as an API server",
         usage: "martletctl certificate issue NAME [<options>]",
         discussion: """
-            The key is made here and is not sent. An existing NAME.key is kept, so the same command renews. A \
-            certificate is never replaced by one that expires earlier.
+            The key is made here and is not sent. An existing NAME.key is kept, so the same command renews. If the \
+            member's clock is behind, a certificate is not replaced by one that expires earlier.
             """)
 
     @Argument(help: ArgumentHelp("The common name, and the user if authentication is enabled.", valueName: "name"))
@@ -133,14 +133,11 @@ struct CertificateIssueCommand: AsyncParsableCommand {
                 .io, "\(files.certificate) exists and is not a certificate of \(name): choose another --out-dir")
         }
         if renew { try Renewal.prepare(renewalsDir) }
-        if let kept = try await files.issue(for: ttl, global) {
-            Output.write(text: kept + " For a certificate that expires earlier, remove the file first.\n")
-        } else {
-            Output.write(
-                text:
-                    "Wrote \(files.certificate), \(files.key) and \(files.root). The certificate is valid for \(ttl).\n"
-            )
+        if let kept = try await files.issue(for: ttl, mayShorten: true, global) {
+            throw CommandError.failure(kept + " That clock seems to be behind. If it is right, remove the file first")
         }
+        Output.write(
+            text: "Wrote \(files.certificate), \(files.key) and \(files.root). The certificate is valid for \(ttl).\n")
         guard renew else { return }
         try Renewal(files, ttl: ttl, global).write(into: renewalsDir)
         let isTimed = renewalsDir == Renewal.defaultFolder && access(Renewal.enabledTimer, F_OK) == 0
