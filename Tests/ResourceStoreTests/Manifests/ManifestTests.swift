@@ -130,7 +130,10 @@ extension ResourceStoreTests {
             #expect(!groups.isEmpty)
             var names: Set<String> = []
             for rule in groups.flatMap({ $0["rules"]?.array ?? [] }) {
-                #expect(rule["expr"]?.string?.isEmpty == false)
+                let expression = try #require(rule["expr"]?.string)
+                // Another job may scrape the same members.
+                let unselected = /\b(?:etcd|martlet|process|grpc_server)_[a-z0-9_]+\b(?!\{job="martlet")/
+                #expect(!expression.isEmpty && !expression.contains(unselected), "\(expression)")
                 guard let alert = rule["alert"]?.string else {
                     #expect(rule["record"]?.string?.contains(":") == true)
                     continue

@@ -36,7 +36,7 @@ groups:
     annotations:
       summary: "{{ $labels.instance }} repairs its store or recovers its log, and does not vote: its log says what it waits for"
   - alert: MartletPeerLost
-    expr: etcd_network_known_peers{job="martlet"} - on (instance, Local, Remote) etcd_network_active_peers > 0
+    expr: etcd_network_known_peers{job="martlet"} - on (instance, Local, Remote) etcd_network_active_peers{job="martlet"} > 0
     for: 5m
     labels:
       severity: warning
@@ -65,7 +65,7 @@ groups:
     annotations:
       summary: "the disk of {{ $labels.instance }} is full, and writes are refused"
   - alert: MartletQuotaNear
-    expr: martlet_live_bytes{job="martlet"} / (etcd_server_quota_backend_bytes > 0) > 0.85
+    expr: martlet_live_bytes{job="martlet"} / (etcd_server_quota_backend_bytes{job="martlet"} > 0) > 0.85
     for: 10m
     labels:
       severity: warning
@@ -82,7 +82,7 @@ groups:
 - name: martlet-load
   rules:
   - record: instance:martlet_writes:rate5m
-    expr: rate(etcd_mvcc_put_total{job="martlet"}[5m]) + rate(etcd_mvcc_delete_total[5m]) + rate(etcd_mvcc_txn_total[5m])
+    expr: rate(etcd_mvcc_put_total{job="martlet"}[5m]) + rate(etcd_mvcc_delete_total{job="martlet"}[5m]) + rate(etcd_mvcc_txn_total{job="martlet"}[5m])
   - record: instance:martlet_reads:rate5m
     expr: rate(etcd_mvcc_range_total{job="martlet"}[5m])
   - alert: MartletProposalsFail
@@ -114,14 +114,14 @@ groups:
     annotations:
       summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the calls of {{ $labels.grpc_method }} fail"
   - alert: MartletBackupIsLate
-    expr: time() - martlet_backup_last_success_timestamp_seconds{job="martlet"} > 2 * (martlet_backup_interval_seconds > 0)
+    expr: time() - martlet_backup_last_success_timestamp_seconds{job="martlet"} > 2 * (martlet_backup_interval_seconds{job="martlet"} > 0)
     for: 15m
     labels:
       severity: warning
     annotations:
       summary: "{{ $labels.instance }} has made no backup for two intervals; its log has the reason"
   - alert: MartletBackupLags
-    expr: martlet_backup_lag_seconds{job="martlet"} > 3 * martlet_backup_changes_interval_seconds + 10
+    expr: martlet_backup_lag_seconds{job="martlet"} > 3 * martlet_backup_changes_interval_seconds{job="martlet"} + 10
     for: 5m
     labels:
       severity: warning
@@ -135,7 +135,7 @@ groups:
     annotations:
       summary: "The certificate of the client {{ $labels.name }} ends within 30 days; martletctl doctor has the remedy"
   - alert: MartletFileDescriptors
-    expr: process_open_fds{job="martlet"} / process_max_fds > 0.8
+    expr: process_open_fds{job="martlet"} / process_max_fds{job="martlet"} > 0.8
     for: 10m
     labels:
       severity: warning
