@@ -10,8 +10,9 @@ package enum HTTPClient {
         package var method: String
         /// The path, with the query.
         package var target: String
-        /// A JSON text; nil for a request without a body.
+        /// Nil for a request without a body.
         package var body: [UInt8]?
+        package var contentType = "application/json"
         package var headers: [(String, String)] = []
 
         package init(method: String = "GET", _ target: String, body: [UInt8]? = nil) {
@@ -93,7 +94,7 @@ package enum HTTPClient {
             headers.add(contentsOf: request.headers)
             if answers.count == requests.count - 1 { headers.add(name: "Connection", value: "close") }
             if let body = request.body {
-                headers.add(name: "Content-Type", value: "application/json")
+                headers.add(name: "Content-Type", value: request.contentType)
                 headers.add(name: "Content-Length", value: "\(body.count)")
             }
             let head = HTTPRequestHead(
