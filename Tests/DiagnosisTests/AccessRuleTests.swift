@@ -91,5 +91,20 @@ struct AccessRuleTests {
         #expect(commands().isEmpty)
         cluster.members[2].report?.access.dialledURLs = ["https://h1:2380", "https://new:2380"]
         #expect(commands() == ["martletctl member update 2 --peer-urls=https://new:2380"])
+        // A member that cannot connect to the silent one has that URL from an attempt of long ago.
+        cluster.members[2].report?.peerFailures = [PeerFailure(member: "2", reason: "connection refused")]
+        #expect(commands().isEmpty)
+    }
+
+    @Test("an address that the host lacks explains a dead URL, and is no problem while the URL works")
+    func lostAddress() {
+        let urls = ["https://h3:2380", "https://h3:2379"]
+        #expect(findings { $0.report?.access.foreignURLs = urls }.isEmpty)
+        let lost = findings(dead: urls) {
+            $0.report?.access.foreignURLs = urls
+            $0.report?.access.borrowers = ["1", "2"]
+        }
+        #expect(lost.map(\.rule) == ["peer-url-dead", "client-url-dead"])
+        #expect(lost.allSatisfy { $0.remedy.contains("new address") && !$0.remedy.contains("firewall") })
     }
 }

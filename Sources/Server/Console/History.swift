@@ -19,6 +19,7 @@ package struct MemberCounters: Sendable {
 struct History: Sendable {
     static let intervalSeconds = 5
     private static let samplesMax = 3600 / intervalSeconds + 1
+    private static let lateReadersMax = 5
     private static let diskWindowSeconds = 300.0
     private static let electionWindowSeconds = 900.0
 
@@ -54,6 +55,7 @@ struct History: Sendable {
             watches.slowWatchers += loop.slowWatchers
             watches.pendingRevisions += loop.pendingRevisions
             watches.eventsSent += loop.eventsSent
+            watches.lateReaders += loop.lateReaders
         }
     }
 
@@ -91,6 +93,7 @@ struct History: Sendable {
         (report.watchers, report.slowWatchers) = (watches.watchers, watches.slowWatchers)
         report.pendingRevisions = watches.pendingRevisions
         report.writers = writers.largest
+        if report.store.isSweeping { report.lateReaders = Array(watches.lateReaders.prefix(Self.lateReadersMax)) }
     }
 
     /// Returns the revision of the sample that is about `secondsAgo` old, and that sample's exact age.

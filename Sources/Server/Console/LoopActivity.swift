@@ -104,4 +104,16 @@ package struct LoopFigures: Sendable {
     package var pendingRevisions = 0
     /// The number of watch events sent since the member started.
     package var eventsSent = 0
+    var lateReaders: [String] = []
+
+    /// Names the clients that have not read an answer from before the last compaction.
+    package mutating func noteLateReaders(_ connections: [ConnectionInfo]) {
+        lateReaders = connections.map { connection in
+            let name = (connection.peerIdentity as? PeerCertificate)?.commonName ?? ""
+            let user = KeyText.encode(Bytes(Array(name.utf8.prefix(RecentWriters.userBytesMax))))
+            let remote = connection.remoteAddress
+            let address = remote?.ipAddress.map { ServerAddress.join($0, remote?.port ?? 0) } ?? "a local socket"
+            return user.isEmpty ? "the client at \(address)" : "\(user) at \(address)"
+        }
+    }
 }

@@ -1,10 +1,12 @@
 import NIOCore
 import Testing
+import Transport
 
 @testable import Server
 
 @Suite struct PinnedAnswersTests {
     private final class Answer: PinnedAnswer {
+        var connection: ConnectionInfo? { nil }
         var isLive = true
         func endCompacted() { isLive = false }
     }

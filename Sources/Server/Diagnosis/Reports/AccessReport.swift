@@ -12,6 +12,10 @@ package struct AccessReport: Report {
     package var dialledURLs: [String] = []
     /// The IDs of the members that cannot dial this one, and use connections that it lends them.
     package var borrowers: [String] = []
+    /// The advertised URLs whose IP address the member's host does not have. That is normal behind a forwarded port.
+    package var foreignURLs: [String] = []
+    /// The TCP URLs at which the member asks for no certificate or password; nil if its release does not tell.
+    package var openURLs: [String]?
 
     package init() {}
 
@@ -22,6 +26,8 @@ package struct AccessReport: Report {
         field("givenPeerURLs", &givenPeerURLs)
         field("dialledURLs", &dialledURLs)
         field("borrowers", &borrowers)
+        field("foreignURLs", &foreignURLs)
+        field("openURLs", &openURLs)
     }
 }
 
@@ -54,6 +60,7 @@ extension MemberReport {
     /// Removes what only administrators may see: who writes, and the addresses of clients.
     package mutating func hideClients() {
         writers = []
+        lateReaders = lateReaders.isEmpty ? [] : ["a client"]
         for index in access.endingClients.indices { access.endingClients[index].address = "" }
     }
 }

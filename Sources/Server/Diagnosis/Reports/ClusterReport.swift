@@ -1,6 +1,8 @@
 /// All members of a cluster, as one observer sees them.
 package struct ClusterReport: Report {
     package var id = ""
+    /// Names the history, because a restored cluster may have the ID of the old one; empty if it is unknown.
+    package var founding = ""
     /// The ID of the member that asked the others; empty if a tool asked them.
     package var observer = ""
     package var members: [ObservedMember] = []
@@ -19,6 +21,7 @@ package struct ClusterReport: Report {
 
     package mutating func list(_ field: inout ReportFields) {
         field("id", &id)
+        field("founding", &founding)
         field("observer", &observer)
         field("members", &members)
     }
@@ -51,7 +54,7 @@ package struct ObservedMember: Report {
         self.clientURLs = clientURLs
     }
 
-    var title: String { name.isEmpty ? id : name }
+    package var title: String { name.isEmpty ? id : name }
 
     /// Estimates the offset of the member's clock. `asked` and `answered` are the observer's times of request and
     /// response.

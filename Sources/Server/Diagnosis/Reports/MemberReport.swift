@@ -40,6 +40,8 @@ package struct MemberReport: Report {
     package var flags: [FlagReport] = []
     /// The clients that wrote the most bytes to this member in the last five minutes. Only administrators see them.
     package var writers: [WriterReport] = []
+    /// Names the clients whose unread answers keep compacted history in the store.
+    package var lateReaders: [String] = []
     /// The peers to which this member has no connection.
     package var peerFailures: [PeerFailure] = []
     package var peerRepairs: [PeerRepair] = []
@@ -75,6 +77,7 @@ package struct MemberReport: Report {
         field("peerPortGap", &peerPortGap)
         field("flags", &flags)
         field("writers", &writers)
+        field("lateReaders", &lateReaders)
         field("peerFailures", &peerFailures)
         field("peerRepairs", &peerRepairs)
     }
@@ -86,6 +89,8 @@ package struct StoreReport: Report {
     package var compactRevision = 0
     /// The time at which this process last finished a compaction; 0 before the first.
     package var compactionTime = 0.0
+    /// True while the history before `compactRevision` still takes space.
+    package var isSweeping = false
     package var keys = 0
     /// Overwritten and deleted versions, which a compaction removes.
     package var oldVersions = 0
@@ -105,6 +110,7 @@ package struct StoreReport: Report {
         field("revision", &revision)
         field("compactRevision", &compactRevision)
         field("compactionTime", &compactionTime)
+        field("isSweeping", &isSweeping)
         field("keys", &keys)
         field("oldVersions", &oldVersions)
         field("historyBytes", &historyBytes)

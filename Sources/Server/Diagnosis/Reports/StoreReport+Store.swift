@@ -7,6 +7,7 @@ extension StoreReport {
         let (numbers, sizes) = (store.numbers(), store.backendSizes)
         revision = Int(numbers.currentRevision)
         compactRevision = Int(max(0, numbers.compactRevision))
+        isSweeping = !numbers.isSwept
         keys = numbers.keys
         oldVersions = max(0, numbers.versions - keys)
         usedBytes = numbers.liveBytes

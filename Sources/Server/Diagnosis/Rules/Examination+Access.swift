@@ -79,6 +79,17 @@ extension Examination {
         return !given.isEmpty && !member.peerURLs.isEmpty && given != member.peerURLs.sorted()
     }
 
+    private static let newAddress = (
+        remedy: "If the host has a new address, run martletctl setup there. On a host that you have set up by hand, "
+            + "write the address into --initial-advertise-peer-urls and --advertise-client-urls, and restart the "
+            + "member. On its host, this shows the addresses:",
+        command: "ip -brief address"
+    )
+
+    private func isForeign(_ url: String, to member: ObservedMember) -> Bool {
+        member.report?.access.foreignURLs.contains(url) == true
+    }
+
     /// Returns whether another member has a connection that it has dialled at `url`.
     private func isDialled(_ url: String, of member: ObservedMember) -> Bool {
         let borrowers = member.report?.access.borrowers ?? []
@@ -104,7 +115,11 @@ extension Examination {
     private mutating func checkSilentMove() {
         let silent = cluster.members.filter { !$0.answers }
         let known = cluster.members.flatMap { $0.peerURLs + ($0.report?.access.givenPeerURLs ?? []) }
-        let dialled = cluster.members.flatMap { $0.report?.access.dialledURLs ?? [] }
+        // A member that cannot connect to the silent one knows nothing of its address.
+        let witnesses = cluster.members.compactMap(\.report).filter { report in
+            !report.peerFailures.contains { $0.member == silent.first?.id }
+        }
+        let dialled = witnesses.flatMap(\.access.dialledURLs)
         let unknown = Set(dialled.filter { $0.contains(":") }).subtracting(known)
         guard silent.count == 1, unknown.count == 1, let url = unknown.first else { return }
         add(
@@ -119,7 +134,11 @@ extension Examination {
             "Open the port in the firewall, and compare the URL with the member's --listen-peer-urls. On its host, "
             + "this shows where it listens:"
         var command = "ss -ltnp | grep \(service)"
-        if hasMoved(member), cluster.newest?.leader == "" {
+        var evidence = evidence
+        if member.report?.access.givenPeerURLs.contains(where: { isForeign($0, to: member) }) == true {
+            evidence += ", and its host does not have the address that it advertises"
+            (remedy, command) = Self.newAddress
+        } else if hasMoved(member), cluster.newest?.leader == "" {
             remedy =
                 "If the others have moved too, run this on one member's host, with the name and the new peer URL of "
                 + "each other member as NAME=URL:"
@@ -148,25 +167,33 @@ extension Examination {
         for member in cluster.members where member.answers {
             for url in member.clientURLs {
                 guard let reason = failures[url] else { continue }
+                let restart = (
+                    remedy: "Unless a firewall is the cause, correct --advertise-client-urls on its host, and run:",
+                    command: "systemctl restart \(service)"
+                )
+                let advice = isForeign(url, to: member) ? Self.newAddress : restart
                 add(
                     reachesClients ? .warning : .note, "client-url-dead",
                     "The recorded client URL of \(member.title), \(url), takes no connection from this host: \(reason).",
                     why: "Commands with --cluster, and clients that follow the list of members, fail there.",
-                    remedy: "Unless a firewall is the cause, correct --advertise-client-urls on its host, and run:",
-                    command: "systemctl restart \(service)")
+                    remedy: advice.remedy, command: advice.command)
             }
             let problem = "The recorded peer URL of \(member.title), "
             guard !findings.contains(where: { $0.problem.hasPrefix(problem) }) else { continue }
             for url in member.peerURLs where !isDialled(url, of: member) {
                 guard let reason = failures[url] else { continue }
-                if hasMoved(member) {
+                if hasMoved(member) || isForeign(url, to: member) && cluster.members.count > 1 {
                     addDeadPeerURL(url, of: member, "It takes no connection from this host: \(reason)")
                 } else if cluster.members.count > 1 || member.report?.access.givenPeerURLs.isEmpty == false {
+                    let update = (
+                        remedy: "Unless a firewall is the cause, record a peer URL that works, in place of URL:",
+                        command: "martletctl member update \(member.id) --peer-urls=URL"
+                    )
+                    let advice = isForeign(url, to: member) ? Self.newAddress : update
                     add(
                         .note, "peer-url-dead", problem + "\(url), takes no connection from this host: \(reason).",
-                        why: "Other members may be unable to dial it there.",
-                        remedy: "Unless a firewall is the cause, record a peer URL that works, in place of URL:",
-                        command: "martletctl member update \(member.id) --peer-urls=URL")
+                        why: "Other members may be unable to dial it there.", remedy: advice.remedy,
+                        command: advice.command)
                 }
             }
         }

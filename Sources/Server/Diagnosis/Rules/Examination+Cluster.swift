@@ -45,8 +45,7 @@ extension Examination {
             let remedy =
                 isUnstarted
                 ? "\(first.id) has never started. Start it, or remove it:"
-                : "Replace the member if its disk is lost, as docs/operating/cluster.md describes. Otherwise run on "
-                    + "its host:"
+                : "If its disk is lost, \(replacement(of: first)). Otherwise run on its host:"
             let command = isUnstarted ? "martletctl member remove \(first.id)" : "systemctl restart \(service)"
             add(
                 isAtRisk ? .critical : .warning, isAtRisk ? "quorum-at-risk" : "member-down", problem,
@@ -57,6 +56,12 @@ extension Examination {
                 .warning, "quorum-at-risk", "The cluster has two voting members.",
                 why: "The failure of either stops all writes.", remedy: third.remedy, command: third.command)
         }
+    }
+
+    private func replacement(of member: ObservedMember) -> String {
+        hasOwnAuthority
+            ? "replace it with martletctl invite --replace (martletctl member replace without the package)"
+            : "run martletctl member remove \(member.id), and add it again with martletctl member add"
     }
 
     /// The next step from two voters to three. With a CA of its own, the cluster promotes a learner by itself.

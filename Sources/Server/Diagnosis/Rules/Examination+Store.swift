@@ -48,6 +48,12 @@ extension Examination {
             remedy = "Delete unneeded keys or raise --quota-backend-bytes. History takes space too. " + Self.compaction
             command =
                 "martletctl compaction \(store.revision) && martletctl defrag --cluster && martletctl alarm disarm"
+        } else if let (member, readers) = historyHolder {
+            remedy =
+                "The history is compacted, but \(member.title) keeps it for an answer that \(readers) does not read. "
+                + "The member ends that call after a few minutes. To free the space at once, restart that client. On "
+                + "the member's host, this lists the connections:"
+            command = "ss -tnxp | grep -w \(service)"
         } else if store.historyBytes > store.usedBytes / 4 {
             remedy = "The history takes \(Wording.bytes(store.historyBytes)). " + Self.compaction
             command = "martletctl compaction \(store.revision)"
@@ -63,6 +69,15 @@ extension Examination {
                 ? "The alarm NOSPACE is on: writes that grow the store fail."
                 : "Writes that grow the store fail when the quota is reached.",
             remedy: remedy, command: command)
+    }
+
+    /// A member that cannot remove compacted history, and the clients that keep it from doing so.
+    private var historyHolder: (member: ObservedMember, readers: String)? {
+        for member in cluster.members {
+            guard let readers = member.report?.lateReaders, !readers.isEmpty else { continue }
+            return (member, readers.joined(separator: " and "))
+        }
+        return nil
     }
 
     /// Names the largest prefix and the client that wrote most, as far as the caller may know them.
@@ -84,6 +99,7 @@ extension Examination {
             store.oldVersions >= max(Limits.oldVersions, store.keys)
             || (store.quotaBytes > 0 && store.historyBytes > store.quotaBytes / 2)
         let age = report.time - max(store.compactionTime, report.startTime)
+        guard historyHolder == nil else { return }
         guard !isAutomatic, isMuch, store.compactRevision == 0 || age > Limits.compactionSeconds else { return }
         let when = store.compactRevision == 0 ? "was never compacted" : "was not compacted for \(Wording.duration(age))"
         add(

@@ -1,27 +1,49 @@
-/// What a durable store shows of a volatile store beside it, and of the API servers that use the two.
+/// What a durable store and its host show of a volatile store, and of the API servers that use the two.
 ///
 /// Leases in a volatile store are seen by one machine only. A second API server would elect leaders of its own.
 package struct VolatileUse: Equatable, Sendable {
-    /// A volatile store puts this key into its durable store at every start. The value is the first revision of its
-    /// newest life. The operator deletes the key when the volatile store is turned off.
+    /// A volatile store puts this key, its mark, into its durable store at every start. The value is the first revision
+    /// of its newest life. Backups have the mark too, so it does not prove that a volatile store is in use.
     package static let key = "/martlet/volatile-store"
+    /// The key in which a volatile store names its socket, unless that has always been `defaultSocket`.
+    package static let socketKey = "/martlet/volatile-socket"
+    package static let defaultSocket = "unix:///run/martlet-volatile/martlet.sock"
     /// The last command of turning the volatile store off.
     package static let releaseCommand = "martletctl del " + key
+    package static let turningOff: String =
+        "To turn it off, remove martlet-volatile.yaml from k3s' config.yaml.d, restart k3s, disable the service "
+        + "martlet-volatile, and run `\(releaseCommand)`"
 
-    package var memberCount: Int
+    package var memberCount = 1
     /// The number of API servers that announce their address in the durable store.
-    package var durableAPIServerCount: Int
+    package var durableAPIServerCount = 0
     /// The number of Nodes with the label of a control plane.
-    package var serverNodeCount: Int
+    package var serverNodeCount = 0
+    /// Why the volatile store does not answer; nil if it does.
+    package var failure: String?
+    /// The volatile store's alarms and other errors.
+    package var errors: [String] = []
+    /// Whether k3s' settings send the Leases to the volatile store; nil on a host without k3s.
+    package var isNamedByK3s: Bool?
+    /// True if its service is enabled, or it has left its socket behind.
+    package var hasTraces = false
 
-    package init(memberCount: Int, durableAPIServerCount: Int, serverNodeCount: Int) {
-        self.memberCount = memberCount
-        self.durableAPIServerCount = durableAPIServerCount
-        self.serverNodeCount = serverNodeCount
+    package init() {}
+
+    /// The finding for a durable store that has the mark, or whose k3s names a volatile store.
+    package var finding: Finding? {
+        guard let failure else { return sharing ?? refusal }
+        guard isNamedByK3s ?? (hasTraces && durableAPIServerCount == 0) else { return leftMark }
+        // A volatile store refuses to start beside a cluster.
+        if memberCount > 1 { return sharing }
+        return Finding(
+            .critical, "volatile-store-down", "The volatile store of the Leases does not answer: \(failure).",
+            why: "An API server that keeps its Leases there cannot start, and its controllers stop.",
+            remedy: "Start it. If that fails, journalctl -u martlet-volatile has the reason:",
+            command: "systemctl enable --now martlet-volatile")
     }
 
-    /// The finding if more than one machine may use the durable store; otherwise nil.
-    package var finding: Finding? {
+    private var sharing: Finding? {
         var signs: [String] = []
         if memberCount > 1 { signs.append("the cluster has \(memberCount) members") }
         if serverNodeCount > 1 { signs.append("\(serverNodeCount) Nodes are servers") }
@@ -35,5 +57,23 @@ package struct VolatileUse: Equatable, Sendable {
                 + "former servers. With several, remove that file and martlet-one-server.yaml from each, restart k3s, "
                 + "and then run:",
             command: "systemctl disable --now martlet-volatile && " + Self.releaseCommand)
+    }
+
+    private var refusal: Finding? {
+        guard !errors.isEmpty else { return nil }
+        return Finding(
+            .critical, "volatile-store-fails",
+            "The volatile store of the Leases reports: \(errors.joined(separator: "; ")).",
+            why: "Leases cannot be renewed, so nodes count as down and controllers stop.",
+            remedy: "For NOSPACE, delete unused Leases, or raise its --quota-backend-bytes. Its log has the details:",
+            command: "journalctl -u martlet-volatile -n 100")
+    }
+
+    private var leftMark: Finding {
+        Finding(
+            .note, "volatile-mark-left", "The store has the mark of a volatile store, but none is in use.",
+            why: "That is normal after a restore on a new host. A single member with the mark refuses a second one.",
+            remedy: "To keep the Leases in memory again, run martletctl setup. Otherwise remove the mark:",
+            command: Self.releaseCommand)
     }
 }

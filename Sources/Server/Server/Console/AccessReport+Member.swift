@@ -1,6 +1,9 @@
 import Diagnosis
+import Glibc
+import NIOCore
 import Peers
 import Primitives
+import Transport
 
 extension AccessReport {
     /// - Parameter now: in seconds since 1970.
@@ -10,7 +13,30 @@ extension AccessReport {
         renewalFault = configuration.pki?.faults.current ?? ""
         endingClients = clients.current().filter { $0.endsSoon(now: now) }
         givenPeerURLs = configuration.givenPeerURLs
-        dialledURLs = peers.statuses().filter(\.isConnected).map(\.url)
+        // A link that uses a lent connection keeps the URL of its last attempt, which may be one of long ago.
+        dialledURLs = peers.statuses().filter { $0.isConnected && $0.urls.contains($0.url) }.map(\.url)
         borrowers = peers.borrowers().map(\.description)
+        let advertised = configuration.initialAdvertisePeerURLs + configuration.advertiseClientURLs
+        foreignURLs = advertised.filter(Self.hostLacksAddress).map(\.description)
+    }
+
+    /// Tries to bind a socket to the URL's address, because the unit forbids the netlink socket that lists addresses.
+    /// False for a name, whose lookup could take long.
+    private static func hostLacksAddress(of url: ServerURL) -> Bool {
+        guard let host = url.host, let address = try? SocketAddress(ipAddress: host, port: 0) else { return false }
+        let descriptor = socket(address.protocol.rawValue, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) != 0 && errno == EADDRNOTAVAIL }
+    }
+}
+
+extension ServerConfiguration {
+    /// The TCP URLs at which a caller gets to the keys without a certificate or a password. Users do not bind peers.
+    func openURLs(hasUsers: Bool) -> [String] {
+        let clientURLs = hasUsers ? [] : listenClientURLs + (servesJSON ? listenClientHTTPURLs : [])
+        let ofClients = clientURLs.filter { !$0.isSecure || trustedCAFile.isEmpty }
+        let ofPeers = listenPeerURLs.filter { !$0.isSecure || peerTLS.trustedCAFile.isEmpty }
+        return (ofClients + ofPeers).filter { $0.host != nil }.map(\.description)
     }
 }

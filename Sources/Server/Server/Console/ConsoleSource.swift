@@ -1,3 +1,4 @@
+import Auth
 import Console
 import Diagnosis
 import IOInterfaces
@@ -91,6 +92,7 @@ final class ConsoleSource: MonitoredMember {
         report.backups = metrics.backups.report.withLock { $0 }
         (report.certificates, report.disk.freeBytes) = files.latest
         report.access = AccessReport(configuration, peers, metrics.clientCertificates, now: report.time)
+        report.access.openURLs = configuration.openURLs(hasUsers: stateMachine.auth.isEnabled.load(ordering: .relaxed))
         let repairs = status.raft.peerRepairs.withLock { $0 }
         report.peerRepairs = peers.statuses().filter(\.isConnected).compactMap { peer in
             repairs[peer.member].map { PeerRepair(member: peer.member.description, receivedBytes: $0) }
@@ -107,6 +109,7 @@ final class ConsoleSource: MonitoredMember {
             let watches = client.watches.counters
             (figures.watchers, figures.slowWatchers) = (watches.watchers, watches.slowWatchers)
             (figures.pendingRevisions, figures.eventsSent) = (Int(watches.pendingRevisions), Int(watches.eventsSent))
+            figures.noteLateReaders(client.pinned.lateReaders)
             return [figures]
         }
     }
@@ -125,6 +128,8 @@ final class ConsoleSource: MonitoredMember {
     func membership() -> ClusterReport {
         var cluster = ClusterReport()
         cluster.id = stateMachine.identity.clusterID.hex()
+        let founding = stateMachine.founding.load(ordering: .acquiring)
+        cluster.founding = founding == 0 ? "" : founding.hex()
         cluster.observer = stateMachine.identity.memberID.description
         cluster.members = stateMachine.published.withLock { $0.members }.map {
             ObservedMember(

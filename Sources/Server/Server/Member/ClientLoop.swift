@@ -47,7 +47,7 @@ final class ClientLoop {
     private let leaderWaiters: LeaderWaiters
     private let leaderBound: LeaderBoundStreams
     private let sweeps: SweepWaiters
-    private let pinned = PinnedAnswers()
+    let pinned = PinnedAnswers()
     private let store: Store
     /// Calls `tick`, and keeps the loop's services alive until `stop`.
     private var timer: Scheduled<Void>?

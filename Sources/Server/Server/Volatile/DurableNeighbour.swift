@@ -17,6 +17,8 @@ struct DurableNeighbour {
     let memberCount: Int
     /// The value of `VolatileUse.key`; nil if the key is missing.
     let claim: String?
+    /// The value of `VolatileUse.socketKey`; nil if the key is missing.
+    let volatileSocket: String?
     private let url: ServerURL
 
     /// Waits until the durable store answers, because it may start later.
@@ -37,25 +39,34 @@ struct DurableNeighbour {
         }
     }
 
-    /// Sets `VolatileUse.key`.
-    func putClaim(_ value: String) async throws(RPCStatus) {
-        let request = Bytes(utf8: VolatileUse.key).withUnsafeBytes { key in
+    func put(_ key: String, _ value: String) async throws(RPCStatus) {
+        let request = Bytes(utf8: key).withUnsafeBytes { key in
             Bytes(utf8: value).withUnsafeBytes { PutRequestView(key: key, value: $0).encoded() }
         }
         _ = try await Self.call(RPCPath("/etcdserverpb.KV/Put"), request, at: url)
     }
 
     private static func read(_ url: ServerURL) async throws(RPCStatus) -> DurableNeighbour {
-        let request = Bytes(utf8: VolatileUse.key).withUnsafeBytes { RangeRequestView(key: $0).encoded() }
-        let range = try await call(RPCPath("/etcdserverpb.KV/Range"), request, at: url)
+        let (claim, revision) = try await get(VolatileUse.key, at: url)
+        let socket = try await get(VolatileUse.socketKey, at: url).value
         let list = try await call(RPCPath("/etcdserverpb.Cluster/MemberList"), MemberListRequest().encoded(), at: url)
         do {
             let memberCount = try list.withUnsafeBytes { try MemberListResponse(decoding: $0).members.count }
-            return try range.withUnsafeBytes { bytes in
+            return DurableNeighbour(
+                revision: revision, memberCount: memberCount, claim: claim, volatileSocket: socket, url: url)
+        } catch { throw RPCStatus(.unknown, "its answer cannot be read") }
+    }
+
+    private static func get(
+        _ key: String, at url: ServerURL
+    ) async throws(RPCStatus) -> (value: String?, revision: Int64) {
+        let request = Bytes(utf8: key).withUnsafeBytes { RangeRequestView(key: $0).encoded() }
+        let range = try await call(RPCPath("/etcdserverpb.KV/Range"), request, at: url)
+        do {
+            return try range.withUnsafeBytes { bytes -> (value: String?, revision: Int64) in
                 let answer = try RangeResponseView(decoding: bytes)
-                return DurableNeighbour(
-                    revision: answer.header.revision, memberCount: memberCount,
-                    claim: answer.keyValues.first.map { String(decoding: $0.value, as: UTF8.self) }, url: url)
+                let value = answer.keyValues.first.map { String(decoding: $0.value, as: UTF8.self) }
+                return (value, answer.header.revision)
             }
         } catch { throw RPCStatus(.unknown, "its answer cannot be read") }
     }

@@ -26,8 +26,7 @@ enum VolatileRules {
     static func refusalOfGrowth(isVolatile: Bool, hasVolatileStore: Bool, memberCount: Int) -> String? {
         if isVolatile { return "a volatile store serves one machine, and takes no other member" }
         guard hasVolatileStore, memberCount == 1 else { return nil }
-        return "this member has a volatile store, whose Leases no other machine sees. Turn that off first, as "
-            + "docs/getting-started/k3s.md describes. That includes `\(VolatileUse.releaseCommand)`"
+        return "this member has a volatile store, whose Leases no other machine sees. \(VolatileUse.turningOff)"
     }
 }
 

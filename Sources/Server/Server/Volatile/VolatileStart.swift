@@ -33,8 +33,7 @@ enum VolatileStart {
         guard durable.memberCount == 1 else {
             throw StartError(
                 "the durable store at \(url) has \(durable.memberCount) members, but a volatile store is for one "
-                    + "machine: several servers would each elect a leader. Turn it off, as "
-                    + "docs/getting-started/k3s.md describes")
+                    + "machine: several servers would each elect a leader. \(VolatileUse.turningOff)")
         }
         let path = configuration.volatile.revisionFile
         let claimed = durable.claim.flatMap { Int64($0) }
@@ -48,12 +47,25 @@ enum VolatileStart {
             try createEmptyStore(at: first, configuration)
             logger.info("made an empty volatile store", metadata: ["revision": .stringConvertible(first)])
         }
+        await announceSocket(configuration, to: durable, logger: logger)
         guard claimed != first else { return }
-        do throws(RPCStatus) { try await durable.putClaim("\(first)") } catch {
+        do throws(RPCStatus) { try await durable.put(VolatileUse.key, "\(first)") } catch {
             let problem = "cannot write \(VolatileUse.key) at \(url): \(error.message)"
             // A full durable store is emptied through the API server, which needs this store.
             guard durable.claim != nil else { throw StartError(problem) }
             logger.warning("\(problem)")
+        }
+    }
+
+    /// Tells `doctor` where to ask. The store works without that, so a failure is only logged.
+    private static func announceSocket(
+        _ configuration: ServerConfiguration, to durable: DurableNeighbour, logger: Logger
+    ) async {
+        guard let socket = configuration.listenClientURLs.first?.description,
+            socket != durable.volatileSocket ?? VolatileUse.defaultSocket
+        else { return }
+        do throws(RPCStatus) { try await durable.put(VolatileUse.socketKey, socket) } catch {
+            logger.warning("cannot write \(VolatileUse.socketKey): \(error.message)")
         }
     }
 

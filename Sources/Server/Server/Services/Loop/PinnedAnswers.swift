@@ -7,6 +7,8 @@ import Transport
 protocol PinnedAnswer: AnyObject {
     /// True while the answer is being sent.
     var isLive: Bool { get }
+    /// The client's connection, if it is known.
+    var connection: ConnectionInfo? { get }
     /// Ends the answer because the history that it reads is to be removed.
     func endCompacted()
 }
@@ -46,6 +48,11 @@ final class PinnedAnswers {
     ///   - length: bytes of the whole answer.
     func add(_ answer: any PinnedAnswer, revision: Int64, length: Int) {
         entries.append(Entry(answer: answer, revision: revision, length: length))
+    }
+
+    /// The connections of the clients whose answers a compaction has passed.
+    var lateReaders: [ConnectionInfo] {
+        entries.filter { $0.deadline != nil && $0.answer.isLive }.compactMap { $0.answer.connection }
     }
 
     /// Ends the answers whose time is over. Called several times a second.
