@@ -7,6 +7,7 @@ extension Martletctl {
             name: "Diagnosis",
             subcommands: [
                 DoctorCommand.self,
+                ConsoleCommand.self,
                 TopCommand.self,
                 DuCommand.self,
                 EndpointCommand.self,

@@ -1,0 +1,68 @@
+import Client
+import NIOCore
+import Transport
+
+/// Passes a browser's requests for `/SECRET/console/...` to a member, with the command's credentials. Owner: the event
+/// loop.
+///
+/// The secret is in the path and not in a cookie, because a browser sends a cookie to every port of the host, and so to
+/// other users' programs. Nothing but the console is passed on, so the link cannot change the store.
+final class ConsoleRelay: HTTPResponder {
+    /// A scan of all keys may take this long.
+    private static let timeout = TimeAmount.minutes(10)
+    private static let connectionHeaders: Set<String> = ["connection", "content-length", "transfer-encoding", "date"]
+
+    private let client: EtcdClient
+    private let prefix: [UInt8]
+
+    init(client: EtcdClient, secret: String) {
+        self.client = client
+        prefix = Array("/\(secret)".utf8)
+    }
+
+    static func request(_ method: String, _ target: String) -> HTTPClient.Request {
+        var request = HTTPClient.Request(method: method, target)
+        request.headers = [("Sec-Martlet-Tool", "martletctl")]
+        return request
+    }
+
+    func respond(to request: HTTPRequest, reply: HTTPReply) {
+        guard let path = consolePath(request.path) else {
+            return reply.send(HTTPResponse(status: 404, text: "Open the whole link that martletctl console printed.\n"))
+        }
+        // The member cannot judge the origin, because the request reaches it from this program.
+        guard !(path.hasPrefix("/console/api/") && request.isCrossOrigin) else {
+            return reply.send(HTTPResponse(status: 403, text: "the console does not answer other web sites\n"))
+        }
+        var passed = Self.request(request.method, path + (request.query.isEmpty ? "" : "?" + request.query))
+        if request.method == "POST" { passed.body = Array(request.body.readableBytesView) }
+        let hasOwnUser = client.configuration.credentials != nil || client.configuration.token != nil
+        if !hasOwnUser, let token = request.header("authorization") { passed.headers.append(("Authorization", token)) }
+        let response = reply.eventLoop.makeFutureWithTask { [client, passed] in
+            await ConsoleRelay.answer(passed, client)
+        }
+        response.whenSuccess { reply.send($0) }
+    }
+
+    /// The path behind the secret; nil unless the secret is right and the path is one of the console.
+    private func consolePath(_ path: String) -> String? {
+        let bytes = Array(path.utf8)
+        // The comparison takes the same time wherever the first wrong byte is.
+        let difference = zip(bytes, prefix).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) }
+        guard bytes.count > prefix.count, difference == 0 else { return nil }
+        let rest = String(decoding: bytes[prefix.count...], as: UTF8.self)
+        let isPlain = rest.split(separator: "/").allSatisfy { part in
+            !part.hasPrefix(".") && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
+        }
+        return isPlain && (rest == "/console" || rest.hasPrefix("/console/")) ? rest : nil
+    }
+
+    private static func answer(_ request: HTTPClient.Request, _ client: EtcdClient) async -> HTTPResponse {
+        do throws(ClientError) {
+            let answer = try await client.send(request, timeout: timeout)
+            return HTTPResponse(
+                status: answer.status, headers: answer.headers.filter { !connectionHeaders.contains($0.name) },
+                body: ByteBuffer(bytes: answer.body))
+        } catch { return HTTPResponse(status: 502, text: "The member does not answer: \(error)\n") }
+    }
+}
