@@ -99,7 +99,8 @@ struct AccessRuleTests {
     @Test("an address that the host lacks explains a dead URL, and is no problem while the URL works")
     func lostAddress() {
         let urls = ["https://h3:2380", "https://h3:2379"]
-        #expect(findings { $0.report?.access.foreignURLs = urls }.isEmpty)
+        let forwarded = findings { $0.report?.access.foreignURLs = urls }
+        #expect(forwarded.isEmpty)
         let lost = findings(dead: urls) {
             $0.report?.access.foreignURLs = urls
             $0.report?.access.borrowers = ["1", "2"]

@@ -1,4 +1,6 @@
 import Client
+import Glibc
+import HostRecords
 import NIOConcurrencyHelpers
 import ToolSupport
 
@@ -52,6 +54,9 @@ enum ConnectionFailures {
         for failure in new {
             Output.error("cannot connect to \(failure.endpoint): \(failure.reason)")
             Output.error("  " + advice(for: failure.reason))
+        }
+        if !new.isEmpty, !standsInForEtcd, access(HostRecord.path, F_OK) == 0, access(HostRecord.path, R_OK) != 0 {
+            Output.error("  To reach the member of this host, run the command with sudo.")
         }
     }
 

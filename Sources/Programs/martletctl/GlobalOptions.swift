@@ -151,7 +151,10 @@ struct OptionsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "options", abstract: "List the global options, which every command takes",
         usage: "martletctl options",
-        discussion: "The environment sets them as well: ETCDCTL_ENDPOINTS for --endpoints, and so on.")
+        discussion: """
+            The environment sets them as well: ETCDCTL_ENDPOINTS for --endpoints, and so on. If neither names an \
+            endpoint, a host that `martletctl setup` has made uses its own member.
+            """)
 
     @OptionGroup var global: GlobalOptions
 

@@ -24,8 +24,9 @@ struct Martletctl: AsyncParsableCommand {
         signal(SIGPIPE, SIG_IGN)
         var advice = ""
         do {
-            let form = try ArgumentForm(RawText.commandLine(), environment: Environment.value)
+            let form = try ArgumentForm(RawText.commandLine(), host: OwnHost(), environment: Environment.value)
             advice = form.advice
+            for (name, value) in form.variables { setenv(name, value, 0) }
             var command = try parseAsRoot(form.arguments)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()

@@ -15,7 +15,7 @@ struct AddressVisit {
     init(_ cluster: ClusterReport, _ global: GlobalOptions) async {
         let timeout = TimeAmount.nanoseconds(max(global.dialTimeout.nanoseconds, global.commandTimeout.nanoseconds))
         // A loopback URL means the member's machine, which is this one only if the endpoints say so.
-        let isLocal = ((try? global.endpointList()) ?? []).allSatisfy { ServerURL(endpoint: $0)?.isLoopback ?? true }
+        let isLocal = global.namesThisMachine
         var dials: [(url: String, failure: Task<String?, Never>)] = []
         for text in cluster.members.filter(\.answers).flatMap({ $0.clientURLs + $0.peerURLs }) {
             guard let url = try? ServerURL(text), url.host != nil, isLocal || !url.isLoopback else { continue }

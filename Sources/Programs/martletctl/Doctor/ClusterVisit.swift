@@ -2,7 +2,9 @@ import Client
 import Diagnosis
 import EtcdAPI
 import FoundationEssentials
+import HostRecords
 import Primitives
+import RemoteStore
 import ToolSupport
 
 /// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
@@ -17,12 +19,24 @@ struct ClusterVisit {
     }
 
     let global: GlobalOptions
+    /// Nil unless the endpoints lead to this host's service.
+    let host: OwnHost?
+    /// False to leave out the reading of all objects.
+    let scansObjects: Bool
 
     func run() async throws -> Verdict {
+        let global = self.global
         async let endpoints = EndpointVisit.findings(global)
+        async let comparison = EndpointVisit.comparison(global)
         var verdict = try await examine()
+        let (unreached, split) = (try await endpoints, try await comparison)
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
-        verdict.findings.insert(contentsOf: try await endpoints, at: critical)
+        // A host's only endpoint needs no second finding.
+        if host == nil || !verdict.findings.contains(where: { $0.rule == "unreachable" }) {
+            verdict.findings.insert(contentsOf: unreached, at: critical)
+        }
+        // It comes first, because all other findings are about one of the clusters only.
+        if let split { verdict.findings.insert(split, at: 0) }
         return verdict
     }
 
@@ -69,14 +83,38 @@ struct ClusterVisit {
             } catch { verdict.notChecked.append("the contents of the store (\(error))") }
         }
         // Without a leader, reads would only wait for their timeout.
-        if !verdict.findings.contains(where: { ["quorum-lost", "no-leader"].contains($0.rule) }) {
-            var objects = ObjectVisit(sight.client)
-            await objects.run(&verdict, hasConsole: sight.isFromConsole)
+        verdict.coverage.isWhole = !verdict.findings.contains { ["quorum-lost", "no-leader"].contains($0.rule) }
+        verdict.coverage.memberNames = cluster.members.map(\.title)
+        verdict.coverage.silentNames = cluster.members.filter { !$0.answers }.map(\.title)
+        if verdict.coverage.isWhole {
+            do { try await checkKubernetes(sight, &verdict) } catch {
+                let rules = [ObjectVisit.rule] + VolatileVisit.rules + HostChecks.rules
+                verdict.skip(rules, "whether an API server can decode its objects (\(error))")
+            }
         }
         for member in cluster.members where member.answers && member.report == nil {
             verdict.notChecked.append("\(member.name), which has no console")
         }
         return verdict
+    }
+
+    /// Applies the rules that need the store's keys.
+    private func checkKubernetes(_ sight: Sight, _ verdict: inout Verdict) async throws {
+        // On a metrics URL the console refuses at once, while a read would wait for its timeout.
+        if sight.isFromConsole {
+            let _: KeyListing? = try await sight.client.consoleReport("keys?prefix=/registry/ranges/")
+        }
+        let store = ObjectStore(client: sight.client, prefix: "/registry")
+        let k3s = host.flatMap { K3sDatastore.read(root: $0.root) }
+        try await VolatileVisit(store: store, global: global, host: host, k3s: k3s).run(&verdict)
+        let hasAPIServer = try await store.hasAPIServer()
+        var servesKubernetes = hasAPIServer || host?.record != nil
+        if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
+        if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
+        guard scansObjects else { return verdict.skip([ObjectVisit.rule], "whether the objects can be decoded") }
+        guard hasAPIServer else { return }
+        var objects = ObjectVisit(store)
+        try await objects.run(&verdict)
     }
 
     /// The report of the member that reaches the most others; nil if no console answers.
@@ -138,10 +176,19 @@ struct ClusterVisit {
         return sight
     }
 
-    private func unreachable(_ error: CommandError) -> Verdict {
+    func unreachable(_ error: CommandError) -> Verdict {
         ConnectionFailures.explain(error)
         var examination = Examination(ClusterReport())
         OwnCertificate(global)?.check(&examination)
+        if host != nil {
+            examination.add(
+                .critical, "unreachable", "The member of this host does not answer: \(error).",
+                why: "It is stopped, has lost its files, or waits for a majority of its cluster.",
+                remedy: "If it is stopped, run systemctl start martlet. Start the other members too. Its log names "
+                    + "the cause:",
+                command: "journalctl -u martlet -n 30")
+            return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+        }
         examination.add(
             .critical, "unreachable", "The cluster cannot be examined: \(error).",
             why: "Either the endpoints or credentials are wrong, or the members do not serve clients.",

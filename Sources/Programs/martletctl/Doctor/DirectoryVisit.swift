@@ -214,9 +214,9 @@ struct DirectoryVisit {
         let log = logDirectory == data.layout.defaultLog ? "" : " --wal-dir " + quoted(logDirectory)
         let finding = Finding(
             .critical, rule, problem, why: "The member cannot run on these files. Its disk may be failing.",
-            remedy: "In a cluster, start the member: it repairs itself, or says why not. For a single member whose "
-                + "disk takes no more writes, see docs/operating/disks.md. For any other single member, restore a "
-                + "backup, or rescue what is intact:",
+            remedy: "In a cluster, start the member: it repairs itself, or says why not. For a single member, "
+                + "restore a backup, or rescue what is intact. If its disk takes no more writes, leave out --replace, "
+                + "and name an empty folder on a sound disk in --data-dir:",
             command: "martletctl snapshot restore --salvage \(quoted(directory)) --data-dir \(quoted(directory))"
                 + "\(log) --replace")
         return Verdict(subject: subject + ".", findings: [finding], notChecked: ["everything behind the damage"])

@@ -1,5 +1,7 @@
 import ArgumentParser
 import Diagnosis
+import HostRecords
+import Primitives
 import ToolSupport
 
 struct DoctorCommand: AsyncParsableCommand {
@@ -7,7 +9,7 @@ struct DoctorCommand: AsyncParsableCommand {
         commandName: "doctor", abstract: "Say what is wrong with a cluster or a data directory, and how to fix it",
         discussion: """
             The command changes no data. It exits with 1 if it has a critical finding or a warning. With -w json it \
-            prints the findings for scripts.
+            prints the findings for scripts. Without an endpoint it examines the service martlet of this host.
             """)
 
     @Option(
@@ -20,6 +22,10 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: "The stopped member's quota; negative for none.")
     var quotaBackendBytes: Int64 = 2 << 30
 
+    @Option(help: ArgumentHelp("Accept the findings of these rules; may be repeated.", valueName: "rule,..."))
+    var ignore: [String] = []
+
+    @OptionGroup var calls: CallOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -27,43 +33,71 @@ struct DoctorCommand: AsyncParsableCommand {
             throw CommandError.badFeature("doctor supports the output formats simple and json")
         }
         guard walDir.isEmpty || !dataDir.isEmpty else { throw CommandError.badArguments("--wal-dir needs --data-dir") }
-        let verdict: Verdict
-        if dataDir.isEmpty {
-            verdict = try await ClusterVisit(global: global).run()
-        } else {
-            let visit = try failingCommand {
-                try DirectoryVisit(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
-            }
-            verdict = try global.showingProgress { progress in try failingCommand { try visit.run(progress) } }
+        guard dataDir.isEmpty else { return try examineDirectory() }
+        let own = OwnHost()
+        let settings = try DoctorSettings(own, isNeeded: calls.timer || calls.testMessage)
+        let caller = try Caller(calls, settings)
+        if calls.testMessage { return try await caller.test() }
+
+        let endpoints = try global.endpointList()
+        let host = own.serves(endpoints) ? own : nil
+        let ignored = rules(ignore + (host != nil || calls.timer ? [settings.ignore] : []))
+        let ledger = try caller.openLedger(endpoints: endpoints)
+        var verdict: Verdict
+        let visit = ClusterVisit(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
+        do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn {
+            // The administrator's files are missing when the member's disk is, and somebody must hear of that.
+            verdict = visit.unreachable(error)
         }
+        verdict.ignore(ignored)
+        if !calls.timer { write(verdict) }
+        try await caller.report(verdict, ignoring: ignored, to: ledger)
+        if verdict.hasProblem, !calls.timer { throw CommandError.failure("") }
+    }
+
+    private func examineDirectory() throws {
+        guard !calls.isGiven else {
+            throw CommandError.badArguments("messages are for a running cluster: drop --data-dir")
+        }
+        let visit = try failingCommand {
+            try DirectoryVisit(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
+        }
+        var verdict = try global.showingProgress { progress in try failingCommand { try visit.run(progress) } }
+        verdict.ignore(rules(ignore))
+        write(verdict)
+        if verdict.hasProblem { throw CommandError.failure("") }
+    }
+
+    private func rules(_ lists: [String]) -> Set<String> {
+        Set(lists.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map { String($0) })
+    }
+
+    private func write(_ verdict: Verdict) {
         Output.write((global.writeOut == "json" ? verdict.json : Array(verdict.text.utf8)) + [0x0a])
-        if verdict.findings.contains(where: { $0.severity != .note }) { throw CommandError.failure("") }
     }
 }
 
-/// The output of `doctor`.
-struct Verdict: Report {
-    var subject = ""
-    var findings: [Finding] = []
-    /// The checks that could not be made, with the reasons.
-    var notChecked: [String] = []
+/// The host's settings for `doctor`: those of its own file, or else those that `setup` has recorded.
+struct DoctorSettings {
+    static let path = "/etc/martlet/doctor.env"
 
-    mutating func list(_ field: inout ReportFields) {
-        field("subject", &subject)
-        field("findings", &findings)
-        field("notChecked", &notChecked)
-    }
+    var notify = ""
+    var heartbeat = ""
+    var ignore = ""
 
-    var text: String {
-        var lines = [subject]
-        for (index, finding) in findings.enumerated() {
-            lines += [
-                "", "\(index + 1). \(finding.severity.rawValue.uppercased()): \(finding.problem)",
-                "   " + finding.consequence, "   " + finding.remedy, "   $ " + finding.command,
-            ]
+    /// - Parameter isNeeded: a file that cannot be read is an error.
+    init(_ host: OwnHost, isNeeded: Bool) throws(CommandError) {
+        notify = host.record?.notifyURL ?? ""
+        heartbeat = host.record?.heartbeatURL ?? ""
+        let text = SettingsFile.text(at: host.root + Self.path)
+        if isNeeded, text == nil { throw CommandError(.io, "cannot read \(Self.path): run the command as root") }
+        for (name, value) in SettingsFile.variables(in: text ?? "") where !value.isEmpty {
+            switch name {
+            case "NOTIFY": notify = value
+            case "HEARTBEAT": heartbeat = value
+            case "IGNORE": ignore += "," + value
+            default: Output.error("Warning: \(Self.path) has a line that is not NOTIFY, HEARTBEAT or IGNORE")
+            }
         }
-        if findings.isEmpty { lines += ["", "No problem found."] }
-        if !notChecked.isEmpty { lines += [""] + notChecked.map { "Not checked: \($0)." } }
-        return lines.map(TerminalText.line).joined(separator: "\n")
     }
 }

@@ -1,6 +1,8 @@
 import Client
 import Diagnosis
+import EtcdAPI
 import NIOCore
+import Primitives
 import ToolSupport
 import Transport
 
@@ -25,6 +27,45 @@ enum EndpointVisit {
                     command: "martletctl member list -w table"))
         }
         return findings
+    }
+
+    /// A finding if the endpoints that answer do not all belong to one cluster.
+    static func comparison(_ global: GlobalOptions) async throws(CommandError) -> Finding? {
+        let configuration = try global.clientConfiguration()
+        guard configuration.endpoints.count > 1 else { return nil }
+        let questions = configuration.endpoints.map { endpoint in
+            var single = configuration
+            single.endpoints = [endpoint]
+            let client = EtcdClient(single, group: global.eventLoops)
+            return Task { () -> EndpointView? in
+                let view = try? await Self.view(of: endpoint, client)
+                await client.close()
+                return view
+            }
+        }
+        var views: [EndpointView] = []
+        for question in questions {
+            if let view = await question.value { views.append(view) }
+        }
+        return EndpointView.finding(views)
+    }
+
+    private static func view(of endpoint: Endpoint, _ client: EtcdClient) async throws(ClientError) -> EndpointView {
+        var report: ClusterReport?
+        do throws(ClientError) { report = try await client.consoleReport("cluster") } catch {
+            // Only a console that refuses the user is worth a second question.
+            guard error.message.hasPrefix("etcdserver: ") else { throw error }
+        }
+        if let report { return EndpointView(endpoint.description, report) }
+        let status = try await client.status()
+        var view = EndpointView(endpoint.description)
+        view.cluster = status.header.clusterID.hex()
+        view.member = status.header.memberID.hex()
+        if status.leader != 0, let list = try? await client.memberList(isLinearizable: false) {
+            view.leader = status.leader.hex()
+            view.members = list.members.map { $0.id.hex() }
+        }
+        return view
     }
 
     private static func failure(

@@ -1,37 +1,25 @@
-import Client
 import Diagnosis
 import RemoteStore
 
 /// Looks for objects that the API server of a store cannot decode.
 struct ObjectVisit {
+    static let rule = "undecodable-object"
     private static let pageObjects = 200
     /// The doctor reads no more than this, so that it stays quick on a large store.
     private static let bytesMax = 128 << 20
     private static let namedObjectsMax = 5
 
-    private let client: EtcdClient
     private let store: ObjectStore
     private var count = 0
     private var examples: [String] = []
     private var unknownCount = 0
     private var unknownExample: String?
 
-    init(_ client: EtcdClient) {
-        self.client = client
-        store = ObjectStore(client: client, prefix: "/registry")
-    }
+    init(_ store: ObjectStore) { self.store = store }
 
     /// Adds its finding to the verdict, or says what it could not check.
-    mutating func run(_ verdict: inout Verdict, hasConsole: Bool) async {
-        do {
-            // On a metrics URL the console refuses at once, while a read would wait for its timeout.
-            if hasConsole { let _: KeyListing? = try await client.consoleReport("keys?prefix=/registry/ranges/") }
-            try await VolatileVisit.run(store, &verdict)
-            guard try await store.hasAPIServer() else { return }
-            if let key = try await scan() { verdict.notChecked.append("the objects from \(key) on (too many)") }
-        } catch {
-            verdict.notChecked.append("whether an API server can decode its objects (\(error))")
-        }
+    mutating func run(_ verdict: inout Verdict) async throws(ObjectStoreError) {
+        if let key = try await scan() { verdict.notChecked.append("the objects from \(key) on (too many)") }
         if let unknownExample {
             verdict.notChecked.append(
                 "\(unknownCount) object\(unknownCount == 1 ? "" : "s") in a format that this version does not know, "
@@ -39,13 +27,13 @@ struct ObjectVisit {
         }
         guard count > 0 else { return }
         let finding = Finding(
-            .critical, "undecodable-object",
+            .critical, Self.rule,
             "The API server cannot decode \(count) object\(count == 1 ? "" : "s"): \(examples.joined(separator: "; ")).",
             why: "Lists of such a kind fail in all namespaces, and kubectl cannot delete the object.",
             remedy: "Delete each one with this command, giving its kind, name and namespace. Then create it again "
                 + "with kubectl:",
             command: "martletctl delete KIND NAME -n NAMESPACE")
-        verdict.findings.insert(finding, at: verdict.findings.count { $0.severity == .critical })
+        verdict.add([finding])
     }
 
     /// Returns the key at which the limit ended the scan.

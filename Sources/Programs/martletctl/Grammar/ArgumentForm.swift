@@ -19,9 +19,15 @@ struct ArgumentForm {
     private(set) var arguments: [String]
     /// The line that follows an error in the arguments.
     let advice: String
+    /// The environment variables that the host adds for the command.
+    private(set) var variables: [String: String] = [:]
 
-    /// - Parameter environment: gives the values of missing global flags.
-    init(_ line: [String], tool: ToolName = .current, environment: (String) -> String?) throws(CommandError) {
+    /// - Parameters:
+    ///   - host: gives the values that the environment lacks too, but not under etcd's names.
+    ///   - environment: gives the values of missing global flags.
+    init(
+        _ line: [String], tool: ToolName = .current, host: OwnHost? = nil, environment: (String) -> String?
+    ) throws(CommandError) {
         let tree = try CommandTree(line, tool: tool)
         (arguments, advice) = (tree.path, tree.advice)
         if tree.isHelp {
@@ -57,6 +63,9 @@ struct ArgumentForm {
         // A command that has no endpoints may have a `--key` of another meaning.
         if tool != .etcdutl, flags["--endpoints"] != nil {
             try scan.addMissing(flags, isOfEndpoint: tree.path.first == "endpoint", environment)
+        }
+        if tool == .martletctl, let host {
+            variables = scan.addDefaults(of: host, command: tree.path, flags: flags, environment: environment)
         }
         scan.joinEndpoints()
         arguments += scan.arguments(allowsOctal: tool != .martletctl)
