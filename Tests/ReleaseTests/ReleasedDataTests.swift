@@ -190,7 +190,8 @@ import Testing
                 "s=http://127.0.0.1:\(port)", "--initial-advertise-peer-urls", "http://127.0.0.1:\(port)",
             ])
         let server = try server("s", directory: directory, peerPort: port)
-        try await server.start()
+        try server.launch()
+        try await wait(for: "ready to serve client requests", in: server)
         return server
     }
 }
