@@ -163,11 +163,10 @@ test-link: $(LINK)/replacements.o
 	swiftc -static-stdlib -use-ld=lld $(PORTABLE) Tests/Link/StarvedPool.swift -o $(LINK)/starved-pool
 	$(LINK)/starved-pool
 
+# Lives mostly wait, so three run side by side.
 .PHONY: fixed-lives
 fixed-lives:
-	./scripts/life $(TESTED) --seeds 1 --shape grown-3 --events wipe:0,damage-log:1+kill:2
-	./scripts/life $(TESTED) --seeds 1 --shape tokens-2 --events new-address:1,damage-certificate:0
-	./scripts/life $(TESTED) --seeds 15 --steps 2
+	xargs --arg-file Tests/Life/fixed-lives.txt --max-lines=1 --max-procs 3 ./scripts/life $(TESTED)
 
 .PHONY: new-seeds
 new-seeds:

@@ -1,5 +1,4 @@
 """A cluster of hosts with its writer and its backups, and the manual's recipes for it."""
-import itertools
 import json
 import pathlib
 import re
@@ -12,8 +11,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from .excuses import ABSENCE_FINDINGS, FINDING_EXCUSES, May
 from .host import PATIENCE_SECONDS, Disk, Host, Programs, Violation, wait
 from .ledger import Ledger
+from .network import Network
 
 # Members are founded together with etcd's flags, grown from one with them as kubeadm does, or joined by tokens.
 KINDS = ["flags", "grown", "tokens"]
@@ -42,10 +43,19 @@ class Cluster:
         # The backups have promised this revision.
         self.promised_revision = 0
         self._machines: list[Host] = []
-        self._addresses = (f"127.77.{number // 200}.{number % 200 + 1}" for number in itertools.count())
+        self._network = Network()
+        self._foundings = 0
         self._tls: ssl.SSLContext | None = None
         self._ends = threading.Event()
-        self._threads = [self._repeat(self.ledger.write_next, 0.1), self._repeat(self._supervise, 0.2)]
+        self._threads = [
+            self._repeat(self.ledger.write_next, 0.1),
+            self._repeat(self.ledger.read_next, 0.2),
+            self._repeat(self._supervise, 0.2),
+        ]
+
+    @property
+    def is_closed(self) -> bool:
+        return self._ends.is_set()
 
     def close(self, keeps_files: bool) -> None:
         self._ends.set()
@@ -53,6 +63,8 @@ class Cluster:
             thread.join()
         for host in self._machines:
             host.kill()
+            host.port.close()
+        self._network.close()
         for disk in [self.place, *(host.disk for host in self._machines)]:
             if keeps_files:
                 subprocess.run(["cp", "-a", "--sparse=always", disk.device, disk.path.with_suffix(".files")])
@@ -63,7 +75,7 @@ class Cluster:
             print(time.strftime("%H:%M:%S", time.gmtime()), text, file=log)
 
     def new_address(self) -> str:
-        return next(self._addresses)
+        return self._network.new_address()
 
     def new_host(self) -> Host:
         host = Host(f"m{len(self._machines)}", self.new_address(), self.work, self.programs, self.has_tokens)
@@ -76,10 +88,26 @@ class Cluster:
         return [other for other in self.hosts if other is not host]
 
     def raise_pending(self) -> None:
-        """Raises what the writer or the service manager has seen."""
-        for text in [self.ledger.violation, *(host.crash for host in self._machines)]:
-            if text:
-                raise Violation(text)
+        """Raises what the client or the service manager has seen."""
+        for text in self.pending:
+            raise Violation(text)
+
+    @property
+    def pending(self) -> list[str]:
+        return [text for text in [self.ledger.violation, *(host.violation for host in self._machines)] if text]
+
+    @property
+    def exit_count(self) -> int:
+        return sum(host.exit_count for host in self._machines)
+
+    def excuses(self, excuse: May) -> bool:
+        """Whether any machine has this excuse."""
+        return any(host.excuse & excuse for host in self._machines)
+
+    def end_step(self) -> None:
+        self.raise_pending()
+        for host in self._machines:
+            host.end_step()
 
     # Commands
 
@@ -107,14 +135,19 @@ class Cluster:
         return result.stdout
 
     def doctor(self, at: list[Host]) -> list[dict[str, str]]:
-        """The warnings and the critical findings."""
+        """The warnings and the critical findings. A critical one needs an excuse."""
         result = self.run(at, "doctor", "-w", "json")
         if "--listen-metrics-urls" in result.stdout and '"unreachable"' in result.stdout:
             # A member that has started without a quorum answers only there, as the doctor says.
             result = self.run([], "doctor", "-w", "json", "--endpoints=" + ",".join(host.metrics_url for host in at))
         if not result.stdout:
             raise Violation(f"the doctor gives no report: {result.stderr}")
-        return [finding for finding in json.loads(result.stdout).get("findings", []) if finding["severity"] != "note"]
+        findings = json.loads(result.stdout).get("findings", [])
+        for finding in findings:
+            if finding["severity"] == "critical" and finding["rule"] not in ABSENCE_FINDINGS:
+                if not self.excuses(FINDING_EXCUSES.get(finding["rule"], May.NOTHING)):
+                    raise Violation(f"the doctor raises the false alarm {finding['rule']}: {finding['problem']}")
+        return [finding for finding in findings if finding["severity"] != "note"]
 
     # What the members say
 
@@ -130,7 +163,7 @@ class Cluster:
         for host in self.hosts:
             if not host.is_running or not host.revision():
                 return f"{host.name} does not serve"
-            if (host.folder / "wal/recovering").exists():
+            if host.is_recovering:
                 return f"{host.name} recovers"
             if len(self.hosts) > 1 and not (host.folder / "wal/repair.note").exists():
                 return f"{host.name} has not noted its peers"
@@ -168,17 +201,44 @@ class Cluster:
     # The manual's recipes
 
     def found(self, size: int) -> None:
-        self.hosts = [self.new_host() for _ in range(size if self.kind == "flags" else 1)]
-        first = self.hosts[0]
-        for host in self.hosts:
-            host.settings |= {"cluster-init": "true"} if self.has_tokens else {"initial-cluster": self.initial_cluster}
+        self.install([self.new_host() for _ in range(size)])
+
+    def install(self, hosts: list[Host]) -> None:
+        """Founds a cluster on stopped hosts. With tokens, --cluster-init stays in the settings of the first."""
+        founders = hosts if self.kind == "flags" else hosts[:1]
+        self.hosts = founders
+        self.begin_founding()
+        for host in founders:
+            self.prepare_founder(host)
+        for host in founders:
             host.start()
         if self.has_tokens:
-            wait(lambda: self._copy_admin_files(first) and first.revision(), "the founder does not serve")
-            del first.settings["cluster-init"]
+            first = hosts[0]
+            wait(lambda: self.pending or self._copy_admin_files(first) and first.revision(), "no founder serves")
         self.await_strength()
-        while len(self.hosts) < size:
-            self.add(self.new_host())
+        self.add_again(hosts[len(founders):])
+
+    def begin_founding(self) -> None:
+        self._foundings += 1
+
+    def prepare_founder(self, host: Host) -> None:
+        self._reset(host)
+        if self.has_tokens:
+            host.settings["cluster-init"] = "true"
+        else:
+            host.settings["initial-cluster"] = self.initial_cluster
+            host.settings["initial-cluster-token"] = f"founding-{self._foundings}"
+
+    def give_up(self) -> None:
+        """Switches all hosts off, for a new installation."""
+        for host in self.hosts:
+            host.kill()
+        self.forget_data()
+
+    def forget_data(self) -> None:
+        self.ledger.forget()
+        self.promised_revision = 0
+        empty(self.place.path)
 
     @property
     def initial_cluster(self) -> str:
@@ -201,7 +261,20 @@ class Cluster:
         self.update_settings()
         self.await_strength()
 
+    def add_again(self, hosts: list[Host]) -> None:
+        """Empties stopped hosts, and adds them as new members."""
+        for host in hosts:
+            self._reset(host)
+            self.add(host)
+
+    def remove(self, host: Host) -> None:
+        others = self.others(host)
+        self.command(others, "member", "remove", self.member_id(host, at=others[0]))
+        self.hosts = others
+        self.update_settings()
+
     def start_with_token(self, host: Host, output: str) -> None:
+        host.settings.pop("cluster-init", None)
         host.settings["join"] = output.split()[-1]
         host.start()
 
@@ -210,41 +283,49 @@ class Cluster:
             host.settings[name.lower().replace("_", "-")] = value
         host.start()
 
-    def regrow(self, survivor: Host) -> None:
-        """Starts a member that is now alone, and adds the other hosts again with empty disks."""
-        others = self.others(survivor)
+    def continue_alone(self, survivor: Host) -> None:
+        """Starts a member whose files or flags make it the only one."""
         self.hosts = [survivor]
         survivor.start()
         self.await_strength()
-        for host in others:
-            empty(host.disk.path)
-            self.add(host)
+
+    def force(self, survivor: Host) -> None:
+        """Forces a new cluster on a stopped member, and leaves the flag in its settings."""
+        # One start without the flag arms it, which it needs after an earlier force or a restore.
+        survivor.settings.pop("force-new-cluster", None)
+        survivor.start_and_open()
+        survivor.stop()
+        survivor.settings["force-new-cluster"] = "true"
+        self.continue_alone(survivor)
+
+    def restore_command(self, host: Host) -> list[str]:
+        return ["snapshot", "restore", str(self.place.path), "--replace", "--data-dir", str(host.disk.path)]
 
     def restore(self, first: Host) -> None:
-        """Restores the whole cluster from the place of its backups."""
+        """Restores the whole cluster from the place of its backups. A --join stays in the settings."""
         for host in self.hosts:
             host.stop()
         self.ledger.allow_loss(self.promised_revision)
-        command = ["snapshot", "restore", str(self.place.path), "--replace", "--data-dir"]
         if self.has_tokens:
-            first.settings.pop("join", None)
-            self.command([], *command, str(first.disk.path))
-            self.regrow(first)
+            others = self.others(first)
+            self.command([], *self.restore_command(first))
+            self.continue_alone(first)
+            self.add_again(others)
             return
         try:
-            self._restore_each(command)
+            self._restore_each()
         except Violation as refusal:
             # The place has no backup since the last restore, so the members must be told how far to go.
             if not (remedy := re.search(r"Restore every member with (--bump-revision \d+)", str(refusal))):
                 raise
-            self._restore_each(command, *remedy[1].split())
+            self._restore_each(*remedy[1].split())
         for host in self.hosts:
             host.start()
 
-    def _restore_each(self, command: list[str], *more: str) -> None:
+    def _restore_each(self, *more: str) -> None:
         for host in self.hosts:
             flags = ["--name", host.name, "--initial-cluster", self.initial_cluster] if len(self.hosts) > 1 else []
-            self.command([], *command, str(host.disk.path), *flags, *more)
+            self.command([], *self.restore_command(host), *flags, *more)
 
     def try_restore(self) -> tuple[int, str]:
         """The revision that a restore from the place gives now, or 0, and what the command says."""
@@ -254,6 +335,11 @@ class Cluster:
         match = re.search(r"Restored revision (\d+)", text)
         return int(match[1]) if match and not result.returncode else 0, text
 
+    def _reset(self, host: Host) -> None:
+        empty(host.disk.path)
+        for name in ("join", "cluster-init", "force-new-cluster", "initial-cluster-state"):
+            host.settings.pop(name, None)
+
     def _copy_admin_files(self, founder: Host) -> bool:
         try:
             folder = shutil.copytree(founder.disk.path / "pki", self.work / "admin", dirs_exist_ok=True)
@@ -261,7 +347,9 @@ class Cluster:
             context.load_cert_chain(folder / "client.crt", folder / "client.key")
         except OSError:
             return False
-        founder.tls = self._tls = context
+        self._tls = context
+        for host in self._machines:
+            host.tls = context
         return True
 
     def _supervise(self) -> None:

@@ -1,10 +1,5 @@
-"""What can happen in a step. An event is a generator: it begins, yields while it lasts, and ends.
-
-What an event leaves broken is for the cluster or for the operator of `remedies` to heal.
-"""
+"""Mishaps of processes, disks, addresses and the place of the backups."""
 import base64
-import dataclasses
-import enum
 import pathlib
 import random
 import re
@@ -13,54 +8,40 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from . import remedies
+from .catalog import Area, event
 from .cluster import Cluster, empty
-from .host import Host, Violation, wait
+from .excuses import May
+from .host import Host, Violation, inode, wait
 
-Action = Callable[[Cluster, Host, random.Random], Iterator[None]]
 DAY = 86400
 
 
-class Area(enum.Enum):
-    """What an event touches, which decides what may overlap with it."""
-
-    PROCESS = enum.auto()
-    DAMAGE = enum.auto()
-    EMPTY_DISK = enum.auto()
-    PLACE = enum.auto()
-    EVERYTHING = enum.auto()
+def after_loss(cluster: Cluster, host: Host) -> May:
+    """A member sees at its start that a file is missing."""
+    return May.REPAIR if cluster.others(host) else May.NEED_RESTORE
 
 
-@dataclasses.dataclass(frozen=True)
-class Event:
-    name: str
-    area: Area
-    action: Action
-    fits: Callable[[Cluster], bool]
+def after_damage(cluster: Cluster, host: Host) -> May:
+    """A member may find damage while it runs, and then ends."""
+    return May.EXIT | after_loss(cluster, host)
 
 
-EVENTS: dict[str, Event] = {}
+def after_wipe(cluster: Cluster, host: Host) -> May:
+    """With tokens, the member's key is gone with its disk."""
+    return May.NEED_REBUILD if cluster.has_tokens else May.REPAIR
 
 
-def event(area: Area, sizes: tuple[int, ...] = (1, 2, 3), tokens: bool | None = None) -> Callable[[Action], Action]:
-    def register(action: Action) -> Action:
-        name = action.__name__.replace("_", "-")
-        EVENTS[name] = Event(
-            name, area, action, lambda cluster: len(cluster.hosts) in sizes and tokens in (None, cluster.has_tokens))
-        return action
-
-    return register
-
-
-def may_overlap(first: Event, second: Event, size: int) -> bool:
-    areas = {first.area, second.area}
-    if Area.PLACE in areas and areas & {Area.DAMAGE, Area.EMPTY_DISK}:
-        # A smaller cluster may need its backups to heal.
-        return size == 3
-    # An empty first member that meets nobody founds a cluster, so nothing else may stop the others meanwhile.
-    return areas in ({Area.PROCESS, Area.DAMAGE}, {Area.PROCESS, Area.PLACE}) or areas == {Area.PROCESS} and size > 1
+def after_wipe_in_silence(cluster: Cluster, host: Host) -> May:
+    """One of two whose partner has restarted needs consent. A sole founder may have taken writes. A joiner waits."""
+    excuse = after_wipe(cluster, host) | (May.NEED_ACCEPTED_LOSS if len(cluster.hosts) == 2 else May.NOTHING)
+    if host.settings.get("initial-cluster-state") == "existing":
+        return excuse | May.STAY_DOWN
+    if "," in host.settings.get("initial-cluster", ""):
+        return excuse | May.BE_APART
+    return excuse | May.BE_APART | May.NEED_REBUILD
 
 
 def copy(source: pathlib.Path, target: pathlib.Path) -> None:
@@ -70,21 +51,21 @@ def copy(source: pathlib.Path, target: pathlib.Path) -> None:
 # Processes and power
 
 
-@event(Area.PROCESS)
+@event(Area.PROCESS, May.NOTHING)
 def restart(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.stop()
     yield
     host.start()
 
 
-@event(Area.PROCESS)
+@event(Area.PROCESS, May.NOTHING)
 def kill(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.kill()
     yield
     host.start()
 
 
-@event(Area.PROCESS)
+@event(Area.PROCESS, May.NOTHING)
 def kill_all(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     """The power fails, and again while the members start."""
     for each in cluster.hosts:
@@ -99,7 +80,7 @@ def kill_all(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[No
         each.start()
 
 
-@event(Area.PROCESS)
+@event(Area.PROCESS, May.NOTHING)
 def freeze(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     """The machine goes silent, and its connections stay open."""
     host.send(signal.SIGSTOP)
@@ -108,7 +89,7 @@ def freeze(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None
     host.send(signal.SIGCONT)
 
 
-@event(Area.EVERYTHING, sizes=(2, 3))
+@event(Area.EVERYTHING, May.NOTHING, sizes=(2, 3))
 def stay_down(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.kill()
     yield
@@ -119,7 +100,7 @@ def stay_down(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[N
     host.start()
 
 
-@event(Area.EVERYTHING)
+@event(Area.EVERYTHING, May.MISTRUST_CERTIFICATES)
 def wrong_clock(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     """The machine boots in 1970, a month behind or years ahead, and then a time server answers."""
     host.stop()
@@ -139,7 +120,8 @@ def wrong_clock(cluster: Cluster, host: Host, chance: random.Random) -> Iterator
 # Disks
 
 
-def harm(path: pathlib.Path, chance: random.Random, cuts: bool) -> None:
+def harm(host: Host, path: pathlib.Path, chance: random.Random, cuts: bool) -> None:
+    host.harmed[path] = inode(path)
     with open(path, "r+b") as file:
         data = file.read(4 << 20)
         share = chance.random()
@@ -152,33 +134,33 @@ def harm(path: pathlib.Path, chance: random.Random, cuts: bool) -> None:
             file.write(bytes([data[place] ^ 1 << chance.randrange(8)]))
 
 
-@event(Area.DAMAGE)
+@event(Area.DAMAGE, after_damage)
 def damage_store(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.kill()
-    harm(host.folder / "snap/db", chance, cuts=chance.random() < 0.4)
+    harm(host, host.folder / "snap/db", chance, cuts=chance.random() < 0.4)
     yield
     host.start()
 
 
-@event(Area.DAMAGE)
+@event(Area.DAMAGE, after_damage)
 def damage_log(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     # Nobody can tell a damaged last record from a torn one. So a single member stops cleanly, with all in its store.
     host.stop(signal.SIGKILL if len(cluster.hosts) > 1 else signal.SIGTERM)
-    harm(max(host.folder.glob("wal/*.wal")), chance, cuts=chance.random() < 0.4)
+    harm(host, max(host.folder.glob("wal/*.wal")), chance, cuts=chance.random() < 0.4)
     yield
     host.start()
 
 
-@event(Area.DAMAGE)
+@event(Area.DAMAGE, after_damage)
 def damage_both(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.stop(signal.SIGKILL if len(cluster.hosts) > 1 else signal.SIGTERM)
     for path in (host.folder / "snap/db", max(host.folder.glob("wal/*.wal"))):
-        harm(path, chance, cuts=False)
+        harm(host, path, chance, cuts=False)
     yield
     host.start()
 
 
-@event(Area.DAMAGE)
+@event(Area.DAMAGE, after_loss)
 def remove_log(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.kill()
     shutil.rmtree(host.folder / "wal")
@@ -186,7 +168,7 @@ def remove_log(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[
     host.start()
 
 
-@event(Area.DAMAGE)
+@event(Area.DAMAGE, after_loss)
 def remove_store(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.kill()
     (host.folder / "snap/db").unlink()
@@ -194,7 +176,7 @@ def remove_store(cluster: Cluster, host: Host, chance: random.Random) -> Iterato
     host.start()
 
 
-@event(Area.DAMAGE, tokens=True)
+@event(Area.DAMAGE, May.NOTHING, tokens=True)
 def damage_certificate(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     """One bit flips in the signature of a certificate that a voter can make again."""
     host.stop()
@@ -208,23 +190,48 @@ def damage_certificate(cluster: Cluster, host: Host, chance: random.Random) -> I
     host.start()
 
 
-@event(Area.EMPTY_DISK, sizes=(2, 3))
+@event(Area.EMPTY_DISK, after_wipe, sizes=(2, 3))
 def wipe(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.kill()
     empty(host.disk.path)
-    host.has_lost_disk = True
+    host.lose_disk()
     yield
     host.start()
 
 
-@event(Area.EVERYTHING, sizes=(2, 3))
+@event(Area.EVERYTHING, May.REPAIR, sizes=(2, 3), tokens=False)
+def wipe_with_old_settings(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
+    """The settings of the empty member name only itself and a member that has left long ago."""
+    host.kill()
+    empty(host.disk.path)
+    host.lose_disk()
+    host.settings["initial-cluster"] = f"gone=http://{cluster.new_address()}:2380,{host.name}={host.peer_url}"
+    yield
+    host.start()
+    yield
+    cluster.update_settings()
+
+
+@event(Area.EVERYTHING, May.NEED_REBUILD, sizes=(2, 3), tokens=True)
+def remove_key(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
+    host.kill()
+    shutil.rmtree(host.folder / "pki")
+    host.lose_disk()
+    yield
+    host.start()
+    wait(lambda: host.has_failed, f"{host.name} keeps running without its key")
+    if not re.search(r"\bkey\b", host.last_line()):
+        raise Violation(f"{host.name} does not name its lost key: {host.last_line()}")
+
+
+@event(Area.EVERYTHING, after_wipe_in_silence, sizes=(2, 3))
 def wipe_and_start_first(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     """Nobody can tell the empty member of its cluster, so it may found one. That must end when the others return."""
     with cluster.ledger.paused():
         for each in cluster.hosts:
             each.kill()
         empty(host.disk.path)
-        host.has_lost_disk = True
+        host.lose_disk()
         host.start()
         yield
         time.sleep(chance.uniform(2, 5))
@@ -233,7 +240,7 @@ def wipe_and_start_first(cluster: Cluster, host: Host, chance: random.Random) ->
         remedies.heal(cluster)
 
 
-@event(Area.EVERYTHING, sizes=(1,), tokens=False)
+@event(Area.EVERYTHING, May.NOTHING, sizes=(1,), tokens=False)
 def wipe_only_member(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     """The member starts empty. The loss must be reported, and the backups must survive it."""
     with cluster.ledger.paused():
@@ -258,11 +265,13 @@ def wipe_only_member(cluster: Cluster, host: Host, chance: random.Random) -> Ite
         host.start()
 
 
-@event(Area.EVERYTHING, sizes=(2, 3))
+@event(Area.EVERYTHING, May.REPAIR, sizes=(2, 3))
 def miss_mount(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     """The disk is missing for one boot. In a cluster of three, the last writes then reach only one other member."""
     host.stop()
     host.disk.unmount()
+    host.lose_disk()
+    host.excuse |= May.STAY_DOWN if cluster.has_tokens else May.NOTHING
     host.start()
     yield
     wait(
@@ -288,7 +297,7 @@ def miss_mount(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[
         witness.start()
 
 
-@event(Area.EVERYTHING, sizes=(2, 3))
+@event(Area.EVERYTHING, May.REPAIR, sizes=(2, 3))
 def old_copy(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     image = cluster.work / "image"
     host.stop()
@@ -302,14 +311,17 @@ def old_copy(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[No
         host.kill()
     empty(host.disk.path)
     copy(image, host.disk.path)
+    # The copy has the damage that the member had not found yet.
+    host.harmed = {path: inode(path) for path in host.harmed}
     shutil.rmtree(image)
     yield
     host.start()
 
 
-@event(Area.EVERYTHING, sizes=(2, 3))
+@event(Area.EVERYTHING, May.NOTHING, sizes=(2, 3))
 def clone(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     twin = cluster.new_host()
+    twin.excuse = May.STAY_DOWN
     twin.settings = host.settings | {"data-dir": str(twin.disk.path)}
     host.stop()
     copy(host.disk.path, twin.disk.path)
@@ -324,7 +336,7 @@ def clone(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]
     cluster.await_strength()
 
 
-@event(Area.EVERYTHING)
+@event(Area.EVERYTHING, May.LACK_SPACE | May.STAY_DOWN)
 def fill_disk(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.disk.set_full(True)
     yield
@@ -336,7 +348,7 @@ def fill_disk(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[N
     host.start()
 
 
-@event(Area.EVERYTHING)
+@event(Area.EVERYTHING, May.STAY_DOWN)
 def read_only_disk(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.kill()
     host.disk.set_read_only(True)
@@ -352,20 +364,20 @@ def read_only_disk(cluster: Cluster, host: Host, chance: random.Random) -> Itera
 # Addresses
 
 
-@event(Area.EVERYTHING)
+@event(Area.EVERYTHING, May.NEED_NEW_URL)
 def new_address(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     host.stop()
-    host.address = cluster.new_address()
+    host.port.move(cluster.new_address())
     cluster.update_settings()
     yield
     host.start()
 
 
-@event(Area.EVERYTHING, sizes=(2, 3))
+@event(Area.EVERYTHING, May.NEED_NEW_URL, sizes=(2, 3))
 def all_new_addresses(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     for each in cluster.hosts:
         each.kill()
-        each.address = cluster.new_address()
+        each.port.move(cluster.new_address())
     cluster.update_settings()
     yield
     host.settings["moved-members"] = ",".join(f"{other.name}={other.peer_url}" for other in cluster.others(host))
@@ -378,14 +390,14 @@ def all_new_addresses(cluster: Cluster, host: Host, chance: random.Random) -> It
 # The place of the backups
 
 
-@event(Area.PLACE)
+@event(Area.PLACE, May.NOTHING)
 def empty_place(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     for path in list(cluster.place.path.iterdir()):
         path.unlink(missing_ok=True)
     yield
 
 
-@event(Area.PLACE)
+@event(Area.PLACE, May.NOTHING)
 def mount_place_late(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     cluster.place.unmount()
     yield
@@ -393,95 +405,9 @@ def mount_place_late(cluster: Cluster, host: Host, chance: random.Random) -> Ite
     cluster.place.mount()
 
 
-@event(Area.PLACE)
+@event(Area.PLACE, May.NOTHING)
 def fill_place(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
     cluster.place.set_full(True)
     yield
     time.sleep(chance.uniform(1, 3))
     cluster.place.set_full(False)
-
-
-# The operator's commands
-
-
-@event(Area.EVERYTHING)
-def compact_and_defrag(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    host.call("kv/compaction", {"revision": host.revision()})
-    yield
-    cluster.command([host], "defrag", "--cluster", "--command-timeout=60s")
-
-
-@event(Area.EVERYTHING, sizes=(1, 2))
-def grow(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    yield
-    cluster.add(cluster.new_host())
-
-
-@event(Area.EVERYTHING, sizes=(2, 3))
-def shrink(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    others = cluster.others(host)
-    cluster.command(others, "member", "remove", cluster.member_id(host, at=others[0]))
-    cluster.hosts = others
-    cluster.update_settings()
-    yield
-    wait(lambda: host.exits, f"{host.name} was removed, and keeps running")
-    host.kill()
-    empty(host.disk.path)
-
-
-@event(Area.EVERYTHING, sizes=(3,))
-def replace(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    host.kill()
-    yield
-    remedies.replace(cluster, host)
-
-
-@event(Area.EVERYTHING)
-def restore(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    cluster.note_promise()
-    for each in cluster.hosts:
-        each.kill()
-    yield
-    cluster.restore(host)
-
-
-@event(Area.EVERYTHING, sizes=(2, 3))
-def force_new_cluster(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    """The others are lost. The flag then stays in the settings for one more start."""
-    received = wait(host.revision, f"{host.name} does not serve")
-    for other in cluster.others(host):
-        other.kill()
-    host.stop()
-    yield
-    cluster.ledger.allow_loss(received)
-    host.settings["force-new-cluster"] = "true"
-    cluster.regrow(host)
-    host.restart()
-    cluster.await_strength()
-    del host.settings["force-new-cluster"]
-    host.restart()
-
-
-@event(Area.EVERYTHING, sizes=(3,))
-def lose_two_logs(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    """Only `host` keeps its log. The operator accepts the loss on both other hosts, which must not cost its writes."""
-    received = wait(host.revision, f"{host.name} does not serve")
-    others = cluster.others(host)
-    for other in others:
-        other.kill()
-    for other in others:
-        shutil.rmtree(other.folder / "wal")
-    yield
-    cluster.ledger.allow_loss(received)
-    for other in others:
-        other.start()
-    wait(lambda: all(each.has_failed or (each.folder / "wal/recovering").exists() for each in others), "none recovers")
-    if any(other.has_failed for other in others):
-        # A member that was repaired too often does not try.
-        cluster.restore(host)
-        return
-    finding = remedies.await_finding(cluster, "accept-data-loss", "two of three members wait in their recovery")
-    remedies.followed["member accept-data-loss"] += 1
-    for other in others:
-        if (other.folder / "wal/recovering").exists():
-            cluster.run([], *shlex.split(finding["command"].replace("DATA_DIR", str(other.disk.path)))[1:])

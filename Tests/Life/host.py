@@ -5,6 +5,7 @@ import http.client
 import json
 import os
 import pathlib
+import re
 import signal
 import ssl
 import subprocess
@@ -13,10 +14,16 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from .excuses import STOPPING, May
+from .network import Port
+
 # No wait ends by time unless the test fails, so the limit can suit a busy machine.
 PATIENCE_SECONDS = 90
 # The service manager gives a member up that has ended this often in a row.
 EXITS_MAX = 4
+# A member repairs itself this often in a day.
+REPAIRS_MAX = 3
+REPAIR_BEGINS = re.compile('"msg":"(repairing the store|recovering: )')
 
 Result = TypeVar("Result")
 
@@ -83,21 +90,35 @@ class Disk:
 class Host:
     def __init__(self, name: str, address: str, work: pathlib.Path, programs: Programs, has_tls: bool) -> None:
         self.name = name
-        self.address = address
+        self.port = Port(name, work, address)
         self.programs = programs
         self.scheme = "https" if has_tls else "http"
         self.tls: ssl.SSLContext | None = None
         self.disk = Disk(work / name)
         self.folder = self.disk.path / "member"
         self.log = work / f"{name}.log"
+        self.log.touch()
         self.clock = work / f"{name}.clock"
         self.settings = {"name": name, "data-dir": str(self.disk.path)}
         # The operator knows this, and some advice depends on it.
         self.has_lost_disk = False
+        # The exits in a row, and all of them.
         self.exits = 0
-        self.crash: str | None = None
+        self.exit_count = 0
+        # What the events of this step allow the member.
+        self.excuse = May.NOTHING
+        # The steps in which the member may have repaired itself.
+        self.mishaps = 0
+        # Damage may be found many steps later. This has the inode of each damaged file.
+        self.harmed: dict[pathlib.Path, int] = {}
+        self.violation: str | None = None
+        self._judged_bytes = 0
         self._process: subprocess.Popen[bytes] | None = None
         self._lock = threading.RLock()
+
+    @property
+    def address(self) -> str:
+        return self.port.address
 
     @property
     def client_url(self) -> str:
@@ -119,14 +140,25 @@ class Host:
     def has_failed(self) -> bool:
         return self.exits >= EXITS_MAX
 
+    @property
+    def is_recovering(self) -> bool:
+        return (self.folder / "wal/recovering").exists()
+
     def start(self) -> None:
         with self._lock:
             self.exits = 0
             if not self._process:
                 self._spawn()
 
+    def start_and_open(self) -> None:
+        """Returns when the member has decided how to start, for which it needs no quorum."""
+        offset = self.log.stat().st_size
+        self.start()
+        wait(lambda: self.has_failed or "opened the data directory" in self.said(offset), f"{self.name} does not start")
+
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
         with self._lock:
+            self._note_exit()
             process, self._process = self._process, None
             self.exits = 0
         if not process:
@@ -138,6 +170,8 @@ class Host:
         except subprocess.TimeoutExpired:
             process.kill()
             raise Violation(f"{self.name} does not stop") from None
+        if process.returncode != -how:
+            self._judge_exit(process.returncode, was_asked=True)
 
     def kill(self) -> None:
         self.stop(signal.SIGKILL)
@@ -154,14 +188,51 @@ class Host:
     def supervise(self) -> None:
         """Starts a member again that has ended by itself."""
         with self._lock:
-            if not self._process or (status := self._process.poll()) is None:
-                return
-            self._process = None
-            self.exits += 1
-            if status < 0:
-                self.crash = f"{self.name} has crashed with {signal.Signals(-status).name}: {self.last_line()}"
-            if not self.has_failed:
+            if self._note_exit() and not self.has_failed:
                 self._spawn()
+
+    def end_step(self) -> None:
+        """Checks that the member has repaired nothing without a cause, and ends its excuses."""
+        text = self.said(self._judged_bytes)
+        self._judged_bytes = self.log.stat().st_size
+        if repair := next(filter(REPAIR_BEGINS.search, text.splitlines()), None):
+            if May.REPAIR not in self.excuse:
+                raise Violation(f"{self.name} has repaired sound files: {repair}")
+        self.mishaps += May.REPAIR in self.excuse
+        self.excuse = May.NOTHING
+        self.harmed = {path: number for path, number in self.harmed.items() if inode(path) == number}
+
+    def lose_disk(self) -> None:
+        """Notes that the member's next start finds an empty directory. The operator knows that it founds no new CA."""
+        self.has_lost_disk = True
+        self.settings.pop("cluster-init", None)
+
+    def said(self, offset: int = 0) -> str:
+        with open(self.log, "rb") as log:
+            log.seek(offset)
+            return log.read().decode(errors="replace")
+
+    def _note_exit(self) -> bool:
+        if not self._process or (status := self._process.poll()) is None:
+            return False
+        self._judge_exit(status, was_asked=False)
+        self._process = None
+        self.exits += 1
+        self.exit_count += 1
+        return True
+
+    def _judge_exit(self, status: int, was_asked: bool) -> None:
+        # A member that was removed ends in good order, so its last line does not say why.
+        line = self.last_line() if status else "\n".join(self.said().splitlines()[-6:])
+        if "damage" in line and any(inode(path) == number for path, number in list(self.harmed.items())):
+            # The operator restores only a member that is alone.
+            self.excuse |= May.EXIT | May.REPAIR | May.NEED_RESTORE
+        if f"repaired {REPAIRS_MAX} times" in line and May.REPAIR in self.excuse and self.mishaps >= REPAIRS_MAX:
+            self.excuse |= May.NEED_REBUILD | May.NEED_ACCEPTED_LOSS
+        if status < 0:
+            self.violation = self.violation or f"{self.name} has crashed with {signal.Signals(-status).name}: {line}"
+        elif (status or not was_asked) and not self.excuse & (May.EXIT | STOPPING):
+            self.violation = self.violation or f"{self.name} has ended without need: {line}"
 
     def set_clock(self, offset_seconds: int) -> None:
         """A member follows this clock if it was set at its start."""
@@ -170,7 +241,7 @@ class Host:
         draft.replace(self.clock)
 
     def last_line(self) -> str:
-        line = self.log.read_text(errors="replace").rstrip().rpartition("\n")[2]
+        line = self.said(max(0, self.log.stat().st_size - 20_000)).rstrip().rpartition("\n")[2]
         try:
             entry = json.loads(line)
         except ValueError:
@@ -220,7 +291,14 @@ class Host:
             }
         command = [str(self.programs.server), *(f"--{name}={value}" for name, value in flags.items())]
         with open(self.log, "ab") as log:
-            self._process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
+            self._process = subprocess.Popen([*self.port.prefix, *command], stdout=log, stderr=log, env=environment)
+
+
+def inode(path: pathlib.Path) -> int:
+    try:
+        return path.stat().st_ino
+    except OSError:
+        return 0
 
 
 def faketime_library() -> str:

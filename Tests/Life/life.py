@@ -2,6 +2,7 @@
 import argparse
 import collections
 import itertools
+import os
 import pathlib
 import random
 import shutil
@@ -11,13 +12,15 @@ import tempfile
 import time
 from collections.abc import Iterable
 
-from . import remedies
+from . import commands, events, remedies, strangers  # noqa: F401 (the modules of events fill the catalog)
+from .catalog import EVENTS, Area, may_overlap
 from .cluster import KINDS, Cluster
-from .events import EVENTS, may_overlap
-from .host import Programs, Violation, wait
+from .host import EXITS_MAX, Programs, Violation, wait
 
 SHAPES = [f"{kind}-{size}" for size in (3, 2, 1) for kind in KINDS]
 OVERLAP_SHARE = 0.5
+# Faults that show that the test can fail, each with the words of the violation that it must cause.
+PLANTS = {"refusing-server": "has ended without need", "stale-reads": "serves a stale read"}
 
 # The names of one or two events, each with the position of its host in the cluster.
 Step = list[tuple[str, int]]
@@ -38,12 +41,14 @@ def step_text(step: Step) -> str:
 def draw(cluster: Cluster, chance: random.Random, skipped: list[str]) -> Step:
     size = len(cluster.hosts)
     fitting = [event for event in EVENTS.values() if event.fits(cluster) and event.name not in skipped]
-    events = [chance.choice(fitting)]
-    partners = [event for event in fitting if may_overlap(events[0], event, size)]
+    chosen = [chance.choice(fitting)]
+    partners = [event for event in fitting if may_overlap(chosen[0], event, size)]
     if partners and chance.random() < OVERLAP_SHARE:
-        events.append(chance.choice(partners))
+        chosen.append(chance.choice(partners))
     position = chance.randrange(size)
-    return [(event.name, (position + offset) % size) for offset, event in enumerate(events)]
+    # A monitor begins first, so that it lasts through all of the other event.
+    chosen.sort(key=lambda event: event.area is not Area.NOTHING)
+    return [(event.name, (position + offset) % size) for offset, event in enumerate(chosen)]
 
 
 def take(cluster: Cluster, step: Step, chance: random.Random) -> None:
@@ -51,22 +56,46 @@ def take(cluster: Cluster, step: Step, chance: random.Random) -> None:
         if not EVENTS[name].fits(cluster) or position >= len(cluster.hosts):
             raise SystemExit(f"{name}:{position} does not fit this cluster of {len(cluster.hosts)}")
     cluster.note_promise()
+    for name, position in step:
+        cluster.hosts[position].excuse |= EVENTS[name].excuse(cluster, cluster.hosts[position])
     running = [EVENTS[name].action(cluster, cluster.hosts[position], chance) for name, position in step]
     for action in running:
         next(action)
     time.sleep(chance.uniform(0, 0.5))
     for action in running:
         next(action, None)
+    remedies.heal(cluster)
+    for action in running:
+        next(action, None)
 
 
 def check(cluster: Cluster) -> None:
-    remedies.heal(cluster)
-    cluster.ledger.await_writes(len(cluster.hosts))
-    cluster.raise_pending()
-    revision = cluster.ledger.writes[-1].revision
-    cluster.ledger.check()
-    check_backups(cluster, revision)
-    cluster.raise_pending()
+    for _ in range(EXITS_MAX):
+        remedies.heal(cluster)
+        exits = cluster.exit_count
+        try:
+            cluster.ledger.await_writes(len(cluster.hosts))
+            check_backups(cluster, cluster.ledger.check())
+            check_doctor(cluster)
+        except Violation:
+            if cluster.exit_count == exits or cluster.pending:
+                raise
+        # The reads of the check may have led a member to damage that it had not found yet.
+        if cluster.exit_count == exits:
+            return cluster.end_step()
+    raise Violation("a member ends at every check")
+
+
+def check_doctor(cluster: Cluster) -> None:
+    """A cluster at its full strength has no critical finding, once its members have reported their state."""
+    critical: list[str] = []
+
+    def is_quiet() -> bool:
+        critical[:] = [each["problem"] for each in cluster.doctor(cluster.hosts) if each["severity"] == "critical"]
+        time.sleep(1 if critical else 0)
+        return not critical
+
+    wait(is_quiet, lambda: f"the cluster is at its full strength, and the doctor finds {critical}")
 
 
 def check_backups(cluster: Cluster, revision: int) -> None:
@@ -88,11 +117,16 @@ def check_backups(cluster: Cluster, revision: int) -> None:
 
 
 def live(seed: int, options: argparse.Namespace, drawn: collections.Counter[str]) -> bool:
-    """Runs one life, and counts the steps that pass. False after a violation."""
+    """Runs one life, and counts the steps that pass. False after a violation, or if a planted fault causes none."""
     shape = options.shape or SHAPES[seed % len(SHAPES)]
     kind, _, size = shape.partition("-")
     work = pathlib.Path(tempfile.mkdtemp(prefix=f"martlet-life-{seed}-"))
-    cluster = Cluster(kind, work, Programs(options.programs / "martlet", options.programs / "martletctl"))
+    programs = Programs(options.programs / "martlet", options.programs / "martletctl")
+    if options.plant == "refusing-server":
+        os.environ["REAL_SERVER"] = str(programs.server)
+        programs = Programs(pathlib.Path(__file__).with_name("refusing_server.sh"), programs.client)
+    cluster = Cluster(kind, work, programs)
+    cluster.ledger.is_serializable = options.plant == "stale-reads"
     taken: list[str] = []
     is_violated = False
     try:
@@ -110,17 +144,23 @@ def live(seed: int, options: argparse.Namespace, drawn: collections.Counter[str]
             drawn["steps with two events"] += len(step) - 1
             print(f"seed {seed}, {shape}, step {number}: {taken[-1]} ({time.monotonic() - began:.0f} s)", flush=True)
     except Violation as violation:
+        texts = list(dict.fromkeys([*cluster.pending, str(violation)]))
+        if options.plant and PLANTS[options.plant] in texts[0]:
+            print(f"seed {seed}, {shape}: found the planted fault: {texts[0]}", flush=True)
+            return True
         is_violated = True
-        for text in dict.fromkeys(filter(None, [cluster.ledger.violation, str(violation)])):
+        for text in texts:
             print(f"VIOLATION in seed {seed}: {text}")
-        events = f" --events {','.join(taken)}" if taken else ""
+        repeated = f" --events {','.join(taken)}" if taken else ""
         print(f"  The logs and the disks' files are in {work}. To repeat the steps:")
-        print(f"  scripts/life {options.programs} --seeds {seed} --shape {shape}{events}", flush=True)
+        print(f"  scripts/life {options.programs} --seeds {seed} --shape {shape}{repeated}", flush=True)
     finally:
         cluster.close(keeps_files=is_violated)
         if not is_violated:
             shutil.rmtree(work)
-    return not is_violated
+    if options.plant and not is_violated:
+        print(f"VIOLATION in seed {seed}: the test has not found the planted fault {options.plant}")
+    return not is_violated and not options.plant
 
 
 def parse_seeds(text: str) -> Iterable[int]:
@@ -136,6 +176,7 @@ def main() -> None:
     parser.add_argument("--shape", choices=SHAPES, help="the kind and size of cluster (default: by the seed)")
     parser.add_argument("--events", type=parse_steps, help="steps in the place of drawn ones, such as wipe:0,kill:1")
     parser.add_argument("--skip", action="append", default=[], choices=EVENTS, metavar="EVENT", help="is not drawn")
+    parser.add_argument("--plant", choices=PLANTS, help="passes only if the test finds this fault")
     parser.add_argument("--keep-going", action="store_true", help="begins the next life after a violation")
     options = parser.parse_args()
     # The first process of a namespace would ignore this signal.

@@ -6,6 +6,7 @@ import shutil
 import time
 
 from .cluster import Cluster
+from .excuses import COMMAND_EXCUSES, STOPPING, May
 from .host import PATIENCE_SECONDS, Host, Violation, wait
 
 # The operator asks the doctor when the cluster has been weak for this long. Asking early does no harm.
@@ -42,14 +43,27 @@ def heal(cluster: Cluster) -> None:
         elif time.monotonic() > next_visit:
             findings = cluster.doctor(cluster.hosts)
             for finding in findings:
-                if finding["command"].startswith(("martletctl member update", "martletctl alarm disarm")):
-                    followed[" ".join(finding["command"].split()[:3])] += 1
-                    cluster.run(cluster.hosts, *shlex.split(finding["command"])[1:])
+                follow(cluster, finding)
             next_visit = time.monotonic() + DOCTOR_SECONDS
         time.sleep(0.15)
     for host in cluster.hosts:
         host.exits = 0
         host.has_lost_disk = False
+
+
+def follow(cluster: Cluster, finding: dict[str, str]) -> None:
+    words = shlex.split(finding["command"]) if finding["command"].startswith("martletctl ") else []
+    if excuse := COMMAND_EXCUSES.get(" ".join(words[:3])):
+        if not cluster.excuses(excuse):
+            raise Violation(f"the doctor advises `{finding['command']}` without need: {finding['problem']}")
+        followed[" ".join(words[1:3])] += 1
+        cluster.run(cluster.hosts, *words[1:])
+    elif "accept-data-loss" in words and all(host.is_running for host in cluster.hosts):
+        # The doctor names this as the last resort of every recovery that has no leader yet, so it is no false alarm.
+        for host in cluster.hosts:
+            if host.is_recovering and May.NEED_ACCEPTED_LOSS in host.excuse:
+                followed["member accept-data-loss"] += 1
+                cluster.run([], *(word.replace("DATA_DIR", str(host.disk.path)) for word in words[1:]))
 
 
 def waits_to_join(host: Host) -> bool:
@@ -89,6 +103,12 @@ def mend(cluster: Cluster, host: Host, line: str) -> None:
     """Follows the last line of a member that its service manager has given up."""
     cluster.note(f"{host.name} has stopped: {line}")
     others = cluster.others(host)
+
+    def take(remedy: str, excuse: May) -> None:
+        if not host.excuse & excuse:
+            raise Violation(f"{host.name} needs the remedy `{remedy}` without a cause: {line}")
+        followed[remedy] += 1
+
     has_quorum = 2 * len(others) > len(cluster.hosts)
     if has_quorum:
         wait(lambda: all(other.revision() for other in others), f"the majority beside {host.name} does not serve")
@@ -98,33 +118,31 @@ def mend(cluster: Cluster, host: Host, line: str) -> None:
     restores = [command for command in commands if command[:2] == ["snapshot", "restore"]]
     clearing = re.search(r"move (\S+) away", line)
     if re.search("Start the (member again|other members)", line):
-        followed["start it again"] += 1
+        take("start it again", STOPPING)
         host.start()
     elif restores and not others:
-        followed["snapshot restore --replace"] += 1
+        take("snapshot restore --replace", May.NEED_RESTORE)
         cluster.ledger.allow_loss(cluster.promised_revision)
         cluster.command([], *restores[0])
         host.start()
     elif clearing and not changes:
-        followed["move member away"] += 1
+        take("move member away", May.NEED_REBUILD)
+        host.excuse |= May.REPAIR
         shutil.rmtree(clearing[1], ignore_errors=True)
         host.start()
     elif clearing and has_quorum:
-        followed[" and ".join(" ".join(command[:2]) for command in changes)] += 1
+        take(" and ".join(" ".join(command[:2]) for command in changes), May.NEED_REBUILD)
         shutil.rmtree(clearing[1], ignore_errors=True)
         output = [cluster.command(others, *command) for command in changes][-1]
         (cluster.start_with_token if "--join and the token" in line else cluster.start_with_settings)(host, output)
     elif "--force-new-cluster" in advice and not has_quorum and (host.has_lost_disk or clearing):
-        followed["--force-new-cluster"] += 1
+        take("--force-new-cluster", May.NEED_REBUILD)
         # One of two members has every acknowledged write, so nothing may be lost.
-        survivor = others[0]
-        survivor.stop()
-        survivor.settings["force-new-cluster"] = "true"
-        cluster.regrow(survivor)
-        del survivor.settings["force-new-cluster"]
-        survivor.restart()
+        others[0].stop()
+        cluster.force(others[0])
+        cluster.add_again([host])
     elif "Replace the member if its disk is lost" in advice and host.has_lost_disk:
-        followed["replace the member, by the manual"] += 1
+        take("replace the member, by the manual", May.NEED_REBUILD)
         replace(cluster, host)
     else:
         raise Violation(f"{host.name} has stopped without a remedy that the operator can follow: {line}")
