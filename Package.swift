@@ -223,6 +223,10 @@ let package = Package(
                 "SystemIO", "IOInterfaces", "Primitives", "Wire", "MVCC", "Leasing", "StateMachine", "MemberCore",
                 "DataTransfer", "Diagnosis", "Client", "EtcdAPI", "Transport", "TransportSecurity",
             ], in: "Sources/Libraries"),
+        library(
+            "Undelete",
+            ["Primitives", "MVCC", "DataTransfer", "Backups", "Client", "EtcdAPI", "RemoteStore", "Transport"],
+            in: "Sources/Libraries"),
         library("ResourceStore", ["RemoteStore", "EmbeddedStore"], in: "Sources/Libraries"),
         library(
             "ServerProcesses", ["SystemIO", "IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
@@ -241,7 +245,7 @@ let package = Package(
         executable(
             "martletctl",
             [
-                "HostRecords", "HostPlans", "HostSetup",
+                "HostRecords", "HostPlans", "HostSetup", "Undelete",
                 "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
                 "TransportSecurity", "MemberCore", "Versioning", "Kine",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
@@ -343,7 +347,7 @@ let package = Package(
             "ClientTests",
             [
                 "martletctl", "ToolSupport", "Client", "RemoteStore", "Transport", "EtcdAPI", "Primitives",
-                "DataTransfer", "Diagnosis", arguments, protobuf,
+                "DataTransfer", "Diagnosis", "Undelete", arguments, protobuf,
             ]),
         tests(
             "BenchTests",

@@ -1,9 +1,8 @@
 import Backups
 import Primitives
 import Testing
-import ToolSupport
 
-@testable import martletctl
+@testable import Undelete
 
 @Suite("undelete: the search for the deletion") struct DeletionSearchTests {
     private typealias Samples = UndeleteSamples
@@ -156,7 +155,7 @@ import ToolSupport
         for path in ["namespaces/shop", "namespaces/shop", "secrets/a/b"] { history.put(path, Samples.encrypted("a")) }
         let end = history.delete("namespaces/shop", "secrets/a/b")
         let search = history.search("namespaces/shop")
-        #expect(throws: CommandError.self) { try search.choice() }
+        #expect(throws: UndeleteError.self) { try search.choice() }
         #expect(try history.search("namespaces/shop", limit: 2).choice()?.revision == 2)
         #expect(try history.search("secrets/a/b").choice()?.revision == end - 1)
     }

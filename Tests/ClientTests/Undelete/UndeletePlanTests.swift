@@ -1,8 +1,8 @@
 import Primitives
 import RemoteStore
 import Testing
-import ToolSupport
 
+@testable import Undelete
 @testable import martletctl
 
 @Suite("undelete: the plan") struct UndeletePlanTests {
@@ -220,7 +220,7 @@ import ToolSupport
     func doubtAboutText() {
         var readability = Readability(of: [Samples.object("secrets/shop/a", "text")], in: Samples.registry)
         readability.add(Samples.object("secrets/shop/b", Samples.value(kind: "Secret")))
-        let reasons = readability.doubts(live: [:], hasAPIServer: false).map(\.reason)
+        let reasons = readability.doubts(live: [:], fault: nil).map(\.reason)
         #expect(reasons == ["has no readable apiVersion, unlike all secrets in the store"])
     }
 
@@ -233,7 +233,7 @@ import ToolSupport
                     readability.add(object)
                 }
             }
-            return !readability.doubts(live: Samples.byKey(live), hasAPIServer: true).isEmpty
+            return !readability.doubts(live: Samples.byKey(live), fault: { Decodability.fault(of: $0, in: $1) }).isEmpty
         }
         let secrets = ["new", "old"].map { Samples.object("secrets/a/" + $0, Samples.encrypted($0)) }
         #expect(!isInDoubt("secrets/shop/a", Samples.encrypted("old"), live: secrets))
@@ -282,7 +282,7 @@ import ToolSupport
             (Samples.object(path, Samples.value(uid: "1"), hasLease: true), nil, "lease"),
         ]
         for (old, expected, text) in refusals {
-            let error = #expect(throws: CommandError.self) {
+            let error = #expect(throws: UndeleteError.self) {
                 try RevertPlan(old: old, live: live, expected: expected, title: "it")
             }
             #expect(error?.message.contains(text) == true)

@@ -2,7 +2,7 @@ import Backups
 import Primitives
 import RemoteStore
 
-@testable import martletctl
+@testable import Undelete
 
 /// Keys and values for the tests of `undelete`. A path is a key without `/registry/`.
 enum UndeleteSamples {

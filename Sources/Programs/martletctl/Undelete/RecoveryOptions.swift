@@ -2,11 +2,10 @@ import ArgumentParser
 import Primitives
 import RemoteStore
 import ToolSupport
+import Undelete
 
-/// The flags that `undelete` and `revert` share, and the checks that these flags override.
+/// The flags that `undelete` and `revert` share.
 struct RecoveryOptions: ParsableArguments {
-    private static let namedObjectsMax = 5
-
     @Flag(name: [.customShort("y"), .long], help: "Carry out the plan; without it nothing is written.")
     var yes = false
 
@@ -19,37 +18,20 @@ struct RecoveryOptions: ParsableArguments {
     @Option(help: "How long to wait for Kubernetes' controllers before checking that the written objects have stayed.")
     var settle = GoDuration.seconds(5)
 
-    /// Throws if one of the keys is being deleted.
-    static func refuseTerminating(_ keys: [Bytes], live: [Bytes: StoredObject], in registry: Registry)
-        throws(CommandError)
-    {
-        guard let key = keys.first(where: { live[$0]?.isTerminating == true }) else { return }
-        throw .failure(
-            "\(registry.title(of: key)) is still terminating, so its controllers would delete what is written. "
-                + "Wait until it is gone; `kubectl describe` shows what it waits for")
-    }
-
-    /// Compares the namespace `kube-system` of the source with that of the target.
-    func refuseOtherCluster(source: StoredObject?, live: StoredObject?) throws(CommandError) {
-        guard !allowOtherCluster, let source, let live, !live.mayBe(source) else { return }
-        throw .failure(
-            "the source belongs to another cluster: its namespace kube-system has another UID. If the backup location "
-                + "has the backups of several clusters, choose with --history. --allow-other-cluster writes its "
-                + "objects anyway")
-    }
-
-    func refuseUnreadable(_ doubts: [(key: Bytes, reason: String)], in registry: Registry) throws(CommandError) {
-        guard !allowUnreadable, !doubts.isEmpty else { return }
-        let examples = doubts.prefix(Self.namedObjectsMax).map { "\(registry.title(of: $0.key)) \($0.reason)" }
-        throw .failure(
-            "the API server may be unable to read \(counted(doubts.count, "object")), and one such object breaks "
-                + "every list of its kind: \(examples.joined(separator: "; ")). If the API server's configuration "
-                + "still has the encryption key or the format, use --allow-unreadable")
+    /// Runs `body` on the store at the endpoints.
+    func run(
+        _ global: GlobalOptions, _ objects: ResourceOptions, _ source: SourceOptions,
+        limits: TransactionLimits = TransactionLimits(),
+        _ body: (Undeletion, ObjectStore, ProgressDisplay) async throws -> Void
+    ) async throws {
+        try await global.undeletion(objects, source, limits: limits) { undeletion, store, progress in
+            var undeletion = undeletion
+            undeletion.allowsUnreadable = allowUnreadable
+            undeletion.allowsOtherCluster = allowOtherCluster
+            try await body(undeletion, store, progress)
+        }
     }
 }
-
-/// `1 key`, `2 keys`.
-func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
 
 extension ResourceOptions {
     /// The key of the one object that the words name.
@@ -63,6 +45,27 @@ extension ResourceOptions {
 }
 
 extension GlobalOptions {
+    /// Runs `body` with the source, and with the store at the endpoints as the target.
+    func undeletion(
+        _ objects: ResourceOptions, _ source: SourceOptions, limits: TransactionLimits,
+        _ body: (Undeletion, ObjectStore, ProgressDisplay) async throws -> Void
+    ) async throws {
+        try await store(objects) { store, client in
+            let display = ProgressDisplay(self)
+            defer { display.end() }
+            let progress = UndeleteProgress(
+                step: { display.update($0, done: $1, total: $2, unit: $3) }, warn: { Output.error("Warning: \($0)") })
+            let undeletion = Undeletion(
+                from: try source.open(progress: display),
+                to: UndeleteTarget(
+                    client: client, registry: Registry(root: store.root), limits: limits, progress: progress),
+                hasAPIServer: try await store.hasAPIServer(), fault: { Decodability.fault(of: $0, in: $1) })
+            do { try await body(undeletion, store, display) } catch let error as UndeleteError {
+                throw CommandError.failure(error.message)
+            }
+        }
+    }
+
     /// True for `-w json`. Throws for the formats that only etcdctl's commands have.
     func wantsJSON() throws(CommandError) -> Bool {
         let printer = try printer()

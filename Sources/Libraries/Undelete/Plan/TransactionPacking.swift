@@ -2,9 +2,14 @@ import Primitives
 import RemoteStore
 
 /// The limits of a server for one transaction. The defaults are etcd's, and Martlet's.
-struct TransactionLimits {
-    var operationsMax = 128
-    var bytesMax = 3 << 19
+package struct TransactionLimits: Sendable {
+    package var operationsMax: Int
+    package var bytesMax: Int
+
+    package init(operationsMax: Int = 128, bytesMax: Int = 3 << 19) {
+        self.operationsMax = operationsMax
+        self.bytesMax = bytesMax
+    }
 }
 
 /// Divides objects into transactions.

@@ -1,7 +1,6 @@
 import Backups
 import Primitives
 import RemoteStore
-import ToolSupport
 
 /// The revision that serves all keys, and the reason for it.
 struct SourceChoice: Equatable {
@@ -117,7 +116,7 @@ struct DeletionSearch {
     }
 
     /// Returns nil if the parts so far do not suffice.
-    func choice() throws(CommandError) -> SourceChoice? {
+    func choice() throws(UndeleteError) -> SourceChoice? {
         guard !parts.isEmpty else { return nil }
         if let limit {
             guard readable(through: limit) == limit else { return nil }
@@ -155,7 +154,7 @@ struct DeletionSearch {
     /// Says why all parts together give no choice.
     ///
     /// - Parameter advice: What may help if the source is too short.
-    func failure(source: String, advice: String) -> CommandError {
+    func failure(source: String, advice: String) -> UndeleteError {
         guard let oldest = parts.map(\.lowerBound).min(), let newest = parts.map(\.upperBound).max() else {
             return .failure("\(source) does not reach back to revision \(limit ?? 0). \(advice)")
         }

@@ -1,13 +1,13 @@
 import Backups
-import Primitives
+package import Primitives
 import RemoteStore
 
 /// A key of the source or of the target, with all that the plan needs to know of its value.
-struct StoredObject {
-    let key: Bytes
+package struct StoredObject {
+    package let key: Bytes
     /// Nil if the value will not be written, to save memory.
-    var value: Bytes?
-    let revision: Int64
+    package var value: Bytes?
+    package let revision: Int64
     let createRevision: Int64
     let hasLease: Bool
     let place: ObjectPlace?

@@ -54,13 +54,11 @@ struct Readability {
     /// The objects that the API server may be unable to read, each with the reason.
     ///
     /// - Parameter live: Has the target's definitions.
-    func doubts(live: [Bytes: StoredObject], hasAPIServer: Bool) -> [(key: Bytes, reason: String)] {
+    func doubts(live: [Bytes: StoredObject], fault: Undeletion.Fault?) -> [(key: Bytes, reason: String)] {
         objects.compactMap { object in
             guard let place = object.place else { return nil }
-            if hasAPIServer, let value = object.value,
-                let fault = Decodability.fault(of: value.array, in: place.resource)
-            {
-                return (object.key, fault)
+            if let value = object.value, let reason = fault?(value.array, place.resource) {
+                return (object.key, reason)
             }
             guard isProven(Format(object), place.resource.path) else {
                 let format = Format(object)

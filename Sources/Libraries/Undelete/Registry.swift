@@ -1,25 +1,27 @@
-import Primitives
-import RemoteStore
+package import Primitives
+package import RemoteStore
 
 /// The place of an object, as its key tells it.
-struct ObjectPlace {
-    let resource: Resource
+package struct ObjectPlace {
+    package let resource: Resource
     let isCustom: Bool
-    let namespace: String?
-    let name: String
+    package let namespace: String?
+    package let name: String
 
     /// The path of a built-in resource without its group, such as `pods`; empty for a custom one.
     var builtInName: String { isCustom ? "" : resource.name }
     var isNamespace: Bool { builtInName == "namespaces" }
     var isDefinition: Bool { builtInName == "customresourcedefinitions" }
     /// `NAMESPACE/NAME`, or only the name.
-    var fullName: String { namespace.map { "\($0)/\(name)" } ?? name }
+    package var fullName: String { namespace.map { "\($0)/\(name)" } ?? name }
 }
 
 /// The keys of an API server: `ROOT/PATH/NAMESPACE/NAME`, or `ROOT/PATH/NAME`.
-struct Registry {
+package struct Registry {
     /// The prefix of all its keys, with a slash at its end.
     let root: String
+
+    package init(root: String) { self.root = root }
 
     var namespaces: String { root + "namespaces/" }
     var definitions: String { root + "apiextensions.k8s.io/customresourcedefinitions/" }
@@ -27,7 +29,7 @@ struct Registry {
     var systemNamespaceKey: Bytes { Bytes(utf8: namespaces + "kube-system") }
 
     /// Returns nil for a key of another form.
-    func place(of key: Bytes) -> ObjectPlace? {
+    package func place(of key: Bytes) -> ObjectPlace? {
         guard key.array.starts(with: root.utf8) else { return nil }
         let parts = key.array.dropFirst(root.utf8.count)
             .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
@@ -60,7 +62,7 @@ struct Registry {
     func serviceKey(_ fullName: String) -> Bytes { Bytes(utf8: root + "services/specs/" + fullName) }
 
     /// Names a key for people: `deployments.apps shop/web`.
-    func title(of key: Bytes) -> String {
+    package func title(of key: Bytes) -> String {
         guard let place = place(of: key) else { return key.description }
         if place.isNamespace { return "namespace \(place.name)" }
         return place.isDefinition ? "definition \(place.name)" : "\(place.resource.fullName) \(place.fullName)"

@@ -1,63 +1,34 @@
 import Backups
-import Primitives
+package import Primitives
 import RemoteStore
-import ToolSupport
 
-/// Tells the user of a plan and of its result, as text or as JSON.
-struct UndeleteReport {
-    /// The text names this many objects of a resource. JSON has all keys.
+/// What the user must know of a plan and of its result.
+package struct UndeleteReport {
+    /// A list names this many objects.
     private static let namesMax = 6
 
-    let source: SourceState
+    package let source: SourceState
     let plan: UndeletePlan
     /// The number of values that are written although the API server may be unable to read them.
     let doubtCount: Int
     /// Nil if the plan has not been carried out.
-    var writes: UndeleteWrites?
+    package internal(set) var writes: UndeleteWrites?
 
-    private var scope: UndeleteScope { plan.selection.scope }
-    private var registry: Registry { scope.registry }
+    package var scope: UndeleteScope { plan.selection.scope }
+    package var registry: Registry { scope.registry }
+    package var transactions: [[Bytes]] { plan.transactions.map { $0.map(\.key) } }
+    package var comingBack: [Bytes] { plan.objects(.comesBack).map(\.key) }
+    package var existing: [Bytes] { plan.objects(.exists).map(\.key) }
 
-    var planText: String {
-        var lines = [origin, "Source: \(source.description)."]
-        let written = plan.objects(.comesBack)
-        if !written.isEmpty {
-            let transactions = counted(plan.packing.transactions.count, "transaction")
-            lines +=
-                ["", "Comes back: \(counted(written.count, "key")), in \(transactions)"] + rows(written.map(\.key))
-        }
-        if case let existing = plan.objects(.exists), !existing.isEmpty {
-            lines += ["", "Exists, and stays as it is: \(counted(existing.count, "key"))"] + rows(existing.map(\.key))
-        }
-        if !plan.omissions.isEmpty { lines += ["", "Left out:"] }
-        for (reason, objects) in plan.omissions {
-            lines += ["  " + text(of: reason)] + rows(objects.map(\.key)).map { "  " + $0 }
-        }
-        if case let notes = notes, !notes.isEmpty { lines += ["", "Note:"] + notes.map { "  " + $0 } }
-        return lines.map { $0 + "\n" }.joined()
+    package var leftOut: [(reason: String, keys: [Bytes])] {
+        plan.omissions.map { (text(of: $0.reason), $0.objects.map(\.key)) }
     }
 
-    var resultText: String {
-        guard let writes else {
-            if problem != nil { return "" }
-            return plan.packing.transactions.isEmpty
-                ? "\nThere is nothing to write.\n" : "\nNothing was written. Add --yes to carry out this plan.\n"
-        }
-        var lines = ["", "Wrote \(counted(writes.written.count, "key"))."]
-        if !writes.dropped.isEmpty {
-            lines += ["Not written, because others were faster: \(counted(writes.dropped.count, "key"))"]
-            lines += rows(writes.dropped)
-        }
-        if writes.removed.isEmpty {
-            lines.append("Read them again: none has been removed.")
-        } else {
-            lines += ["Removed again by a controller: \(counted(writes.removed.count, "key"))"] + rows(writes.removed)
-        }
-        return lines.map { $0 + "\n" }.joined()
-    }
+    /// Nil if the source does not show it.
+    package var deletionSeconds: Int? { if case .deletion(let seconds) = source.choice.reason { seconds } else { nil } }
 
     /// The reason why the command fails; nil if it succeeds.
-    var problem: String? {
+    package var problem: String? {
         if !scope.isPrefix, case .leftOut(let reason) = plan.fate(of: scope.key) {
             return "\(scope.title) does not come back. \(text(of: reason))"
         }
@@ -77,42 +48,7 @@ struct UndeleteReport {
             + "When the cause is gone, repeat the command with --to-revision \(source.choice.revision)"
     }
 
-    var json: String {
-        var json = JSONText()
-        func list(_ name: String, _ keys: [Bytes], in json: inout JSONText) {
-            json.field(name, array: { json in for key in keys { json.value(key.description) } })
-        }
-        json.object { json in
-            json.field("source", source.title)
-            json.field("sourceRevision", source.choice.revision)
-            if case .deletion(let seconds?) = source.choice.reason { json.field("deletionTime", UTCTime.text(seconds)) }
-            json.field(
-                "transactions",
-                array: { json in
-                    for keys in plan.transactions {
-                        json.array { json in for key in keys { json.value(key.key.description) } }
-                    }
-                })
-            list("existing", plan.objects(.exists).map(\.key), in: &json)
-            json.field(
-                "leftOut",
-                array: { json in
-                    for (reason, objects) in plan.omissions {
-                        json.object { json in
-                            json.field("reason", text(of: reason))
-                            list("keys", objects.map(\.key), in: &json)
-                        }
-                    }
-                })
-            json.field("notes", unlessEmpty: notes)
-            list("written", writes?.written.map(\.key) ?? [], in: &json)
-            list("dropped", writes?.dropped ?? [], in: &json)
-            list("removed", writes?.removed ?? [], in: &json)
-        }
-        return json.text + "\n"
-    }
-
-    private var origin: String {
+    package var origin: String {
         let revision = source.choice.revision
         switch source.choice.reason {
         case .deletion(let seconds):
@@ -149,7 +85,7 @@ struct UndeleteReport {
     }
 
     /// What the plan cannot bring back, and what it could not check.
-    private var notes: [String] {
+    package var notes: [String] {
         let written = plan.objects(.comesBack)
         var notes = Self.notes(onServices: written)
         func note(_ text: String, _ objects: [StoredObject]) {
@@ -204,29 +140,14 @@ struct UndeleteReport {
         return notes
     }
 
-    /// A line for each resource, with the number of its objects and the first of their names.
-    private func rows(_ keys: [Bytes]) -> [String] {
-        var groups: [String: [String]] = [:]
-        for key in keys {
-            let place = registry.place(of: key)
-            let name = place.map { $0.namespace == scope.namespace ? $0.name : $0.fullName }
-            groups[place?.resource.fullName ?? "keys", default: []].append(name ?? key.description)
-        }
-        let width = groups.map { $0.key.count + String($0.value.count).count }.max() ?? 0
-        return groups.sorted { $0.key < $1.key }.map { resource, names in
-            let gap = String(repeating: " ", count: 2 + width - resource.count - String(names.count).count)
-            return "  \(resource)\(gap)\(names.count)  \(Self.names(names))"
-        }
-    }
-
-    private static func names(_ all: [String]) -> String {
-        TerminalText.line(all.prefix(namesMax).joined(separator: ", "))
+    package static func names(_ all: [String]) -> String {
+        all.prefix(namesMax).joined(separator: ", ")
             + (all.count > namesMax ? ", and \(all.count - namesMax) more" : "")
     }
 }
 
 extension SourceState: CustomStringConvertible {
-    var description: String {
+    package var description: String {
         "revision \(choice.revision)" + (seconds.map { " of \(UTCTime.text($0))" } ?? "") + ", in \(title)"
     }
 }

@@ -1,17 +1,16 @@
 import Client
-import Primitives
-import ToolSupport
+package import Primitives
 import Transport
 
 /// Carries out the transactions of a plan, and finds out what has become of the keys.
-struct UndeleteWrites {
-    private(set) var written: [(key: Bytes, revision: Int64)] = []
+package struct UndeleteWrites {
+    package private(set) var written: [(key: Bytes, revision: Int64)] = []
     /// The keys that others created between the plan and the write, and those that cannot come back without them.
-    private(set) var dropped: [Bytes] = []
+    package private(set) var dropped: [Bytes] = []
     /// The written keys that are gone again, terminating, or replaced by new objects.
-    private(set) var removed: [Bytes] = []
+    package private(set) var removed: [Bytes] = []
 
-    mutating func carryOut(_ transactions: [[StoredObject]], on target: UndeleteTarget) async throws(CommandError) {
+    mutating func carryOut(_ transactions: [[StoredObject]], on target: UndeleteTarget) async throws(UndeleteError) {
         let total = transactions.reduce(0) { $0 + $1.count }
         for transaction in transactions {
             target.progress.update("writing", done: written.count + dropped.count, total: total, unit: "keys")

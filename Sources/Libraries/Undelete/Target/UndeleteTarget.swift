@@ -1,13 +1,12 @@
 import Backups
-import Client
+package import Client
 import EtcdAPI
 import FoundationEssentials
 import Primitives
-import ToolSupport
 import Transport
 
 /// The running store, which may be Martlet or etcd.
-struct UndeleteTarget {
+package struct UndeleteTarget {
     enum Outcome {
         case written(revision: Int64)
         /// Nothing was written. These are the current values of those keys that exist.
@@ -21,7 +20,14 @@ struct UndeleteTarget {
     let client: EtcdClient
     let registry: Registry
     let limits: TransactionLimits
-    let progress: ProgressDisplay
+    let progress: UndeleteProgress
+
+    package init(client: EtcdClient, registry: Registry, limits: TransactionLimits, progress: UndeleteProgress) {
+        self.client = client
+        self.registry = registry
+        self.limits = limits
+        self.progress = progress
+    }
 
     /// The create revisions of the keys with a prefix, and the revision at which they were read.
     func keys(withPrefix prefix: Bytes) async throws -> (created: [Bytes: Int64], revision: Int64) {
@@ -72,7 +78,7 @@ struct UndeleteTarget {
                 for object in objects(in: try await client.txn(request)) { found[object.key] = object }
             } catch {
                 guard let advice = Self.limitAdvice(for: error) else { throw error }
-                throw CommandError.failure("\(error). \(advice)")
+                throw UndeleteError.failure("\(error). \(advice)")
             }
         }
         return found
@@ -157,7 +163,7 @@ struct UndeleteTarget {
         var reached = revisions.lowerBound
         try await watch(from: reached + 1) { response in
             guard response.compactRevision == 0 else {
-                throw CommandError.failure(
+                throw UndeleteError.failure(
                     "the store's history was compacted while it was read: try again, or use --from")
             }
             for event in response.events {
@@ -186,13 +192,13 @@ struct UndeleteTarget {
         defer { stream.cancel() }
         for try await response in stream {
             if response.canceled, response.compactRevision == 0 {
-                throw CommandError.failure(
+                throw UndeleteError.failure(
                     "the store's history cannot be read (\(response.cancelReason)): without --from, the user must be "
                         + "allowed to read all keys")
             }
             guard try body(response) else { return }
         }
-        throw CommandError.failure("the store ended the watch of its history")
+        throw UndeleteError.failure("the store ended the watch of its history")
     }
 
     private static func reading(_ key: Bytes) -> Etcdserverpb_RequestOp {

@@ -1,7 +1,7 @@
-import Primitives
+package import Primitives
 
 /// What the user wants back.
-struct UndeleteScope {
+package struct UndeleteScope {
     let registry: Registry
     /// One key, or a prefix. The key of a namespace or of a definition stands for all its objects too.
     let key: Bytes
@@ -9,7 +9,7 @@ struct UndeleteScope {
     /// The place of the key; for a prefix, that of an object whose key begins with it.
     private let place: ObjectPlace?
 
-    init(_ key: Bytes, isPrefix: Bool = false, in registry: Registry) {
+    package init(_ key: Bytes, isPrefix: Bool = false, in registry: Registry) {
         self.registry = registry
         self.key = key
         self.isPrefix = isPrefix
@@ -22,7 +22,7 @@ struct UndeleteScope {
     var isContainer: Bool { !isPrefix && (place?.isNamespace == true || place?.isDefinition == true) }
 
     /// The namespace that is named, or that all keys of the scope lie in.
-    var namespace: String? { isContainer && place?.isNamespace == true ? place?.name : place?.namespace }
+    package var namespace: String? { isContainer && place?.isNamespace == true ? place?.name : place?.namespace }
 
     /// The namespace and the definition that all keys of the scope lie in.
     var containers: [Bytes] { registry.containers(of: place) }

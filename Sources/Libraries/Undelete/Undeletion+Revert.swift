@@ -1,0 +1,49 @@
+import Backups
+package import Primitives
+
+/// Gives an existing object the value that it had at the source's moment.
+extension Undeletion {
+    /// - Parameter ifRevision: The mod revision that the user has seen; nil for any.
+    package func planRevert(of key: Bytes, ifRevision: Int64?) async throws -> (RevertPlan, SourceState) {
+        let title = registry.title(of: key)
+        let guarded = registry.containers(of: registry.place(of: key)) + [key]
+        let live = try await target.read(guarded + [registry.systemNamespaceKey])
+        guard let current = live[key] else {
+            throw UndeleteError.failure("\(title) does not exist: `martletctl undelete` brings back a deleted object")
+        }
+        try Self.refuseTerminating(guarded, live: live, in: registry)
+        // The scope of a prefix takes the moment as it is named, and looks for no deletion.
+        let request = UndeleteSource.Request(
+            scope: UndeleteScope(key, isPrefix: true, in: registry), areas: [key, registry.systemNamespaceKey],
+            live: try await target.keys(withPrefix: key))
+        var found: [Bytes: StoredObject] = [:]
+        let state = try await source.read(request, target) { record in
+            if live[record.key] != nil { found[record.key] = StoredObject(record, in: registry) }
+        }
+        try refuseOtherCluster(
+            source: found[registry.systemNamespaceKey], live: live[registry.systemNamespaceKey])
+        let plan = try RevertPlan(old: found[key], live: current, expected: ifRevision, title: title)
+        let readability = try await target.readability(of: plan.isNeeded ? [plan.old] : [])
+        try refuseUnreadable(readability.doubts(live: live, fault: fault), in: registry)
+        return (plan, state)
+    }
+
+    /// Returns the revision of the write.
+    package func carryOut(_ plan: RevertPlan) async throws -> Int64 {
+        switch try await target.write([plan.old], ifRevision: plan.live.revision) {
+        case .written(let revision): return revision
+        case .refused(let now): throw RevertPlan.change(of: registry.title(of: plan.old.key), at: now.first?.revision)
+        }
+    }
+
+    /// Returns false if the object has been changed again. That is no failure, because controllers update its status.
+    package func review(_ plan: RevertPlan, written: Int64?, settle: GoDuration) async throws -> Bool {
+        guard let written else { return true }
+        if hasAPIServer { try await target.waitForControllers(settle) }
+        guard let now = try await target.read([plan.old.key])[plan.old.key], !now.isTerminating else {
+            throw UndeleteError.failure(
+                "the version was written as revision \(written), but the object was then deleted")
+        }
+        return now.revision == written
+    }
+}

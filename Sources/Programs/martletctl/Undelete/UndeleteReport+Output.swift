@@ -1,0 +1,96 @@
+import Backups
+import Primitives
+import RemoteStore
+import ToolSupport
+import Undelete
+
+/// A plan and its result as text, which names a few objects of each resource, and as JSON, which has all keys.
+extension UndeleteReport {
+    var planText: String {
+        var lines = [origin, "Source: \(source.description)."]
+        let written = comingBack
+        if !written.isEmpty {
+            let transactions = counted(self.transactions.count, "transaction")
+            lines +=
+                ["", "Comes back: \(counted(written.count, "key")), in \(transactions)"] + rows(written)
+        }
+        if case let existing = existing, !existing.isEmpty {
+            lines += ["", "Exists, and stays as it is: \(counted(existing.count, "key"))"] + rows(existing)
+        }
+        if !leftOut.isEmpty { lines += ["", "Left out:"] }
+        for (reason, keys) in leftOut {
+            lines += ["  " + reason] + rows(keys).map { "  " + $0 }
+        }
+        if case let notes = notes, !notes.isEmpty { lines += ["", "Note:"] + notes.map { "  " + $0 } }
+        return lines.map { TerminalText.line($0) + "\n" }.joined()
+    }
+
+    var resultText: String {
+        guard let writes else {
+            if problem != nil { return "" }
+            return transactions.isEmpty
+                ? "\nThere is nothing to write.\n" : "\nNothing was written. Add --yes to carry out this plan.\n"
+        }
+        var lines = ["", "Wrote \(counted(writes.written.count, "key"))."]
+        if !writes.dropped.isEmpty {
+            lines += ["Not written, because others were faster: \(counted(writes.dropped.count, "key"))"]
+            lines += rows(writes.dropped)
+        }
+        if writes.removed.isEmpty {
+            lines.append("Read them again: none has been removed.")
+        } else {
+            lines += ["Removed again by a controller: \(counted(writes.removed.count, "key"))"] + rows(writes.removed)
+        }
+        return lines.map { TerminalText.line($0) + "\n" }.joined()
+    }
+
+    var json: String {
+        var json = JSONText()
+        func list(_ name: String, _ keys: [Bytes], in json: inout JSONText) {
+            json.field(name, array: { json in for key in keys { json.value(key.description) } })
+        }
+        json.object { json in
+            json.field("source", source.title)
+            json.field("sourceRevision", source.revision)
+            if let seconds = deletionSeconds { json.field("deletionTime", UTCTime.text(seconds)) }
+            json.field(
+                "transactions",
+                array: { json in
+                    for keys in transactions {
+                        json.array { json in for key in keys { json.value(key.description) } }
+                    }
+                })
+            list("existing", existing, in: &json)
+            json.field(
+                "leftOut",
+                array: { json in
+                    for (reason, keys) in leftOut {
+                        json.object { json in
+                            json.field("reason", reason)
+                            list("keys", keys, in: &json)
+                        }
+                    }
+                })
+            json.field("notes", unlessEmpty: notes)
+            list("written", writes?.written.map(\.key) ?? [], in: &json)
+            list("dropped", writes?.dropped ?? [], in: &json)
+            list("removed", writes?.removed ?? [], in: &json)
+        }
+        return json.text + "\n"
+    }
+
+    /// A line for each resource, with the number of its objects and the first of their names.
+    private func rows(_ keys: [Bytes]) -> [String] {
+        var groups: [String: [String]] = [:]
+        for key in keys {
+            let place = registry.place(of: key)
+            let name = place.map { $0.namespace == scope.namespace ? $0.name : $0.fullName }
+            groups[place?.resource.fullName ?? "keys", default: []].append(name ?? key.description)
+        }
+        let width = groups.map { $0.key.count + String($0.value.count).count }.max() ?? 0
+        return groups.sorted { $0.key < $1.key }.map { resource, names in
+            let gap = String(repeating: " ", count: 2 + width - resource.count - String(names.count).count)
+            return "  \(resource)\(gap)\(names.count)  \(Self.names(names))"
+        }
+    }
+}
