@@ -73,10 +73,13 @@ package enum KubernetesKinds {
                 ("CSIStorageCapacity", "csistoragecapacities", true, ""),
                 ("StorageClass", "storageclasses", false, "sc"),
                 ("VolumeAttachment", "volumeattachments", false, ""),
+                ("VolumeAttributesClass", "volumeattributesclasses", false, "vac"),
             ])
         + group(
             "admissionregistration.k8s.io",
             [
+                ("MutatingAdmissionPolicy", "mutatingadmissionpolicies", false, ""),
+                ("MutatingAdmissionPolicyBinding", "mutatingadmissionpolicybindings", false, ""),
                 ("MutatingWebhookConfiguration", "mutatingwebhookconfigurations", false, ""),
                 ("ValidatingAdmissionPolicy", "validatingadmissionpolicies", false, ""),
                 ("ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings", false, ""),
@@ -118,14 +121,20 @@ package enum KubernetesKinds {
         all.first { $0.resource.name == plural && $0.resource.group == group }
     }
 
-    /// Finds the kind for a name that a user typed: plural, singular or short, in any case, or plural and group
-    /// (`deployments.apps`).
+    /// Finds the kind for a word that a user typed. See `matches`.
     package static func kind(named word: String) -> Entry? {
-        let word = word.lowercased()
-        return all.first {
-            $0.resource.name == word || $0.kind.lowercased() == word || $0.shortNames.contains(word)
-                || $0.resource.fullName == word
-        }
+        all.first { matches(word, names: [$0.resource.name, $0.kind.lowercased()] + $0.shortNames, $0.resource.group) }
+    }
+
+    /// True if a word is one of these names, as kubectl reads it: in any case, and perhaps followed by the group or by
+    /// a version and the group (`deployment.apps`, `deployments.v1.apps`, `pods.v1.`). A group may lack its last parts.
+    package static func matches(_ word: String, names: some Sequence<String>, _ group: String) -> Bool {
+        let parts = word.lowercased().split(separator: ".", omittingEmptySubsequences: false)
+        guard names.contains(String(parts[0])) else { return false }
+        let own = group.split(separator: ".", omittingEmptySubsequences: false)
+        let rest = parts.dropFirst()
+        let hasVersion = rest.count > 1 && parts[1].first == "v" && parts[1].dropFirst().first?.isNumber == true
+        return own.starts(with: rest) || hasVersion && own.starts(with: rest.dropFirst())
     }
 
     /// The kind with this path below the store's prefix, or nil.

@@ -5,7 +5,6 @@ package import RemoteStore
 package struct KindResolver: Sendable {
     /// A custom resource, from its definition.
     package struct Custom: Sendable {
-        let kind: String
         let names: Set<String>
         let resource: Resource
     }
@@ -33,10 +32,10 @@ package struct KindResolver: Sendable {
             guard let spec = object["spec"], let group = spec["group"]?.string, let names = spec["names"],
                 let kind = names["kind"]?.string, let plural = names["plural"]?.string
             else { continue }
-            let words = [plural, names["singular"]?.string, kind.lowercased(), "\(plural).\(group)"].compactMap { $0 }
+            let words = [plural, names["singular"]?.string, kind.lowercased()].compactMap { $0 }
             let resource = Resource(group: group, name: plural, isNamespaced: spec["scope"]?.string != "Cluster")
             let shortNames = (names["shortNames"]?.array ?? []).compactMap(\.string)
-            custom.append(Custom(kind: kind, names: Set(words + shortNames), resource: resource))
+            custom.append(Custom(names: Set(words + shortNames), resource: resource))
             byKind["\(group)/\(kind)"] = byKind["\(group)/\(kind)"] ?? resource
         }
     }
@@ -68,13 +67,16 @@ package struct KindResolver: Sendable {
         return Resource(apiVersion: object.apiVersion, kind: object.kind)
     }
 
-    /// The resource for a name that the user typed: plural, singular or short name, or `PLURAL.GROUP`.
+    /// The built-in or defined resource for a word that the user typed, as kubectl reads it; nil if there is none.
+    package func knownResource(named word: String) -> Resource? {
+        if let known = override ?? KubernetesKinds.kind(named: word)?.resource { return known }
+        let matching = custom.filter { KubernetesKinds.matches(word, names: $0.names, $0.resource.group) }
+        return (matching.first { $0.resource.fullName == word.lowercased() } ?? matching.first)?.resource
+    }
+
+    /// The resource for a word that the user typed. `PLURAL.GROUP` needs no definition.
     package func resource(named word: String) throws(CommandError) -> Resource {
-        if let override { return override }
-        if let known = KubernetesKinds.kind(named: word) { return known.resource }
-        if let known = custom.first(where: { $0.names.contains(word.lowercased()) || $0.kind == word }) {
-            return known.resource
-        }
+        if let known = knownResource(named: word) { return known }
         if word.contains("."), let resource = Self.parse(word) { return resource }
         throw .failure("the store has no kind \"\(word)\": name it as PLURAL.GROUP, or use --resource")
     }
