@@ -12,6 +12,7 @@ package struct ObjectPlace {
     var builtInName: String { isCustom ? "" : resource.name }
     var isNamespace: Bool { builtInName == "namespaces" }
     var isDefinition: Bool { builtInName == "customresourcedefinitions" }
+    var isContainer: Bool { isNamespace || isDefinition }
     /// `NAMESPACE/NAME`, or only the name.
     package var fullName: String { namespace.map { "\($0)/\(name)" } ?? name }
 }
@@ -60,6 +61,11 @@ package struct Registry {
 
     /// - Parameter fullName: `NAMESPACE/NAME`.
     func serviceKey(_ fullName: String) -> Bytes { Bytes(utf8: root + "services/specs/" + fullName) }
+
+    /// - Parameter fullName: `NAMESPACE/NAME`.
+    func claimKey(_ fullName: String) -> Bytes { Bytes(utf8: root + "persistentvolumeclaims/" + fullName) }
+
+    func volumeKey(_ name: String) -> Bytes { Bytes(utf8: root + "persistentvolumes/" + name) }
 
     /// Names a key for people: `deployments.apps shop/web`.
     package func title(of key: Bytes) -> String {

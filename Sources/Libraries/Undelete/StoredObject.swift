@@ -14,6 +14,8 @@ package struct StoredObject {
     let form: StoredForm
     /// Nil if the value cannot be read, or if the key is not that of an object.
     let relations: ObjectRelations?
+    /// Of a key of the source: true if the target has the key.
+    var isInTarget = false
 
     init(_ record: KeyRecord, in registry: Registry) {
         key = record.key
@@ -30,6 +32,20 @@ package struct StoredObject {
     var isTerminating: Bool { relations?.isTerminating == true }
     /// True for an object whose value is encrypted or in an unknown format.
     var isOpaque: Bool { form != .plain }
+    var isVolume: Bool { place?.builtInName == "persistentvolumes" }
+    var isClaim: Bool { place?.builtInName == "persistentvolumeclaims" }
+    /// True for Helm's record of a release that it is removing, or has removed.
+    var isUninstalled: Bool { relations?.helmStatus == "uninstalling" || relations?.helmStatus == "uninstalled" }
+
+    /// True if a controller makes an equivalent object under the same name.
+    var isMadeByControllers: Bool {
+        switch (place?.builtInName ?? "", place?.name ?? "") {
+        case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): true
+        case ("endpoints", _), ("ipaddresses", _), ("pods", _): true
+        case ("replicasets", _), ("controllerrevisions", _): relations?.hasController == true
+        default: false
+        }
+    }
 
     /// The reason why this key never comes back; nil for most keys.
     var transience: Omission? {
@@ -40,8 +56,24 @@ package struct StoredObject {
     }
 
     /// False only if both UIDs can be read, and differ.
-    func mayBe(_ other: StoredObject) -> Bool {
-        guard let own = relations?.uid, let others = other.relations?.uid else { return true }
-        return own == others
+    func mayBe(_ other: StoredObject) -> Bool { mayHave(uid: other.relations?.uid) }
+
+    func mayHave(uid: String?) -> Bool { uid == nil || relations == nil || relations?.uid == uid }
+
+    /// True if this object of the target is that of the source, and is not being deleted.
+    func continues(_ old: StoredObject) -> Bool { mayBe(old) && !isTerminating }
+
+    /// The key of the ServiceAccount, for a Secret with a token.
+    func accountKey(in registry: Registry) -> Bytes? {
+        guard let name = relations?.account, let namespace = place?.namespace else { return nil }
+        return Bytes(utf8: registry.root + "serviceaccounts/\(namespace)/\(name)")
+    }
+
+    /// The object with a changed value, and with the relations of the unchanged one. Nil if the value cannot be read.
+    func edited(_ edit: ObjectEdit) -> StoredObject? {
+        guard let value, let bytes = edit.applied(to: value.array) else { return nil }
+        var changed = self
+        changed.value = Bytes(bytes)
+        return changed
     }
 }

@@ -11,14 +11,22 @@ package struct UndeleteReport {
     let plan: UndeletePlan
     /// The number of values that are written although the API server may be unable to read them.
     let doubtCount: Int
+    /// A revision of the target from before the plan.
+    let targetRevision: Int64
+    /// The missing keys that went with the plan's and are not in it, and the command that brings back all of them.
+    package internal(set) var rest: (keys: [Bytes], command: String?)?
+    /// Other deletions, shortly before or after the plan's.
+    package internal(set) var neighbours: [Deletion] = []
     /// Nil if the plan has not been carried out.
     package internal(set) var writes: UndeleteWrites?
 
     package var scope: UndeleteScope { plan.selection.scope }
     package var registry: Registry { scope.registry }
-    package var transactions: [[Bytes]] { plan.transactions.map { $0.map(\.key) } }
+    package var transactions: [[Bytes]] { plan.packing.transactions.map { $0.map { plan.selection.objects[$0].key } } }
+    package var hasWork: Bool { plan.hasWork }
     package var comingBack: [Bytes] { plan.objects(.comesBack).map(\.key) }
     package var existing: [Bytes] { plan.objects(.exists).map(\.key) }
+    package var replaced: [Bytes] { plan.objects(.replaced).map(\.key) }
 
     package var leftOut: [(reason: String, keys: [Bytes])] {
         plan.omissions.map { (text(of: $0.reason), $0.objects.map(\.key)) }
@@ -32,20 +40,55 @@ package struct UndeleteReport {
         if !scope.isPrefix, case .leftOut(let reason) = plan.fate(of: scope.key) {
             return "\(scope.title) does not come back. \(text(of: reason))"
         }
-        if plan.packing.transactions.isEmpty, plan.objects(.exists).isEmpty {
-            return "none of the \(scope.title) at revision \(source.choice.revision) can come back"
+        if !scope.isPrefix, !scope.isContainer, plan.fate(of: scope.key) == .replaced {
+            return
+                "\(scope.title) has been replaced by another object, with another UID, so the old one does not come back"
         }
-        if plan.packing.transactions.isEmpty, plan.hasBlockedKeys {
+        if !hasWork, existing.isEmpty, replaced.isEmpty {
+            let keys = scope.deletion == nil ? scope.title : "keys"
+            return "none of the \(keys) at revision \(source.revision) can come back"
+        }
+        if !hasWork, plan.hasBlockedKeys {
             return "none of the missing keys can come back. The plan says why they are left out"
         }
-        // Their controllers replace these as a matter of course.
-        let lost = writes?.removed.count {
-            !["endpoints", "endpointslices"].contains(registry.place(of: $0)?.builtInName)
+        guard let writes else { return hasWork ? nil : incompleteness }
+        if !writes.lost.isEmpty {
+            let groups = Dictionary(grouping: writes.removals.filter { $0.cause != .ordinary }, by: { $0.cause })
+            let causes = groups.sorted { $0.key < $1.key }.prefix(Self.namesMax).map { cause, removals in
+                "\(registry.title(of: removals[0].key))\(removals.count > 1 ? " and \(removals.count - 1) more" : ""): "
+                    + text(of: cause)
+            }
+            return "\(counted(writes.lost.count, "key")) did not stay. \(causes.joined(separator: " ")) "
+                + "When the cause is gone, \(repetition)"
         }
-        guard let lost, lost > 0 else { return nil }
-        return
-            "\(counted(lost, "key")) did not stay. An owner may be missing, or a GitOps tool may have deleted again. "
-            + "When the cause is gone, repeat the command with --to-revision \(source.choice.revision)"
+        if !writes.unattached.isEmpty {
+            let objects = Self.names(writes.unattached.map(registry.title))
+            return "these objects are back without their owner references: \(objects). To add them, \(repetition)"
+        }
+        return incompleteness
+    }
+
+    /// The advice that gives the same plan again, also after another deletion of its objects.
+    var repetition: String {
+        "repeat the command" + (scope.deletion == nil ? " with --to-revision \(source.revision)" : "")
+    }
+
+    /// The command for a deletion promises all of it.
+    private var incompleteness: String? {
+        let hasReplacedClaim = plan.objects(.replaced).contains(where: \.isClaim)
+        guard scope.deletion != nil, plan.hasBlockedKeys || hasReplacedClaim || !plan.terminating.isEmpty else {
+            return nil
+        }
+        return "a part of the deletion is not back. The plan says why, and what to do"
+    }
+
+    /// Notes the rest of the deletion that the plan's objects went with, and the deletions near it.
+    mutating func noteSurroundings(in list: DeletionList) {
+        let own = list.all.last { $0.number <= source.revision + 1 && $0.keys.contains(where: scope.names) }
+        guard let own else { return }
+        neighbours = list.neighbours(of: own).filter { $0.missingKeys.contains { plan.fate(of: $0) == nil } }
+        let keys = own.missingKeys.filter { plan.fate(of: $0) == nil }
+        if !keys.isEmpty { rest = (keys, own.command(flags: source.flags)) }
     }
 
     package var origin: String {
@@ -65,7 +108,9 @@ package struct UndeleteReport {
     private func text(of reason: Omission) -> String {
         func remedy(_ key: Bytes) -> String {
             guard let place = registry.place(of: key) else { return "" }
-            return "martletctl undelete " + (place.isNamespace ? "--namespace " : "crd ") + place.name
+            let kind = place.isNamespace ? "--namespace" : place.isDefinition ? "crd" : "pvc"
+            return
+                "martletctl undelete \(kind) \(place.name)\(place.namespace.map { " -n " + $0 } ?? "")\(source.flags)"
         }
         switch reason {
         case .controlledPod: return "Pods that have a controller, which makes new ones."
@@ -81,63 +126,38 @@ package struct UndeleteReport {
         case .containerIsTerminating(let key): return "Objects of the terminating \(registry.title(of: key))."
         case .addressIsTaken(let key):
             return "A Service whose address \(registry.place(of: key)?.name ?? "") is in use. Create it with kubectl."
+        case .addressIsInUse(let address, let holder):
+            return
+                "Its \(address) is in use by \(registry.title(of: holder)). Free it, or create the object with kubectl."
+        case .volumeIsGone(let key):
+            return "A claim whose volume \(registry.place(of: key)?.name ?? "") is missing, and cannot come back from "
+                + "this moment. The claim would be lost."
+        case .volumeIsTaken(let key):
+            return
+                "A claim whose volume \(registry.place(of: key)?.name ?? "") is terminating, or belongs to another claim."
+        case .claimIsGone(let key):
+            let isAdvised = !key.isEmpty && [nil, .leftOut(.terminating)].contains(plan.fate(of: key))
+            return "A volume whose claim is gone or was replaced. Kubernetes would release it."
+                + (isAdvised ? " `\(remedy(key))` brings back both." : "")
+        case .opaqueVolume:
+            return
+                "Volumes that cannot be read here. Kubernetes may erase one whose claim is missing. When the claims are "
+                + "back, add --allow-unreadable."
         }
     }
 
-    /// What the plan cannot bring back, and what it could not check.
-    package var notes: [String] {
-        let written = plan.objects(.comesBack)
-        var notes = Self.notes(onServices: written)
-        func note(_ text: String, _ objects: [StoredObject]) {
-            if !objects.isEmpty {
-                notes.append("\(text): \(Self.names(objects.map { $0.place?.fullName ?? "\($0.key)" })).")
-            }
+    private func text(of cause: RemovalCause) -> String {
+        switch cause {
+        case .ordinary: ""
+        case .container(let key): "\(registry.title(of: key)) was deleted again."
+        case .holder(let key): "\(registry.title(of: key)), on which it depends, was deleted or replaced."
+        case .collector:
+            "its owner is back, but the garbage collector remembers that owner as deleted. \(Self.restartAdvice)."
+        case .addressWasSwept:
+            "the API server saw the address before its Service, and took it for old. Compare the two machines' clocks."
+        case .account(let key): "Kubernetes deletes a token without its account, \(registry.title(of: key))."
+        case .request: "a GitOps tool, an operator or a person deleted it through the API server."
         }
-        note(
-            "The data of deleted volumes does not come back, only their objects",
-            written.filter { $0.place?.builtInName == "persistentvolumes" })
-        note(
-            "These objects exist, but are terminating. Repeat the command when they are gone",
-            plan.objects(.exists).filter { plan.live[$0.key]?.isTerminating == true })
-        note("These volumes no longer belong to the claims that come back", plan.reassignedVolumes)
-        note(
-            "These objects and their dependents exceed one transaction, so controllers may replace some dependents",
-            plan.packing.splitOwners.map { plan.selection.objects[$0] })
-        note(
-            "Not checked, because they cannot be read here: the owners of these objects, and whether they were terminating",
-            written.filter(\.isOpaque))
-        if !scope.isPrefix, !scope.isContainer {
-            note("These missing objects cannot be read here, and may be dependents", plan.opaqueOthers)
-        }
-        if doubtCount > 0 { notes.append("The API server may be unable to read \(counted(doubtCount, "object")).") }
-        let choice = source.choice
-        if choice.earlierCount > 0 {
-            let remedy =
-                choice.earlierRevision > 0 ? " --to-revision \(choice.earlierRevision) goes one step back." : ""
-            notes.append("\(counted(choice.earlierCount, "more key")) under the prefix went earlier.\(remedy)")
-        }
-        if scope.isContainer, choice.reason != .named {
-            notes.append(
-                "Objects that were deleted before \(scope.title) are not in this plan. For those, name an earlier moment "
-                    + "with --to-revision or --to-time.")
-        }
-        if choice.mayBeginEarlier { notes.append("Keys that went before the source's oldest revision are not known.") }
-        return notes
-    }
-
-    static func notes(onServices objects: [StoredObject]) -> [String] {
-        var notes: [String] = []
-        let balanced = objects.filter { $0.relations?.isLoadBalancer == true }.compactMap { $0.place?.fullName }
-        if !balanced.isEmpty {
-            notes.append("Load balancers do not come back. New ones may have other addresses: \(names(balanced)).")
-        }
-        let ports = Set(objects.flatMap { $0.relations?.nodePorts ?? [] }).sorted().map(String.init)
-        if !ports.isEmpty {
-            notes.append(
-                "Node ports are not reserved until the API server's repair loop has run, and may be given out twice: "
-                    + "\(names(ports)).")
-        }
-        return notes
     }
 
     package static func names(_ all: [String]) -> String {

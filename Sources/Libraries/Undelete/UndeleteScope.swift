@@ -8,6 +8,9 @@ package struct UndeleteScope {
     let isPrefix: Bool
     /// The place of the key; for a prefix, that of an object whose key begins with it.
     private let place: ObjectPlace?
+    /// Limits the prefix of all objects to those of one deletion.
+    private(set) var deletion: Deletion?
+    private var members: Set<Bytes> = []
 
     package init(_ key: Bytes, isPrefix: Bool = false, in registry: Registry) {
         self.registry = registry
@@ -16,7 +19,15 @@ package struct UndeleteScope {
         place = registry.place(of: isPrefix ? Bytes(key.array + "*".utf8) : key)
     }
 
-    var title: String { isPrefix ? "keys under \(key)" : registry.title(of: key) }
+    init(_ deletion: Deletion, in registry: Registry) {
+        self.init(Bytes(utf8: registry.root), isPrefix: true, in: registry)
+        self.deletion = deletion
+        members = Set(deletion.keys)
+    }
+
+    var title: String { deletion?.summary ?? (isPrefix ? "keys under \(key)" : registry.title(of: key)) }
+
+    var isNamespace: Bool { isContainer && place?.isNamespace == true }
 
     /// True for a namespace or a definition.
     var isContainer: Bool { !isPrefix && (place?.isNamespace == true || place?.isDefinition == true) }
@@ -41,8 +52,11 @@ package struct UndeleteScope {
         return kept
     }
 
-    /// True for the key itself, or for a key with the prefix.
-    func names(_ other: Bytes) -> Bool { isPrefix ? other.array.starts(with: key.array) : other == key }
+    /// True for the key itself, for a key with the prefix, or for a key of the deletion.
+    func names(_ other: Bytes) -> Bool {
+        if deletion != nil { return members.contains(other) }
+        return isPrefix ? other.array.starts(with: key.array) : other == key
+    }
 
     /// True also for the objects of a namespace or a definition.
     func contains(_ other: Bytes, at place: ObjectPlace?) -> Bool {
@@ -55,5 +69,5 @@ package struct UndeleteScope {
         return others == namespace
     }
 
-    private var isInRegistry: Bool { key.array.starts(with: registry.root.utf8) }
+    var isInRegistry: Bool { key.array.starts(with: registry.root.utf8) }
 }

@@ -1,5 +1,6 @@
 import Backups
 package import Primitives
+import RemoteStore
 
 /// Gives an existing object the value that it had at the source's moment.
 extension Undeletion {
@@ -11,18 +12,17 @@ extension Undeletion {
         guard let current = live[key] else {
             throw UndeleteError.failure("\(title) does not exist: `martletctl undelete` brings back a deleted object")
         }
-        try Self.refuseTerminating(guarded, live: live, in: registry)
-        // The scope of a prefix takes the moment as it is named, and looks for no deletion.
-        let request = UndeleteSource.Request(
-            scope: UndeleteScope(key, isPrefix: true, in: registry), areas: [key, registry.systemNamespaceKey],
-            live: try await target.keys(withPrefix: key))
-        var found: [Bytes: StoredObject] = [:]
-        let state = try await source.read(request, target) { record in
-            if live[record.key] != nil { found[record.key] = StoredObject(record, in: registry) }
+        if live.values.contains(where: \.isTerminating) {
+            try refuseTerminating(guarded, live: live, precaution: try await warnOfVolumes())
         }
+        let newest = try await target.keys(withPrefix: key).revision
+        let (found, state) = try await read([key, registry.systemNamespaceKey], from: source, through: newest)
         try refuseOtherCluster(
             source: found[registry.systemNamespaceKey], live: live[registry.systemNamespaceKey])
         let plan = try RevertPlan(old: found[key], live: current, expected: ifRevision, title: title)
+        let claimKeys = [plan.old.relations?.claim.map(registry.claimKey)].compactMap { $0 }
+        let claim = try await target.read(claimKeys).values.first
+        try plan.refuseHarm(addresses: try await target.addresses(besides: [plan.old]), claim: claim, in: registry)
         let readability = try await target.readability(of: plan.isNeeded ? [plan.old] : [])
         try refuseUnreadable(readability.doubts(live: live, fault: fault), in: registry)
         return (plan, state)

@@ -1,12 +1,15 @@
 // Undelete: brings deleted keys back on a running store, from its history, a snapshot or backups.
 //
-// `DeletionSearch` chooses the source's revision, `UndeleteSelection` its objects, and `UndeletePlan` the writes. They
-// have no I/O. No write of a plan replaces a key, so a run may be interrupted and repeated.
+// `DeletionSearch` chooses the source's revision, `UndeleteSelection` its objects, and `UndeletePlan` the writes.
+// `DeletionLog` and `DeletionGrouping` find the deletions that belong together. None of them has I/O. No write replaces
+// an object, so a run may be interrupted and repeated.
 //
 // Owner thread: the task of the caller.
 import Backups
+import Client
 package import Primitives
 package import RemoteStore
+import Transport
 
 /// A source of old versions, and the store that gets them.
 package struct Undeletion {
@@ -15,7 +18,7 @@ package struct Undeletion {
 
     private static let namedObjectsMax = 5
 
-    let source: UndeleteSource
+    package let source: UndeleteSource
     let target: UndeleteTarget
     let hasAPIServer: Bool
     /// Nil without an API server.
@@ -32,53 +35,189 @@ package struct Undeletion {
 
     package var registry: Registry { target.registry }
 
-    /// Writes nothing.
+    /// The deletions of objects in the source, the newest first.
+    ///
+    /// - Parameter seconds: The earliest time of a deletion, as far as the source has times; nil for any.
+    package func deletions(since seconds: Int?) async throws -> [Deletion] {
+        _ = try await warnOfVolumes()
+        let keys = try await target.keys(withPrefix: Bytes(utf8: registry.root))
+        let log = try await source.read(
+            target, through: keys.revision,
+            reader: { _ in LogReader(goal: .since(seconds: seconds), log: DeletionLog(registry, live: keys.created)) }
+        ).reader.log
+        return DeletionList(log, live: keys.created).all.reversed().filter { deletion in
+            guard let seconds, let own = deletion.seconds else { return true }
+            return !Timeline.isKnown(own, toBeBefore: seconds)
+        }
+    }
+
+    /// Finds a kind that the target does not define, by its definition or its objects in the source.
+    ///
+    /// - Parameters:
+    ///   - guess: The resource that the user's word spells out, if it does.
+    ///   - match: Returns the resource of a definition, if that is the wanted one.
+    package func resource(guess: Resource?, match: @escaping (_ definition: [UInt8]) -> Resource?) async throws
+        -> Resource?
+    {
+        var reader = KindReader(registry: registry, guess: guess, match: match)
+        let revision = try await target.forEachKey(withPrefix: reader.prefixes[reader.prefixes.count - 1], at: 0) {
+            record in
+            reader.add(record)
+            return false
+        }
+        if let found = reader.found { return found }
+        return try await source.read(target, through: revision, reader: { _ in reader }).reader.found
+    }
+
+    /// Plans to undo the latest deletion of a scope, or to fill it from the source's moment. Writes nothing.
     package func plan(_ scope: UndeleteScope) async throws -> UndeleteReport {
+        let precaution = try await scope.isInRegistry ? warnOfVolumes() : ""
         let guarded = scope.containers + (scope.isPrefix ? [] : [scope.key])
         // The search may take a while, so this is checked before it, and again after it.
-        try Self.refuseTerminating(guarded, live: try await target.read(guarded), in: registry)
+        try refuseTerminating(guarded, live: try await target.read(guarded), precaution: precaution)
         let keys = try await target.keys(withPrefix: scope.area)
         var found: [StoredObject] = []
-        let state = try await source.read(.init(scope: scope, areas: [scope.area], live: keys), target) { record in
-            guard scope.concerns(record.key) else { return }
-            var object = StoredObject(record, in: registry)
-            if keys.created[record.key] != nil || object.transience != nil { object.value = nil }
-            found.append(object)
+        let (reader, state) = try await source.read(
+            target, through: keys.revision, areas: [scope.area],
+            reader: { ScopeReader(scope, limit: $0, live: keys.created) }
+        ) { record in
+            if scope.concerns(record.key) { found.append(object(record, live: keys.created)) }
         }
-        let selection = UndeleteSelection(scope, objects: found)
+        guard let state else { throw UndeleteError.failure("\(source.title) has no state of \(scope.title)") }
+        var report = try await plan(scope, found, from: state, plannedAt: keys.revision)
+        try refuseTerminating(guarded, live: report.plan.live, precaution: precaution)
+        if let log = reader.log { report.noteSurroundings(in: DeletionList(log, live: keys.created)) }
+        return report
+    }
+
+    /// Plans to undo the deletion that began with a revision. Writes nothing.
+    package func plan(deletion number: Int64) async throws -> UndeleteReport {
+        let precaution = try await warnOfVolumes()
+        let root = Bytes(utf8: registry.root)
+        let keys = try await target.keys(withPrefix: root)
+        var found: [StoredObject] = []
+        let (reader, read) = try await source.read(
+            target, through: keys.revision, areas: [root],
+            reader: { _ in LogReader(goal: .number(number), log: DeletionLog(registry, live: keys.created)) }
+        ) { found.append(object($0, live: keys.created)) }
+        let list = DeletionList(reader.log, live: keys.created, boundary: number)
+        guard var state = read, let deletion = list.all.first(where: { $0.number == number }) else {
+            throw UndeleteError.failure(
+                "no deletion begins with revision \(number) in \(source.title). `martletctl deleted\(source.flags)` "
+                    + "lists those that do")
+        }
+        state.choice.reason = deletion.isSeen ? .deletion(seconds: deletion.seconds) : .unseenDeletion
+        var report = try await plan(UndeleteScope(deletion, in: registry), found, from: state, plannedAt: keys.revision)
+        // A workload that came back now would make a new claim. Other objects may wait for an operator of this deletion.
+        let claims = report.plan.terminating.filter(\.isClaim).map(\.key)
+        try refuseTerminating(claims, live: report.plan.live, precaution: precaution)
+        report.neighbours = list.neighbours(of: deletion)
+        return report
+    }
+
+    /// - Parameter settle: The time that the controllers get before the keys are read again.
+    package func carryOut(_ report: inout UndeleteReport, settle: GoDuration) async throws {
+        guard report.hasWork else { return }
+        var writes = UndeleteWrites()
+        try await writes.carryOut(report.plan.transactions, on: target, plannedAt: report.targetRevision)
+        try await writes.attachOwners(of: report.plan, on: target, after: settle)
+        try await writes.review(report.plan, on: target, after: hasAPIServer ? settle : .seconds(0))
+        report.writes = writes
+    }
+
+    /// Drops the value if no plan can need it.
+    private func object(_ record: KeyRecord, live: [Bytes: Int64]) -> StoredObject {
+        var object = StoredObject(record, in: registry)
+        object.isInTarget = live[record.key] != nil
+        let isCompared =
+            live[record.key] != record.createRevision
+            && (object.isOpaque || object.relations?.ownerUIDs.isEmpty == false)
+        if object.transience != nil || object.isInTarget && !isCompared { object.value = nil }
+        return object
+    }
+
+    private func plan(
+        _ scope: UndeleteScope, _ found: [StoredObject], from state: SourceState, plannedAt revision: Int64
+    ) async throws -> UndeleteReport {
+        var objects = found
+        for (index, object) in found.enumerated()
+        where object.isUninstalled && !object.isInTarget && scope.contains(object.key, at: object.place) {
+            objects[index] = await beforeUninstall(object, through: revision)
+        }
+        let selection = UndeleteSelection(scope, objects: objects)
         let live = try await target.read(selection.relatedKeys)
-        try Self.refuseTerminating(guarded, live: live, in: registry)
         try refuseOtherCluster(
             source: selection.index(of: registry.systemNamespaceKey).map { selection.objects[$0] },
             live: live[registry.systemNamespaceKey])
-        let plan = UndeletePlan(selection, live: live, limits: target.limits)
+        let missing = selection.chosen.map { selection.objects[$0] }.filter { live[$0.key] == nil }
+        let circumstances = UndeletePlan.Circumstances(
+            addresses: try await target.addresses(besides: missing), hasGarbageCollector: hasAPIServer,
+            allowsUnreadable: allowsUnreadable)
+        let plan = UndeletePlan(selection, live: live, limits: target.limits, circumstances: circumstances)
         let written = plan.objects(.comesBack)
-        if let changed = written.first(where: { $0.value == nil }) {
+        if let changed = written.first(where: \.isInTarget) {
             throw UndeleteError.failure(
                 "\(registry.title(of: changed.key)) was deleted just now: run the command again")
         }
         let doubts = try await target.readability(of: written).doubts(live: live, fault: fault)
         try refuseUnreadable(doubts, in: registry)
-        return UndeleteReport(source: state, plan: plan, doubtCount: doubts.count)
+        return UndeleteReport(source: state, plan: plan, doubtCount: doubts.count, targetRevision: revision)
     }
 
-    /// - Parameter settle: The time that the controllers get before the keys are read again.
-    package func carryOut(_ report: inout UndeleteReport, settle: GoDuration) async throws {
-        guard !report.plan.packing.transactions.isEmpty else { return }
-        var writes = UndeleteWrites()
-        try await writes.carryOut(report.plan.transactions, on: target)
-        try await writes.review(on: target, after: hasAPIServer ? settle : .seconds(0))
-        report.writes = writes
+    /// Helm marks its record before it deletes anything, and cannot upgrade a release with that mark. Returns the record
+    /// as it is if the source has no version from before the mark.
+    private func beforeUninstall(_ record: StoredObject, through newest: Int64) async -> StoredObject {
+        // A release that was uninstalled on purpose, with its history kept, stays so.
+        guard record.relations?.helmStatus == "uninstalling" else { return record }
+        var version = record
+        while version.isUninstalled, version.revision > version.createRevision {
+            let earlier = try? await read([record.key], from: source.at(version.revision - 1), through: newest)
+            guard let found = earlier?.objects[record.key], found.revision < version.revision else { return record }
+            version = found
+        }
+        return version
+    }
+
+    /// The values that some keys had at a source's moment, which must be named.
+    func read(_ keys: [Bytes], from source: UndeleteSource, through newest: Int64) async throws -> (
+        objects: [Bytes: StoredObject], state: SourceState
+    ) {
+        // The scope of a prefix takes the moment as it is named, and looks for no deletion.
+        let scope = UndeleteScope(keys[0], isPrefix: true, in: registry)
+        var found: [Bytes: StoredObject] = [:]
+        let (_, state) = try await source.read(
+            target, through: newest, areas: keys, reader: { ScopeReader(scope, limit: $0, live: [:]) }
+        ) { record in
+            if keys.contains(record.key) { found[record.key] = StoredObject(record, in: registry) }
+        }
+        guard let state else { throw UndeleteError.failure("\(source.title) lacks that moment") }
+        return (found, state)
+    }
+
+    /// Names the volumes that are about to be erased. That comes before all else, because a search takes time. Returns
+    /// the words that must precede the advice to wait.
+    func warnOfVolumes() async throws -> String {
+        var danger = VolumeDanger(in: registry)
+        do {
+            try await target.forEachKey(withPrefix: registry.volumeKey(""), at: 0) { record in
+                danger.add(StoredObject(record, in: registry))
+                return true
+            }
+        } catch let error as ClientError where error.code == .permissionDenied {
+            // The user's role covers only some objects.
+            return ""
+        }
+        let warning = danger.warning(live: try await target.read(danger.relatedKeys))
+        if let warning { target.progress.warn(warning) }
+        return danger.precaution(hasWarned: warning != nil)
     }
 
     /// Throws if one of the keys is being deleted.
-    static func refuseTerminating(_ keys: [Bytes], live: [Bytes: StoredObject], in registry: Registry)
-        throws(UndeleteError)
-    {
+    func refuseTerminating(_ keys: [Bytes], live: [Bytes: StoredObject], precaution: String) throws(UndeleteError) {
         guard let key = keys.first(where: { live[$0]?.isTerminating == true }) else { return }
         throw .failure(
             "\(registry.title(of: key)) is still terminating, so its controllers would delete what is written. "
-                + "Wait until it is gone; `kubectl describe` shows what it waits for")
+                + precaution + "Wait until it is gone; `kubectl describe` shows what it waits for")
     }
 
     /// Compares the namespace `kube-system` of the source with that of the target.

@@ -132,16 +132,6 @@ import Testing
         #expect(remainder(Self.shop) == [service.key, taken.key])
     }
 
-    @Test("a volume that has another claim now is reported")
-    func volume() {
-        let claim = Samples.object("persistentvolumeclaims/shop/data")
-        let source = [Self.shop, claim, Samples.volume("data", claim: "persistentvolumeclaims/shop/data")]
-        #expect(plan("namespaces/shop", source, live: [source[2]]).reassignedVolumes.isEmpty)
-        #expect(
-            plan("namespaces/shop", source, live: [Samples.volume("data", claim: "x")]).reassignedVolumes.count == 1)
-        #expect(writes(plan("persistentvolumes/data", source)) == [["persistentvolumes/data"]])
-    }
-
     @Test("a tree that exceeds a transaction is split below its top, and objects that own each other come back")
     func largeTree() {
         var source = [Samples.object("cronjobs/shop/top")]

@@ -21,15 +21,18 @@ package struct TransactionLimits: Sendable {
 /// An API server ends a watch whose buffer a burst has filled, and the client then goes on after the last version that
 /// it saw. It would never hear of the other objects with that version.
 struct TransactionPacking {
-    /// The order of the trees. A tree has the rank of its last member, unless it has a namespace or a definition.
+    /// The order of the trees. A tree has the rank of its last member, unless it has a namespace, a definition
+    /// or a ServiceAccount.
     private enum Rank: Comparable {
         case container
         /// Controllers make some of these as soon as they see a namespace, so they go into its transaction if they fit.
         case madeAnew
+        /// Kubernetes deletes a token whose account is missing.
+        case account
         case configuration
         case custom
-        /// Their owners are unknown, so they come after those that are likely.
-        case opaque
+        /// Tokens, and objects whose owners are unknown. They come after the accounts, and after the likely owners.
+        case dependent
         case workload
     }
 
@@ -100,7 +103,8 @@ struct TransactionPacking {
                 next += 1
             }
             let ranks = tree.map { rank(of: selection.objects[$0]) }
-            let last = ranks.max() ?? .configuration
+            let hasAccount = tree.contains { selection.objects[$0].place?.builtInName == "serviceaccounts" }
+            let last = min(ranks.max() ?? .configuration, hasAccount ? .custom : .workload)
             trees.append((ranks.contains(.container) ? .container : last, ownersFirst(tree.sorted(), selection)))
         }
         return trees.sorted { ($0.rank, $0.members[0]) < ($1.rank, $1.members[0]) }.map(\.members)
@@ -128,8 +132,10 @@ struct TransactionPacking {
         if place.isNamespace || place.isDefinition { return .container }
         switch (place.builtInName, place.name) {
         case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): return .madeAnew
+        case ("serviceaccounts", _): return .account
+        case ("secrets", _) where object.relations?.account != nil: return .dependent
         case (let name, _) where workloads.contains(name): return .workload
-        default: return place.isCustom ? .custom : object.isOpaque ? .opaque : .configuration
+        default: return place.isCustom ? .custom : object.isOpaque ? .dependent : .configuration
         }
     }
 }

@@ -9,6 +9,15 @@ enum Omission: Hashable, Comparable {
     case containerIsTerminating(Bytes)
     /// The IPAddress with this key belongs to another Service now.
     case addressIsTaken(Bytes)
+    /// The Service or Node with this key has one of its addresses now.
+    case addressIsInUse(String, by: Bytes)
+    /// Of a claim: its volume, which has this key, neither exists nor comes back.
+    case volumeIsGone(Bytes)
+    /// Of a claim: its volume is terminating, or belongs to another claim.
+    case volumeIsTaken(Bytes)
+    /// Of a volume: its claim, which has this key (empty if unknown), neither exists nor comes back.
+    case claimIsGone(Bytes)
+    case opaqueVolume
 }
 
 /// Decides which keys come back, and in which transactions. It has no I/O.
@@ -17,6 +26,8 @@ struct UndeletePlan {
         case comesBack
         /// The target has the key, and keeps its value.
         case exists
+        /// The target has another object under the key, and keeps it.
+        case replaced
         case leftOut(Omission)
     }
 
@@ -27,21 +38,77 @@ struct UndeletePlan {
     private var fates: [Fate?]
     private(set) var packing = TransactionPacking()
 
-    init(_ selection: UndeleteSelection, live: [Bytes: StoredObject], limits: TransactionLimits) {
+    /// The objects that get their owner references in a later write. Ascending.
+    ///
+    /// The garbage collector remembers deleted owners, but checks an object against that memory only for a reason. One
+    /// reason is that it sees a dependent of the object before the object itself, which is a matter of chance within a
+    /// transaction. So the middle of a tree comes back without owner references, and gets them when all has been seen.
+    private(set) var awaitingOwners: [Int] = []
+    private let circumstances: Circumstances
+
+    /// What the plan needs to know of the target, besides the related keys.
+    struct Circumstances {
+        var addresses = AddressBook()
+        var hasGarbageCollector = false
+        var allowsUnreadable = false
+    }
+
+    init(
+        _ selection: UndeleteSelection, live: [Bytes: StoredObject], limits: TransactionLimits,
+        circumstances: Circumstances = Circumstances()
+    ) {
         self.selection = selection
         self.live = live
+        self.circumstances = circumstances
         fates = Array(repeating: nil, count: selection.objects.count)
         for index in selection.chosen { fates[index] = ownFate(of: index) }
         for index in selection.chosen where fates[index] == .comesBack {
             if let omission = containerOmission(of: index) { fates[index] = .leftOut(omission) }
         }
-        leaveOutOrphans()
+        leaveOutUnsupported()
+        awaitingOwners = selection.chosen.filter { isEndangeredByCollector($0) || lacksOwners($0) }
         packing = TransactionPacking(
             selection.chosen.filter { fates[$0] == .comesBack }, of: selection, limits: limits)
     }
 
     /// The writes, in their order.
-    var transactions: [[StoredObject]] { packing.transactions.map { $0.map { selection.objects[$0] } } }
+    var transactions: [[StoredObject]] {
+        let detached = Set(awaitingOwners)
+        return packing.transactions.map { transaction in
+            transaction.map { index in
+                var object = selection.objects[index]
+                // Whatever deletes the claim again must not cost the data.
+                if object.relations?.erasesData == true { object = object.edited(.retainVolume) ?? object }
+                if object.isTerminating { object = object.edited(.endTermination) ?? object }
+                return detached.contains(index) ? object.edited(.removeOwners) ?? object : object
+            }
+        }
+    }
+
+    var hasWork: Bool { !packing.transactions.isEmpty || !awaitingOwners.isEmpty }
+
+    /// The objects that come back and had dependents.
+    var returningOwners: [Int] {
+        selection.chosen.filter { fates[$0] == .comesBack && selection.children[$0].contains { hasOwners($0) } }
+    }
+
+    /// The objects that exist, but are being deleted.
+    var terminating: [StoredObject] { objects(.exists).filter { live[$0.key]?.isTerminating == true } }
+
+    /// The keys that were created again with another value, and whose UIDs cannot be read.
+    var opaqueSuccessors: [StoredObject] {
+        objects(.exists).filter { object in
+            guard object.isOpaque, let now = live[object.key] else { return false }
+            return now.createRevision != object.createRevision && now.value != object.value
+        }
+    }
+
+    /// True for an object that comes back, or that an earlier run has brought back.
+    func hasReturned(_ index: Int) -> Bool {
+        let object = selection.objects[index]
+        guard let now = live[object.key] else { return fates[index] == .comesBack }
+        return now.continues(object) && now.createRevision != object.createRevision
+    }
 
     /// In the order of their keys.
     func objects(_ fate: Fate) -> [StoredObject] {
@@ -62,6 +129,9 @@ struct UndeletePlan {
         selection.chosen.contains { index in
             switch fates[index] {
             case .leftOut(.containerIsGone), .leftOut(.containerIsTerminating), .leftOut(.addressIsTaken): true
+            case .leftOut(.addressIsInUse), .leftOut(.volumeIsGone), .leftOut(.volumeIsTaken), .leftOut(.opaqueVolume):
+                true
+            case .leftOut(.claimIsGone(let key)): [nil, .replaced].contains(fate(of: key))
             case .leftOut(.ownerIsGone): selection.parents[index].contains { fates[$0] == nil }
             default: false
             }
@@ -70,21 +140,12 @@ struct UndeletePlan {
 
     func fate(of key: Bytes) -> Fate? { selection.index(of: key).flatMap { fates[$0] } }
 
-    /// The volumes of claims that come back, if the target has given them to another claim or to none.
-    var reassignedVolumes: [StoredObject] {
-        selection.chosen.filter { index in
-            guard let claim = selection.objects[index].relations?.claimUID,
-                let now = live[selection.objects[index].key]?.relations
-            else { return false }
-            return (now.claimUID != claim || now.isTerminating)
-                && selection.parents[index].contains { fates[$0] == .comesBack }
-        }.map { selection.objects[$0] }
-    }
-
     /// The objects near the scope that are gone too, and whose owners cannot be read.
     var opaqueOthers: [StoredObject] {
-        zip(selection.objects, fates).filter { object, fate in fate == nil && object.isOpaque && object.value != nil }
-            .map(\.0)
+        zip(selection.objects, fates).filter { object, fate in
+            fate == nil && object.isOpaque && object.value != nil && !object.isInTarget
+        }
+        .map(\.0)
     }
 
     /// The part of a transaction that remains after others have created some of its keys. A Service goes with its
@@ -100,23 +161,47 @@ struct UndeletePlan {
             else { continue }
             dropped.insert(registry.serviceKey(service))
         }
-        return transaction.filter { object in
+        // Whatever others have created in the place of a claim or a volume is not the partner of the old one.
+        let foreign = transaction.filter { object in now[object.key].map { !$0.mayBe(object) } ?? false }
+        for object in foreign { dropped.formUnion(partners(of: object, in: transaction, registry)) }
+        return remainder(of: transaction, without: dropped, in: registry)
+    }
+
+    /// The part of a transaction without some keys, and without the addresses of Services among them.
+    static func remainder(
+        of transaction: [StoredObject], without dropped: Set<Bytes>, in registry: Registry
+    ) -> [StoredObject] {
+        transaction.filter { object in
             let service = object.relations?.service.map(registry.serviceKey)
             return !dropped.contains(object.key) && !(service.map(dropped.contains) ?? false)
         }
     }
 
+    private static func partners(of object: StoredObject, in transaction: [StoredObject], _ registry: Registry)
+        -> [Bytes]
+    {
+        transaction.filter { other in
+            other.relations?.claim.map(registry.claimKey) == object.key
+                || other.relations?.volume.map(registry.volumeKey) == object.key
+        }.map(\.key)
+    }
+
     private func ownFate(of index: Int) -> Fate {
         let object = selection.objects[index]
-        if live[object.key] != nil { return .exists }
+        if let now = live[object.key] { return now.mayBe(object) ? .exists : .replaced }
         if let transience = object.transience { return .leftOut(transience) }
-        if object.isTerminating { return .leftOut(.terminating) }
+        // A volume that was deleted before its claim stays terminating as long as the claim exists.
+        if object.isTerminating, object.relations?.claimUID == nil { return .leftOut(.terminating) }
+        if object.isVolume, object.isOpaque, !circumstances.allowsUnreadable { return .leftOut(.opaqueVolume) }
         let isNamed = !selection.scope.isPrefix && selection.scope.key == object.key
         if object.isOpaque, object.place?.builtInName == "pods", !isNamed { return .leftOut(.opaquePod) }
         for child in selection.children[index].map({ selection.objects[$0] }) {
             guard let service = child.relations?.service, let now = live[child.key], now.relations?.service != service
             else { continue }
             return .leftOut(.addressIsTaken(child.key))
+        }
+        if let conflict = circumstances.addresses.conflict(with: object) {
+            return .leftOut(.addressIsInUse(conflict.address, by: conflict.holder))
         }
         return .comesBack
     }
@@ -133,14 +218,59 @@ struct UndeletePlan {
         return nil
     }
 
-    /// The garbage collector deletes an object whose owners are all gone, and then its dependents.
-    private mutating func leaveOutOrphans() {
+    /// The garbage collector deletes an object whose owners are all gone, and then its dependents. A claim without its
+    /// volume is lost, and a volume without its claim is released.
+    private mutating func leaveOutUnsupported() {
         var waiting = selection.chosen
         while let index = waiting.popLast() {
-            guard fates[index] == .comesBack, isOrphan(index) else { continue }
-            fates[index] = .leftOut(.ownerIsGone)
-            waiting += selection.children[index]
+            guard fates[index] == .comesBack, let omission = isOrphan(index) ? .ownerIsGone : partnerOmission(of: index)
+            else { continue }
+            fates[index] = .leftOut(omission)
+            waiting += selection.children[index] + selection.parents[index].filter { selection.objects[$0].isClaim }
+            if let partner = selection.partnerKey(of: index).flatMap(selection.index(of:)) { waiting.append(partner) }
         }
+    }
+
+    private func partnerOmission(of index: Int) -> Omission? {
+        let object = selection.objects[index]
+        let key = selection.partnerKey(of: index)
+        let coming = key.flatMap(selection.index(of:)).flatMap { fates[$0] == .comesBack ? selection.objects[$0] : nil }
+        let partner = key.flatMap { live[$0] } ?? coming
+        let isLeaving = key.flatMap { live[$0] }?.isTerminating == true
+        if let uid = object.relations?.claimUID {
+            return partner?.mayHave(uid: uid) == true && !isLeaving ? nil : .claimIsGone(key ?? Bytes())
+        }
+        guard let key else { return nil }
+        guard let volume = partner else { return .volumeIsGone(key) }
+        let isOwn =
+            object.mayHave(uid: volume.relations?.claimUID)
+            && [nil, object.place?.fullName].contains(volume.relations?.claim)
+        return isOwn && !isLeaving ? nil : .volumeIsTaken(key)
+    }
+
+    private func hasOwners(_ index: Int) -> Bool { selection.objects[index].relations?.ownerUIDs.isEmpty == false }
+
+    /// Besides the middle of a tree, the collector checks the dependents of a cluster-wide owner that it has not seen yet,
+    /// and those of an owner whose kind the API server does not serve yet.
+    private func isEndangeredByCollector(_ index: Int) -> Bool {
+        guard circumstances.hasGarbageCollector, fates[index] == .comesBack, hasOwners(index) else { return false }
+        let parents = selection.parents[index]
+        let isMiddle = selection.children[index].contains { fates[$0] == .comesBack && hasOwners($0) }
+        if isMiddle, parents.contains(where: hasReturned) { return true }
+        let isNamespaced = selection.objects[index].place?.namespace != nil
+        return parents.contains { parent in
+            guard fates[parent] == .comesBack, let place = selection.objects[parent].place else { return false }
+            let definition = selection.scope.registry.definition(of: place)
+            return isNamespaced && place.namespace == nil || definition.flatMap(fate(of:)) == .comesBack
+        }
+    }
+
+    /// True for an object that an interrupted run has written without its owner references. Only `undelete` creates a key
+    /// again with the same UID.
+    private func lacksOwners(_ index: Int) -> Bool {
+        guard fates[index] == .exists, hasOwners(index), hasReturned(index) else { return false }
+        return live[selection.objects[index].key]?.relations?.ownerUIDs.isEmpty == true
+            && selection.parents[index].contains(where: hasReturned)
     }
 
     private func isOrphan(_ index: Int) -> Bool {
@@ -149,12 +279,11 @@ struct UndeletePlan {
         let owners = Set(object.relations?.ownerUIDs ?? [])
         // An owner that the source does not show may be an encrypted object, which may exist.
         guard !parents.isEmpty, parents.count >= owners.count else { return false }
-        // A volume may exist without its claim.
-        if owners.isEmpty, object.relations?.claimUID != nil, selection.scope.names(object.key) { return false }
+        if owners.isEmpty, object.isVolume { return false }
         return !parents.contains { parent in
             if fates[parent] == .comesBack { return true }
             guard let now = live[selection.objects[parent].key] else { return false }
-            return now.mayBe(selection.objects[parent]) && !now.isTerminating
+            return now.continues(selection.objects[parent])
         }
     }
 }

@@ -30,6 +30,15 @@ struct UndeleteSelection {
         scope.registry.containers(of: objects[index].place).compactMap { byKey[$0] }
     }
 
+    /// The key of the volume that a claim is bound to, or of the claim that a volume is bound to.
+    func partnerKey(of index: Int) -> Bytes? {
+        guard let relations = objects[index].relations else { return nil }
+        if let volume = relations.volume { return scope.registry.volumeKey(volume) }
+        guard relations.claimUID != nil else { return nil }
+        return relations.claim.map(scope.registry.claimKey)
+            ?? parents[index].map { objects[$0] }.first(where: \.isClaim)?.key
+    }
+
     /// The keys whose values in the target the plan needs.
     var relatedKeys: [Bytes] {
         var keys = Set([scope.registry.systemNamespaceKey].filter { byKey[$0] != nil })
@@ -37,6 +46,7 @@ struct UndeleteSelection {
             keys.insert(objects[index].key)
             keys.formUnion(parents[index].map { objects[$0].key })
             keys.formUnion(scope.registry.containers(of: objects[index].place))
+            keys.formUnion([partnerKey(of: index), objects[index].accountKey(in: scope.registry)].compactMap { $0 })
         }
         return keys.sorted()
     }
@@ -49,7 +59,9 @@ struct UndeleteSelection {
         for (index, object) in objects.enumerated() {
             guard let relations = object.relations else { continue }
             let service = relations.service.flatMap { byKey[scope.registry.serviceKey($0)] }
-            let holders = [relations.claimUID.flatMap { byUID[$0] }, service].compactMap { $0 }
+            let named = relations.claim.flatMap { byKey[scope.registry.claimKey($0)] }
+            let claim = relations.claimUID.flatMap { byUID[$0] } ?? named.flatMap { objects[$0].isOpaque ? $0 : nil }
+            let holders = [claim, service].compactMap { $0 }
             parents[index] = Set(relations.ownerUIDs.compactMap { byUID[$0] } + holders).subtracting([index]).sorted()
             for parent in parents[index] { children[parent].append(index) }
         }
@@ -59,10 +71,14 @@ struct UndeleteSelection {
         var waiting = objects.indices.filter { scope.contains(objects[$0].key, at: objects[$0].place) }
         var found = Set(waiting)
         // The objects under a prefix mean nothing without their definition.
+        let hasDefinitions = scope.isPrefix && scope.deletion == nil
         let definitions =
-            scope.isPrefix ? waiting.flatMap(containers).filter { objects[$0].place?.isDefinition == true } : []
+            hasDefinitions ? waiting.flatMap(containers).filter { objects[$0].place?.isDefinition == true } : []
         while let index = waiting.popLast() {
-            waiting += children[index].filter { found.insert($0).inserted }
+            // A volume that names a claim without its UID, or names none, is no child of the claim that names it.
+            let partner = [partnerKey(of: index).flatMap { byKey[$0] }].compactMap { $0 }
+                .filter { objects[index].isClaim || parents[index].contains($0) }
+            waiting += (children[index] + partner).filter { found.insert($0).inserted }
         }
         chosen = found.union(definitions).sorted()
     }

@@ -168,7 +168,7 @@ struct DeletionSearch {
         return .failure(
             "\(source) shows no deletion of \(scope.title) in the revisions \(oldest) to \(newest). "
                 + (hasObjects
-                    ? "If only its objects were deleted, name a moment before that with --to-revision or --to-time"
+                    ? "If only its objects were deleted, `martletctl deleted` shows how to bring them back"
                     : advice))
     }
 

@@ -7,7 +7,9 @@ import Primitives
 package struct SourceState {
     /// The name of the source, for people.
     package let title: String
-    let choice: SourceChoice
+    /// See `UndeleteSource.flags`.
+    package let flags: String
+    var choice: SourceChoice
     /// The time of the state, if the source has it.
     var seconds: Int?
 
@@ -23,39 +25,72 @@ package struct UndeleteSource {
         case backups(BackupArchive, address: String)
     }
 
-    /// What is to be read.
-    struct Request {
-        let scope: UndeleteScope
-        /// The prefixes of the keys that are passed on.
-        let areas: [Bytes]
-        /// The create revisions of the target's keys, and the revision at which they were read.
-        let live: (created: [Bytes: Int64], revision: Int64)
-    }
-
-    let origin: Origin
-    var toRevision: Int64?
+    package let origin: Origin
+    /// The flags that name the source, for the commands that a plan advises. Each has a space before it.
+    package var flags: String
+    package var toRevision: Int64?
     /// For backups only.
     package var toSeconds: Int?
 
-    package init(_ origin: Origin, toRevision: Int64?) {
+    package init(_ origin: Origin, flags: String) {
         self.origin = origin
-        self.toRevision = toRevision
+        self.flags = flags
     }
 
-    /// Chooses the revision, and passes on the keys of that state.
-    func read(_ request: Request, _ target: UndeleteTarget, _ body: (KeyRecord) -> Void) async throws -> SourceState {
+    /// The name of the source, for people.
+    package var title: String {
         switch origin {
-        case .history: return try await readHistory(of: target, request, body)
-        case .backups(let archive, let address):
-            return try Self.failing { try readBackups(archive, address, request, warn: target.progress.warn, body) }
-        case .snapshot(let file, let identities, let checksHash):
+        case .history: "the store's history"
+        case .snapshot(let name, _, _), .backups(_, let name): name
+        }
+    }
+
+    /// The times of the oldest and of the newest state; nil for a source without times.
+    package var times: (oldest: Int, newest: Int)? {
+        guard case .backups(let archive, _) = origin else { return nil }
+        return (archive.chains.map(\.start.seconds).min() ?? 0, archive.chains.map(\.end.seconds).max() ?? 0)
+    }
+
+    /// The same source with another moment.
+    func at(_ revision: Int64?) -> UndeleteSource {
+        var source = self
+        source.toRevision = revision
+        source.toSeconds = nil
+        return source
+    }
+
+    /// Gives the history to a reader, and then passes on the keys of the state that it has chosen, if it chooses one.
+    ///
+    /// - Parameters:
+    ///   - newest: The target's revision, up to which its history is read.
+    ///   - areas: The prefixes of the keys that are passed on.
+    ///   - make: Makes the reader for the revision of the named moment, if there is one.
+    func read<Reader: HistoryReader>(
+        _ target: UndeleteTarget, through newest: Int64, areas: [Bytes] = [], reader make: (Int64?) -> Reader,
+        _ body: (KeyRecord) -> Void = { _ in }
+    ) async throws -> (reader: Reader, state: SourceState?) {
+        switch origin {
+        case .history:
+            var reader = make(toRevision)
+            let state = try await readHistory(of: target, through: newest, &reader, areas, body)
+            return (reader, state)
+        case .backups(let archive, _):
             return try Self.failing {
+                let (chain, limit) = try moment(in: archive, warn: target.progress.warn)
+                var reader = make(limit)
+                let state = try readBackups(archive, (chain, limit), &reader, areas, warn: target.progress.warn, body)
+                return (reader, state)
+            }
+        case .snapshot(let file, let identities, let checksHash):
+            var reader = make(toRevision)
+            let state = try Self.failing {
                 try AgeReader.withContent(of: file, identities: identities, in: nil) { path in
                     let saved = try SavedSnapshot(
                         path: path, checksHash: checksHash, progress: target.progress.transfer)
-                    return try saved.withStore(in: nil) { try readSnapshot(file, in: $0, request, body) }
+                    return try saved.withStore(in: nil) { try readSnapshot($0, &reader, areas, body) }
                 }
             }
+            return (reader, state)
         }
     }
 
@@ -64,76 +99,75 @@ package struct UndeleteSource {
     }
 
     private func readHistory(
-        of target: UndeleteTarget, _ request: Request, _ body: (KeyRecord) -> Void
-    ) async throws -> SourceState {
-        let title = "the store's history"
-        var search = DeletionSearch(request.scope, limit: toRevision, live: request.live.created)
-        let oldest = try await target.oldestRevision(of: request.scope.key)
-        if case let newest = min(request.live.revision, toRevision ?? .max), oldest <= newest {
-            try await target.forEachRecord(prefixes: request.scope.watchedPrefixes, in: oldest...newest) {
-                search.add($0)
-            }
-            search.endPart(oldest...newest)
+        of target: UndeleteTarget, through revision: Int64, _ reader: inout some HistoryReader, _ areas: [Bytes],
+        _ body: (KeyRecord) -> Void
+    ) async throws -> SourceState? {
+        let prefixes = reader.prefixes
+        let oldest = try await target.oldestRevision(of: prefixes[0])
+        if case let newest = min(revision, toRevision ?? .max), oldest <= newest {
+            try await target.forEachRecord(prefixes: prefixes, in: oldest...newest) { reader.add($0) }
+            reader.endPart(oldest...newest, startSeconds: nil)
         }
-        guard let choice = try search.choice() else {
-            throw search.failure(source: title, advice: "Older revisions are in backups and snapshots: use --from")
-        }
+        guard let choice = try choice(of: reader, advice: "Older revisions are in backups and snapshots: use --from")
+        else { return nil }
         target.progress.update("reading the objects")
-        try await target.forEachRecord(prefixes: request.areas, in: choice.revision...choice.revision, body)
-        return SourceState(title: title, choice: choice)
+        try await target.forEachRecord(prefixes: areas, in: choice.revision...choice.revision, body)
+        return SourceState(title: title, flags: flags, choice: choice)
     }
 
     private func readSnapshot(
-        _ title: String, in store: Store, _ request: Request, _ body: (KeyRecord) -> Void
-    ) throws -> SourceState {
-        var search = DeletionSearch(request.scope, limit: toRevision, live: request.live.created)
+        _ store: Store, _ reader: inout some HistoryReader, _ areas: [Bytes], _ body: (KeyRecord) -> Void
+    ) throws -> SourceState? {
+        let prefixes = reader.prefixes
         let oldest = store.readableRevisions.lowerBound
         if case let newest = min(store.currentRevision, toRevision ?? .max), oldest <= newest {
-            try store.forEachRecord(prefixes: request.scope.watchedPrefixes, in: oldest...newest) { search.add($0) }
-            search.endPart(oldest...newest)
+            try store.forEachRecord(prefixes: prefixes, in: oldest...newest) { reader.add($0) }
+            reader.endPart(oldest...newest, startSeconds: nil)
         }
-        guard let choice = try search.choice() else {
-            throw search.failure(source: title, advice: "Try another snapshot")
-        }
-        try store.forEachKey(prefixes: request.areas, at: choice.revision, body)
-        return SourceState(title: title, choice: choice)
+        guard let choice = try choice(of: reader, advice: "Try another snapshot") else { return nil }
+        try store.forEachKey(prefixes: areas, at: choice.revision, body)
+        return SourceState(title: title, flags: flags, choice: choice)
     }
 
     private func readBackups(
-        _ archive: BackupArchive, _ address: String, _ request: Request, warn: (String) -> Void,
-        _ body: (KeyRecord) -> Void
-    ) throws -> SourceState {
-        let (chain, limit) = try moment(in: archive, warn: warn)
-        var search = DeletionSearch(request.scope, limit: limit, live: request.live.created)
+        _ archive: BackupArchive, _ end: (chain: BackupChain, limit: Int64?), _ reader: inout some HistoryReader,
+        _ areas: [Bytes], warn: (String) -> Void, _ body: (KeyRecord) -> Void
+    ) throws -> SourceState? {
+        let prefixes = reader.prefixes
         var read: [(stretch: BackupStretch, revisions: ClosedRange<Int64>)] = []
-        for stretch in archive.stretches(leadingTo: chain, revision: limit) {
-            // A run of deletions may go on in an earlier stretch, but not across a gap.
-            if let choice = try search.choice(), !choice.mayBeginEarlier || !stretch.leadsTo(read.last?.stretch) {
+        for stretch in archive.stretches(leadingTo: end.chain, revision: end.limit) {
+            if let last = read.last?.stretch,
+                try !reader.needsOlderPart(isAdjacent: stretch.leadsTo(last), before: last.start.seconds)
+            {
                 break
             }
-            let found = try archive.forEachRecord(
-                in: stretch, prefixes: request.scope.watchedPrefixes, through: limit, warn: warn
-            ) { search.add($0) }
+            let found = try archive.forEachRecord(in: stretch, prefixes: prefixes, through: end.limit, warn: warn) {
+                reader.add($0)
+            }
             guard let revisions = found else { continue }
-            search.endPart(
+            reader.endPart(
                 revisions, startSeconds: revisions.lowerBound == stretch.start.revision ? stretch.start.seconds : nil)
             read.append((stretch, revisions))
-            guard let gap = stretch.gap, limit.map(revisions.contains) != true else { continue }
+            guard let gap = stretch.gap, end.limit.map(revisions.contains) != true else { continue }
             // The lost piece may have later versions of the keys, so the user decides whether the older ones will do.
-            if let choice = try search.choice(), choice.reason == .unseenDeletion {
+            if let choice = try reader.choice(), choice.reason == .unseenDeletion {
                 throw UndeleteError.failure("\(gap). --to-revision \(choice.revision) takes the state before it")
             }
             warn(gap)
         }
-        guard let choice = try search.choice(),
+        let advice = "`backup list` shows what is there, and --history chooses another history"
+        guard let choice = try choice(of: reader, advice: advice),
             let stretch = read.first(where: { $0.revisions.contains(choice.revision) })?.stretch
-        else {
-            throw search.failure(
-                source: address, advice: "`backup list` shows what is there, and --history chooses another history")
-        }
-        let seconds = try archive.forEachKey(
-            in: stretch, prefixes: request.areas, at: choice.revision, warn: warn, body)
-        return SourceState(title: address, choice: choice, seconds: seconds)
+        else { return nil }
+        let seconds = try archive.forEachKey(in: stretch, prefixes: areas, at: choice.revision, warn: warn, body)
+        return SourceState(title: title, flags: flags, choice: choice, seconds: seconds)
+    }
+
+    /// Returns nil only if the reader needs no state.
+    private func choice(of reader: some HistoryReader, advice: String) throws -> SourceChoice? {
+        if let choice = try reader.choice() { return choice }
+        if let failure = reader.failure(source: title, advice: advice) { throw failure }
+        return nil
     }
 
     /// The chain at whose end the search begins, or the chain and the revision of the moment that the flags name.

@@ -66,6 +66,30 @@ package struct UndeleteTarget {
         }
     }
 
+    /// The objects with a prefix that were written after a revision, and the revision at which they were read.
+    func objects(withPrefix prefix: Bytes, changedAfter revision: Int64) async throws(ClientError) -> (
+        objects: [StoredObject], revision: Int64
+    ) {
+        var request = Etcdserverpb_RangeRequest()
+        request.key = Data(prefix.array)
+        request.rangeEnd = Data(KeyRange.prefixEnd(prefix.array))
+        request.minModRevision = revision + 1
+        let answer = try await client.range(request)
+        return (answer.kvs.map { StoredObject(KeyRecord($0), in: registry) }, answer.header.revision)
+    }
+
+    /// The addresses in use, as far as these objects could have them too.
+    func addresses(besides objects: [StoredObject]) async throws -> AddressBook {
+        var book = AddressBook()
+        for prefix in AddressBook.prefixes(for: objects, in: registry) {
+            try await forEachKey(withPrefix: prefix, at: 0) { record in
+                book.add(StoredObject(record, in: registry))
+                return true
+            }
+        }
+        return book
+    }
+
     /// The current values of those keys that exist.
     func read(_ keys: [Bytes]) async throws -> [Bytes: StoredObject] {
         var found: [Bytes: StoredObject] = [:]

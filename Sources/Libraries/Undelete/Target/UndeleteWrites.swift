@@ -1,20 +1,50 @@
+import Backups
 import Client
 package import Primitives
+import RemoteStore
 import Transport
 
 /// Carries out the transactions of a plan, and finds out what has become of the keys.
 package struct UndeleteWrites {
+    /// The garbage collector sends about 20 requests a second, and one for each owner that it has not seen yet.
+    private static let nanosecondsPerOwner: Int64 = 50_000_000
+    /// Controllers write the status of an object meanwhile, so setting its owners may take several attempts.
+    private static let attemptsMax = 20
+
     package private(set) var written: [(key: Bytes, revision: Int64)] = []
     /// The keys that others created between the plan and the write, and those that cannot come back without them.
     package private(set) var dropped: [Bytes] = []
+    /// The objects that have got their owner references back in a write of their own.
+    package private(set) var attached: [Bytes] = []
+    /// The objects that still lack their owner references.
+    private(set) var unattached: [Bytes] = []
     /// The written keys that are gone again, terminating, or replaced by new objects.
-    package private(set) var removed: [Bytes] = []
+    private(set) var removals: [(key: Bytes, cause: RemovalCause)] = []
 
-    mutating func carryOut(_ transactions: [[StoredObject]], on target: UndeleteTarget) async throws(UndeleteError) {
+    package var removed: [Bytes] { removals.map(\.key) }
+    /// Those of `removed` that went in the ordinary work of their controllers.
+    package var tidied: [Bytes] { removals.filter { $0.cause == .ordinary }.map(\.key) }
+    package var lost: [Bytes] { removals.filter { $0.cause != .ordinary }.map(\.key) }
+
+    /// - Parameter revision: A revision at which the plan's addresses were not in use.
+    mutating func carryOut(
+        _ transactions: [[StoredObject]], on target: UndeleteTarget, plannedAt revision: Int64
+    ) async throws(UndeleteError) {
         let total = transactions.reduce(0) { $0 + $1.count }
+        var inUse = AddressBook()
+        var checked: [Bytes: Int64] = [:]
         for transaction in transactions {
             target.progress.update("writing", done: written.count + dropped.count, total: total, unit: "keys")
-            do { try await write(transaction, on: target) } catch {
+            do throws(ClientError) {
+                for prefix in AddressBook.prefixes(for: transaction, in: target.registry) {
+                    let news = try await target.objects(withPrefix: prefix, changedAfter: checked[prefix] ?? revision)
+                    for object in news.objects { inUse.add(object) }
+                    checked[prefix] = news.revision
+                }
+                let taken = Set(transaction.filter { inUse.conflict(with: $0) != nil }.map(\.key))
+                let free = UndeletePlan.remainder(of: transaction, without: taken, in: target.registry)
+                try await write(keeping(free, of: transaction), on: target)
+            } catch {
                 throw .failure(
                     "\(error). \(written.count) of \(counted(total, "key")) are known to be written, and the same "
                         + "command writes the rest. "
@@ -23,17 +53,52 @@ package struct UndeleteWrites {
         }
     }
 
+    /// Gives the objects that were written without their owner references those references, once the garbage collector
+    /// has seen all objects. An object whose owners are gone again stays without them, because it would be deleted.
+    mutating func attachOwners(of plan: UndeletePlan, on target: UndeleteTarget, after pause: GoDuration) async throws {
+        guard !plan.awaitingOwners.isEmpty else { return }
+        let backlog = Int64(plan.returningOwners.count) * Self.nanosecondsPerOwner
+        let least = max(pause.nanoseconds, GoDuration.seconds(2).nanoseconds)
+        try await target.waitForControllers(GoDuration(nanoseconds: max(least, backlog)))
+        for index in plan.awaitingOwners {
+            let owners = plan.selection.parents[index].map { plan.selection.objects[$0] }
+            try await attach(plan.selection.objects[index], to: owners, on: target)
+        }
+    }
+
     /// Reads the written keys again, after the controllers have had some time to act on them.
-    mutating func review(on target: UndeleteTarget, after pause: GoDuration) async throws {
+    mutating func review(_ plan: UndeletePlan, on target: UndeleteTarget, after pause: GoDuration) async throws {
         try await target.waitForControllers(pause)
-        let live = try await target.read(written.map(\.key))
-        removed = written.filter { key, revision in
-            live[key].map { $0.isTerminating || $0.createRevision != revision } ?? true
-        }.map(\.key)
+        let now = try await target.read(plan.selection.relatedKeys)
+        removals = written.filter { key, revision in
+            now[key].map { $0.isTerminating || $0.createRevision != revision } ?? true
+        }.map { ($0.key, plan.causeOfRemoval(of: $0.key, now: now)) }
+    }
+
+    private mutating func attach(_ old: StoredObject, to owners: [StoredObject], on target: UndeleteTarget) async throws
+    {
+        for _ in 0..<Self.attemptsMax {
+            let now = try await target.read([old.key] + owners.map(\.key))
+            // Its owner's controller may have adopted it.
+            guard let current = now[old.key], current.continues(old), current.relations?.ownerUIDs.isEmpty ?? true
+            else { return }
+            guard owners.contains(where: { now[$0.key]?.continues($0) == true }), let value = old.value,
+                let changed = current.edited(.takeOwners(from: value.array))
+            else { break }
+            if case .written = try await target.write([changed], ifRevision: current.revision) {
+                return attached.append(old.key)
+            }
+        }
+        unattached.append(old.key)
     }
 
     private mutating func write(_ transaction: [StoredObject], on target: UndeleteTarget) async throws(ClientError) {
-        var rest = transaction
+        // The API server deletes an IPAddress that it sees before its Service, unless it is younger than a minute.
+        let seconds = UTCTime.now
+        var rest = transaction.map { object in
+            guard object.relations?.service != nil else { return object }
+            return object.edited(.renewCreation(seconds: seconds, text: UTCTime.text(seconds))) ?? object
+        }
         while !rest.isEmpty {
             switch try await target.write(rest, ifRevision: 0) {
             case .written(let revision):
@@ -44,10 +109,15 @@ package struct UndeleteWrites {
                 guard remainder.count < rest.count else {
                     throw ClientError(.unknown, "the store refused a transaction although its keys do not exist")
                 }
-                let kept = Set(remainder.map(\.key))
-                dropped += rest.map(\.key).filter { !kept.contains($0) }
-                rest = remainder
+                rest = keeping(remainder, of: rest)
             }
         }
+    }
+
+    /// Notes the other objects of the transaction as dropped, and returns the remainder.
+    private mutating func keeping(_ remainder: [StoredObject], of transaction: [StoredObject]) -> [StoredObject] {
+        let kept = Set(remainder.map(\.key))
+        dropped += transaction.map(\.key).filter { !kept.contains($0) }
+        return remainder
     }
 }

@@ -24,7 +24,8 @@ struct RecoveryOptions: ParsableArguments {
         limits: TransactionLimits = TransactionLimits(),
         _ body: (Undeletion, ObjectStore, ProgressDisplay) async throws -> Void
     ) async throws {
-        try await global.undeletion(objects, source, limits: limits) { undeletion, store, progress in
+        try await global.undeletion(objects, from: { try source.open($0) }, limits: limits) {
+            undeletion, store, progress in
             var undeletion = undeletion
             undeletion.allowsUnreadable = allowUnreadable
             undeletion.allowsOtherCluster = allowOtherCluster
@@ -35,19 +36,38 @@ struct RecoveryOptions: ParsableArguments {
 
 extension ResourceOptions {
     /// The key of the one object that the words name.
-    func key(named words: [String], in store: ObjectStore) async throws -> Bytes {
+    func key(named words: [String], in store: ObjectStore, _ undeletion: Undeletion) async throws -> Bytes {
         let (kind, names) = try ObjectWords.parse(words, resource: resource)
         guard names.count == 1 else { throw CommandError.badArguments("name one object: KIND NAME") }
-        let resource = try await resolve(kind, store)
+        let resource = try await resolve(kind, store, undeletion)
         let namespace = resource.isNamespaced ? namespace ?? "default" : nil
         return Bytes(RawText.bytes(try store.key(resource, namespace: namespace, name: names[0])))
+    }
+
+    /// A custom kind may have lost its definition too, so the source is asked before the kind counts as unknown.
+    private func resolve(_ word: String, _ store: ObjectStore, _ undeletion: Undeletion) async throws -> Resource {
+        var resolver = try KindResolver(override: resource)
+        if resolver.knownResource(named: word) == nil { try await resolver.learn(from: store) }
+        if let known = resolver.knownResource(named: word) { return known }
+        let found = try await undeletion.resource(guess: try? resolver.resource(named: word)) { definition in
+            guard let fields = (try? JSONValue(parsing: definition))?.object else { return nil }
+            resolver.learn(from: [Unstructured(fields: fields)])
+            return resolver.knownResource(named: word)
+        }
+        guard let found else {
+            throw CommandError.failure(
+                "unknown kind \"\(word)\": it is not built in, and neither the store nor \(undeletion.source.title) has "
+                    + "its definition or an object of it. Check the spelling, or use --from or --resource")
+        }
+        return found
     }
 }
 
 extension GlobalOptions {
     /// Runs `body` with the source, and with the store at the endpoints as the target.
     func undeletion(
-        _ objects: ResourceOptions, _ source: SourceOptions, limits: TransactionLimits,
+        _ objects: ResourceOptions, from open: (ProgressDisplay) throws -> UndeleteSource,
+        limits: TransactionLimits = TransactionLimits(),
         _ body: (Undeletion, ObjectStore, ProgressDisplay) async throws -> Void
     ) async throws {
         try await store(objects) { store, client in
@@ -55,8 +75,10 @@ extension GlobalOptions {
             defer { display.end() }
             let progress = UndeleteProgress(
                 step: { display.update($0, done: $1, total: $2, unit: $3) }, warn: { Output.error("Warning: \($0)") })
+            var source = try open(display)
+            source.addFlag(forRoot: store.root)
             let undeletion = Undeletion(
-                from: try source.open(progress: display),
+                from: source,
                 to: UndeleteTarget(
                     client: client, registry: Registry(root: store.root), limits: limits, progress: progress),
                 hasAPIServer: try await store.hasAPIServer(), fault: { Decodability.fault(of: $0, in: $1) })

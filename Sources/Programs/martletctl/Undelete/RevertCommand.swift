@@ -34,7 +34,7 @@ struct RevertCommand: AsyncParsableCommand {
         try source.check()
         let isJSON = try global.wantsJSON()
         try await recovery.run(global, objects, source) { undeletion, store, progress in
-            let key = try await objects.key(named: words, in: store)
+            let key = try await objects.key(named: words, in: store, undeletion)
             let (plan, state) = try await undeletion.planRevert(of: key, ifRevision: ifRevision)
             if !isJSON { progress.print(Self.text(plan, state, title: undeletion.registry.title(of: key))) }
             let written = try await recovery.yes && plan.isNeeded ? undeletion.carryOut(plan) : nil

@@ -6,18 +6,12 @@ import ToolSupport
 import Undelete
 
 /// The flags that name the source of old versions.
-struct SourceOptions: ParsableArguments {
+struct OriginOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "A folder or s3://BUCKET/PREFIX with backups, or a snapshot of Martlet or etcd; the store's own history "
                 + "unless given.", valueName: "source"), completion: .file())
     var from: String?
-
-    @Option(help: "Take the state right after this revision.")
-    var toRevision: Int64?
-
-    @Option(help: "Take the state of backups at this time: RFC 3339, or a duration such as \"2h ago\".")
-    var toTime: String?
 
     @Flag(help: "Accept a snapshot without its hash, such as a copy of a member's data file.")
     var skipHashCheck = false
@@ -28,29 +22,40 @@ struct SourceOptions: ParsableArguments {
         from.map { place.settings($0).isURL || (try? SystemFileSystem().isDirectory($0)) == true } ?? false
     }
 
-    func check() throws(CommandError) {
-        guard toRevision == nil || toTime == nil else {
-            throw .badArguments("--to-revision and --to-time exclude each other")
-        }
-        guard toRevision ?? 1 > 0 else { throw .badArguments("--to-revision must be positive") }
+    /// The flags that were given, for a command that a shell reads. Each has a space before it.
+    private var words: String {
+        guard let from else { return "" }
+        var options: [(name: String, value: String?)] = [("from", from)]
+        for file in place.keys.identity { options.append(("identity", file)) }
+        options += [
+            ("chain", place.chain), ("history", place.history), ("backup-s3-endpoint", place.endpoint),
+            ("backup-s3-region", place.region), ("backup-s3-ca-file", place.caFile),
+            ("backup-s3-credentials-file", place.credentialsFile),
+        ]
+        let given = options.compactMap { option in option.value.map { " --\(option.name) \(shellWord($0))" } }
+        return given.joined() + (place.usesVirtualHost ? " --backup-s3-virtual-host" : "")
+            + (skipHashCheck ? " --skip-hash-check" : "")
+    }
+
+    func check(needsTimes: Bool = false) throws(CommandError) {
         guard from != "" else { throw .badArguments("--from names no source") }
-        if let toTime { _ = try PlaceOptions.time(toTime, flag: "--to-time") }
         if let from, !isPlace, (try? SystemFileSystem().exists(from)) == false {
             throw .failure("\(from) does not exist")
         }
-        guard isPlace || toTime == nil && place.chain == nil && place.history == nil else {
+        guard isPlace || !needsTimes && place.chain == nil && place.history == nil else {
             throw .badArguments(
                 "--to-time, --chain and --history need --from with a folder or a bucket. A store and a snapshot have no times: "
                     + "use --to-revision")
         }
     }
 
-    func open(progress: ProgressDisplay) throws(CommandError) -> UndeleteSource {
-        guard let from else { return UndeleteSource(.history, toRevision: toRevision) }
+    /// - Parameter relativeTime: A time that the user has given. If it counts from now, the clock must be right.
+    func open(_ progress: ProgressDisplay, relativeTime: String?) throws(CommandError) -> UndeleteSource {
+        guard let from else { return UndeleteSource(.history, flags: words) }
         guard isPlace else {
-            let snapshot = UndeleteSource.Origin.snapshot(
-                path: from, identities: try place.keys.read(), checksHash: !skipHashCheck)
-            return UndeleteSource(snapshot, toRevision: toRevision)
+            let identities = try place.keys.read()
+            return UndeleteSource(
+                .snapshot(path: from, identities: identities, checksHash: !skipHashCheck), flags: words)
         }
         let archive = try place.open(from)
         archive.progress = progress.transfer
@@ -59,9 +64,46 @@ struct SourceOptions: ParsableArguments {
         {
             throw .failure("the backups are encrypted: name the private key with --identity")
         }
-        var source = UndeleteSource(.backups(archive, address: from), toRevision: toRevision)
+        try PlaceOptions.checkClock(for: relativeTime, against: archive)
+        return UndeleteSource(.backups(archive, address: from), flags: words)
+    }
+}
+
+/// The flags that name the source of old versions, and a moment in it.
+struct SourceOptions: ParsableArguments {
+    @Option(help: "Take the state right after this revision.")
+    var toRevision: Int64?
+
+    @Option(help: "Take the state of backups at this time: RFC 3339, or a duration such as \"2h ago\".")
+    var toTime: String?
+
+    @OptionGroup var origin: OriginOptions
+
+    func check() throws(CommandError) {
+        guard toRevision == nil || toTime == nil else {
+            throw .badArguments("--to-revision and --to-time exclude each other")
+        }
+        guard toRevision ?? 1 > 0 else { throw .badArguments("--to-revision must be positive") }
+        if let toTime { _ = try PlaceOptions.time(toTime, flag: "--to-time") }
+        try origin.check(needsTimes: toTime != nil)
+    }
+
+    func open(_ progress: ProgressDisplay) throws(CommandError) -> UndeleteSource {
+        var source = try origin.open(progress, relativeTime: toTime)
+        source.toRevision = toRevision
         if let toTime { source.toSeconds = try PlaceOptions.time(toTime, flag: "--to-time") }
-        try PlaceOptions.checkClock(for: toTime, against: archive)
         return source
     }
+}
+
+extension UndeleteSource {
+    /// Adds the flag for a prefix of the objects other than Kubernetes' default.
+    mutating func addFlag(forRoot root: String) {
+        if root != "/registry/" { flags += " --storage-prefix \(shellWord(root))" }
+    }
+}
+
+private func shellWord(_ text: String) -> String {
+    let isPlain = !text.isEmpty && text.allSatisfy { $0.isLetter || $0.isNumber || "/:._-+@".contains($0) }
+    return isPlain ? text : "'" + text.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
 }

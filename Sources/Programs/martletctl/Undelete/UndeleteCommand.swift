@@ -9,13 +9,15 @@ struct UndeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "undelete", abstract: "Bring back a deleted namespace, object or prefix, and keep everything else",
         usage: """
+            martletctl undelete --deletion NUMBER [<options>]
             martletctl undelete --namespace NAME [<options>]
             martletctl undelete KIND NAME [<options>]
             martletctl undelete --prefix PREFIX [<options>]
             martletctl undelete --exact KEY [<options>]
             """,
         discussion: """
-            The command finds the latest deletion, and prints a plan to write the keys as they were before it began. \
+            --deletion undoes a whole accident from the list of `martletctl deleted`. The other forms find the latest \
+            deletion of what they name. The command prints a plan to write the keys as they were before it began. \
             --yes carries out the plan. No existing key is overwritten. If the object was already gone or terminating at \
             --to-revision or --to-time, the deletion before that moment is undone.
 
@@ -25,6 +27,11 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     @Argument(help: ArgumentHelp("The kind and name of an object, or KIND/NAME.", valueName: "kind"))
     var words: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "Bring back all of the deletion with this number, which `deleted` shows.", valueName: "number"))
+    var deletion: Int64?
 
     @Option(help: "Bring back the keys that begin with this.")
     var prefix: String?
@@ -47,7 +54,7 @@ struct UndeleteCommand: AsyncParsableCommand {
         var limits = TransactionLimits(operationsMax: maxTxnOps)
         if global.maxRequestBytes > 0 { limits.bytesMax = global.maxRequestBytes }
         try await recovery.run(global, objects, source, limits: limits) { undeletion, store, progress in
-            var report = try await undeletion.plan(try await scope(in: store, undeletion.registry))
+            var report = try await plan(undeletion, in: store)
             if !isJSON { progress.print(report.planText) }
             if recovery.yes { try await undeletion.carryOut(&report, settle: recovery.settle) }
             progress.print(isJSON ? report.json : report.resultText)
@@ -57,20 +64,29 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     private func check() throws(CommandError) {
         let hasObjects = !words.isEmpty || objects.namespace != nil
-        guard [hasObjects, prefix != nil, exact != nil].count(where: { $0 }) == 1 else {
-            throw .badArguments("name one of these: --namespace NAME, KIND NAME, --prefix PREFIX, --exact KEY")
+        guard [hasObjects, deletion != nil, prefix != nil, exact != nil].count(where: { $0 }) == 1 else {
+            throw .badArguments(
+                "name one of these: --deletion NUMBER, --namespace NAME, KIND NAME, --prefix PREFIX, --exact KEY")
         }
         // An unset variable in a script must not stand for the whole store.
         guard prefix != "", exact != "" else { throw .badArguments("the key or prefix is empty") }
+        guard deletion ?? 1 > 0 else { throw .badArguments("--deletion must be positive") }
+        guard deletion == nil || source.toRevision == nil && source.toTime == nil else {
+            throw .badArguments("--deletion names the moment itself: leave out --to-revision and --to-time")
+        }
         guard maxTxnOps > 0 else { throw .badArguments("--max-txn-ops must be positive") }
         try source.check()
     }
 
-    private func scope(in store: ObjectStore, _ registry: Registry) async throws -> UndeleteScope {
+    private func plan(_ undeletion: Undeletion, in store: ObjectStore) async throws -> UndeleteReport {
+        if let deletion { return try await undeletion.plan(deletion: deletion) }
+        let registry = undeletion.registry
         if let text = prefix ?? exact {
-            return UndeleteScope(Bytes(RawText.bytes(text)), isPrefix: prefix != nil, in: registry)
+            return try await undeletion.plan(
+                UndeleteScope(Bytes(RawText.bytes(text)), isPrefix: prefix != nil, in: registry))
         }
         let words = words.isEmpty ? ["namespace", objects.namespace ?? ""] : words
-        return UndeleteScope(try await objects.key(named: words, in: store), in: registry)
+        let key = try await objects.key(named: words, in: store, undeletion)
+        return try await undeletion.plan(UndeleteScope(key, in: registry))
     }
 }

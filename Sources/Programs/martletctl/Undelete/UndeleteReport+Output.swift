@@ -17,9 +17,24 @@ extension UndeleteReport {
         if case let existing = existing, !existing.isEmpty {
             lines += ["", "Exists, and stays as it is: \(counted(existing.count, "key"))"] + rows(existing)
         }
+        if case let replaced = replaced, !replaced.isEmpty {
+            lines += [
+                "", "Replaced by another object of the same name, which stays: \(counted(replaced.count, "key"))",
+            ]
+            lines += rows(replaced)
+        }
         if !leftOut.isEmpty { lines += ["", "Left out:"] }
         for (reason, keys) in leftOut {
             lines += ["  " + reason] + rows(keys).map { "  " + $0 }
+        }
+        if let rest {
+            lines +=
+                ["", "Went with it, and is outside this plan: \(counted(rest.keys.count, "key"))"] + rows(rest.keys)
+            if let command = rest.command { lines.append("  This brings back all of it: \(command)") }
+        }
+        if !neighbours.isEmpty {
+            lines += ["", "Deleted near it, and not in this plan:"]
+            lines += DeletedCommand.lines(neighbours, flags: source.flags).map { "  " + $0 }
         }
         if case let notes = notes, !notes.isEmpty { lines += ["", "Note:"] + notes.map { "  " + $0 } }
         return lines.map { TerminalText.line($0) + "\n" }.joined()
@@ -28,7 +43,7 @@ extension UndeleteReport {
     var resultText: String {
         guard let writes else {
             if problem != nil { return "" }
-            return transactions.isEmpty
+            return !hasWork
                 ? "\nThere is nothing to write.\n" : "\nNothing was written. Add --yes to carry out this plan.\n"
         }
         var lines = ["", "Wrote \(counted(writes.written.count, "key"))."]
@@ -36,10 +51,17 @@ extension UndeleteReport {
             lines += ["Not written, because others were faster: \(counted(writes.dropped.count, "key"))"]
             lines += rows(writes.dropped)
         }
+        if !writes.attached.isEmpty {
+            lines.append("Gave \(counted(writes.attached.count, "object")) their owner references.")
+        }
+        if !writes.tidied.isEmpty {
+            lines += ["Removed by their controllers, as is usual: \(counted(writes.tidied.count, "key"))"]
+            lines += rows(writes.tidied)
+        }
         if writes.removed.isEmpty {
             lines.append("Read them again: none has been removed.")
-        } else {
-            lines += ["Removed again by a controller: \(counted(writes.removed.count, "key"))"] + rows(writes.removed)
+        } else if !writes.lost.isEmpty {
+            lines += ["Removed again by a controller: \(counted(writes.lost.count, "key"))"] + rows(writes.lost)
         }
         return lines.map { TerminalText.line($0) + "\n" }.joined()
     }
@@ -60,7 +82,8 @@ extension UndeleteReport {
                         json.array { json in for key in keys { json.value(key.description) } }
                     }
                 })
-            list("existing", existing, in: &json)
+            list("existing", (existing + replaced).sorted(), in: &json)
+            list("replaced", replaced, in: &json)
             json.field(
                 "leftOut",
                 array: { json in
@@ -71,10 +94,13 @@ extension UndeleteReport {
                         }
                     }
                 })
+            list("wentWithIt", rest?.keys ?? [], in: &json)
+            json.field("deletedNearIt", array: { DeletedCommand.write(neighbours, flags: source.flags, to: &$0) })
             json.field("notes", unlessEmpty: notes)
             list("written", writes?.written.map(\.key) ?? [], in: &json)
             list("dropped", writes?.dropped ?? [], in: &json)
             list("removed", writes?.removed ?? [], in: &json)
+            list("removedAsUsual", writes?.tidied ?? [], in: &json)
         }
         return json.text + "\n"
     }

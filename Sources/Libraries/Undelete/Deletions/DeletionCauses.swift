@@ -1,0 +1,110 @@
+import Primitives
+import RemoteStore
+
+/// Tells which deletions follow from others. Endings are named by their place in `endings`.
+struct DeletionCauses {
+    /// In the order of their beginnings.
+    let endings: [ObjectLife]
+    let places: [ObjectPlace?]
+    /// For each ending: the one that it follows from in the end, or itself.
+    private(set) var roots: [Int] = []
+    /// The newest records of the releases that `helm uninstall` removed. Such an ending spans the whole command.
+    private(set) var uninstalls: Set<Int> = []
+    /// The endings that followed from their namespace's or their definition's.
+    private(set) var contained: Set<Int> = []
+
+    private let registry: Registry
+    private let superseded: Set<ObjectLife.ID>
+    private var byKey: [Bytes: [Int]] = [:]
+    private var byUID: [Int: [Int]] = [:]
+    private var uninstallsByRelease: [Int: [Int]] = [:]
+
+    init(_ log: DeletionLog) {
+        registry = log.registry
+        superseded = log.supersededRecords
+        endings = Self.withOpaqueUninstalls(log)
+        places = endings.map { log.registry.place(of: $0.id.key) }
+        for (index, ending) in endings.enumerated() {
+            byKey[ending.id.key, default: []].append(index)
+            if let uid = ending.uid { byUID[uid, default: []].append(index) }
+            guard let record = ReleaseRecord(places[index]), ending.start.revision != ending.finished?.revision
+            else { continue }
+            uninstalls.insert(index)
+            uninstallsByRelease[record.release.hashValue, default: []].append(index)
+        }
+        var causes: [Int?] = []
+        for index in endings.indices {
+            let container = container(of: index)
+            if container != nil { contained.insert(index) }
+            causes.append(container ?? holder(of: index) ?? uninstall(of: index))
+        }
+        roots = endings.indices.map { Self.root(of: $0, causes) }
+    }
+
+    /// True for a root that nobody asked for, or that cannot be an accident.
+    func isRoutine(_ index: Int) -> Bool { endings[index].isRoutine || superseded.contains(endings[index].id) }
+
+    /// The `helm uninstall` that was removing the release of an object or of an older record.
+    func uninstall(of index: Int) -> Int? {
+        guard !uninstalls.contains(index),
+            let release = endings[index].release ?? ReleaseRecord(places[index])?.release.hashValue
+        else { return nil }
+        return uninstallsByRelease[release]?.last { endings[$0].isEnding(at: endings[index].start.revision) }
+    }
+
+    private func container(of index: Int) -> Int? {
+        registry.containers(of: places[index]).flatMap { byKey[$0] ?? [] }
+            .filter { endings[$0].isEnding(at: endings[index].start.revision) }.min()
+    }
+
+    private func holder(of index: Int) -> Int? {
+        let ending = endings[index]
+        let services = ending.service.flatMap { byKey[registry.serviceKey($0)] } ?? []
+        let lifetime = ending.id.createRevision...max(ending.id.createRevision, ending.start.revision)
+        return (ending.holders.flatMap { byUID[$0] ?? [] } + services)
+            .filter { $0 != index && lifetime.contains(endings[$0].start.revision) }.max()
+    }
+
+    /// Of objects that own each other, the first is the root.
+    private static func root(of index: Int, _ causes: [Int?]) -> Int {
+        var path = [index]
+        while let next = causes[path[path.count - 1]] {
+            if let start = path.firstIndex(of: next) { return path[start...].min() ?? next }
+            path.append(next)
+        }
+        return path[path.count - 1]
+    }
+
+    /// Helm marks its record as "uninstalling", and then deletes the release's objects. In an encrypted record the mark is
+    /// the change right before those deletions, or right before the hooks that precede them.
+    private static func withOpaqueUninstalls(_ log: DeletionLog) -> [ObjectLife] {
+        var endings = log.endings
+        for (index, ending) in endings.enumerated() where ending.isSeen && !log.supersededRecords.contains(ending.id) {
+            guard let all = log.opaqueRecordChanges[ending.id],
+                let release = ReleaseRecord(log.registry.place(of: ending.id.key))?.release.hashValue
+            else { continue }
+            let objects = endings.filter { $0.release == release && $0.start.revision < ending.start.revision }
+            let last = objects.last?.start.revision ?? 0
+            var changes = all.filter { $0.revision > ending.id.createRevision && $0.revision < last }
+                .sorted { $0.revision < $1.revision }
+            guard var mark = changes.popLast(), let first = objects.first(where: { $0.start.revision > mark.revision }),
+                !log.timeline.isPause(from: mark, to: first.start, areRelated: true),
+                !isInEndingNamespace(first, log.registry, endings)
+            else { continue }
+            while let earlier = changes.popLast(),
+                earlier.revision == mark.revision
+                    || log.uninstallHooks.contains(where: { earlier.revision < $0 && $0 < mark.revision })
+            {
+                mark = earlier
+            }
+            endings[index].began = mark
+            endings[index].lastChange = 0
+        }
+        return endings.sorted { ($0.start.revision, $0.id.key) < ($1.start.revision, $1.id.key) }
+    }
+
+    private static func isInEndingNamespace(_ ending: ObjectLife, _ registry: Registry, _ all: [ObjectLife]) -> Bool {
+        let containers = registry.containers(of: registry.place(of: ending.id.key))
+        return all.contains { containers.contains($0.id.key) && $0.isEnding(at: ending.start.revision) }
+    }
+}

@@ -1,0 +1,110 @@
+import Primitives
+
+/// Divides the deletions of a history into those that belong together, and drops the routine ones. It has no I/O.
+///
+/// What follows from another deletion belongs to it, however late it comes. The others, the *roots*, belong together
+/// until there is a pause.
+struct DeletionGrouping {
+    struct Group {
+        /// Places in `DeletionCauses.endings`, in their order.
+        var roots: [Int] = []
+        var members: [Int] = []
+        let began: Moment
+        /// The last beginning of a member that no pause separates from a root.
+        var latest: Moment
+        /// The ends of the roots that had to wait for a finalizer.
+        var lateEnds: [Moment] = []
+        var applications: Set<Int> = []
+    }
+
+    /// A root can join only one of this many latest groups.
+    private static let openGroupsMax = 8
+
+    let causes: DeletionCauses
+    /// In the order of their beginnings.
+    private(set) var groups: [Group] = []
+    private let timeline: Timeline
+
+    /// - Parameter boundary: No group that began before this revision gets a root from it on.
+    init(_ log: DeletionLog, boundary: Int64 = .max) {
+        let causes = DeletionCauses(log)
+        self.causes = causes
+        timeline = log.timeline
+        var groupOfRoot: [Int: Int] = [:]
+        func order(_ index: Int) -> (Int64, Int, Int) {
+            (causes.endings[index].start.revision, causes.roots[index] == index ? 0 : 1, index)
+        }
+        for index in causes.endings.indices.sorted(by: { order($0) < order($1) }) {
+            let ending = causes.endings[index]
+            if causes.roots[index] == index, !causes.isRoutine(index) {
+                groupOfRoot[index] = addRoot(index, boundary: boundary)
+            }
+            guard let group = groupOfRoot[causes.roots[index]] else { continue }
+            groups[group].members.append(index)
+            if causes.uninstall(of: index) != nil || !timeline.isPause(from: groups[group].latest, to: ending.start) {
+                groups[group].latest = ending.start
+            }
+        }
+    }
+
+    /// Returns the place of its group.
+    private mutating func addRoot(_ index: Int, boundary: Int64) -> Int {
+        let ending = causes.endings[index]
+        let latest = groups.indices.suffix(Self.openGroupsMax)
+        // A new command has begun with Helm's mark, so the groups before it are complete.
+        let oldest = latest.last { causes.uninstalls.contains(groups[$0].roots[0]) } ?? 0
+        let candidates = latest.filter {
+            $0 >= oldest && (ending.start.revision < boundary || groups[$0].began.revision >= boundary)
+        }
+        let found =
+            candidates.last { groups[$0].began.revision == ending.start.revision }
+            ?? candidates.first { belongs(index, to: groups[$0]) }
+        if found == nil { groups.append(Group(began: ending.start, latest: ending.start)) }
+        let place = found ?? groups.count - 1
+        groups[place].roots.append(index)
+        groups[place].latest = ending.start
+        if let end = ending.finished, end.revision > ending.start.revision { groups[place].lateEnds.append(end) }
+        if let application = ending.application { groups[place].applications.insert(application) }
+        return place
+    }
+
+    private func belongs(_ index: Int, to group: Group) -> Bool {
+        let ending = causes.endings[index]
+        let revision = ending.start.revision
+        // All objects of a group come from the state before its beginning.
+        guard ending.isSeen, ending.id.createRevision < group.began.revision else { return false }
+        let isRelated = ending.application.map(group.applications.contains) ?? false
+        let follows = !timeline.isPause(from: group.latest, to: ending.start, areRelated: isRelated)
+        if causes.uninstalls.contains(index) {
+            // The mark is the first thing that Helm does, unless an operator runs Helm for an object that is being deleted.
+            return follows
+                && group.roots.contains {
+                    causes.places[$0]?.isCustom == true && causes.endings[$0].isEnding(at: revision)
+                }
+        }
+        if causes.uninstalls.contains(group.roots[0]) {
+            let record = group.roots[0]
+            let isRunning = causes.endings[record].isEnding(at: revision)
+            // An encrypted object does not show its release or its owner.
+            if ending.isOpaque {
+                return follows || isRunning && causes.places[index]?.namespace == causes.places[record]?.namespace
+            }
+            let hasGoneOn =
+                group.roots.count > 1 && causes.places[group.roots[group.roots.count - 1]]?.isContainer == true
+            return follows && ending.release == nil
+                && (isRunning || hasGoneOn || causes.places[index]?.isContainer == true)
+        }
+        // Without any clock, a change of the object is the only sign that it was still wanted.
+        if ending.start.seconds == nil, !timeline.hasClock, ending.lastChange > group.began.revision, !isRelated,
+            causes.places[index]?.builtInName != "persistentvolumes"
+        {
+            return false
+        }
+        // A tool that prunes in waves waits for each wave to end.
+        return follows
+            || isRelated
+                && group.lateEnds.contains {
+                    $0.revision < revision && !timeline.isPause(from: $0, to: ending.start, areRelated: true)
+                }
+    }
+}

@@ -1,0 +1,88 @@
+import Primitives
+import RemoteStore
+
+/// An object from its creation to its deletion, with what it takes to tell why it went.
+///
+/// There is one for each object of a store, so it keeps hashes in the place of UIDs and names.
+struct ObjectLife {
+    struct ID: Hashable {
+        let key: Bytes
+        let createRevision: Int64
+    }
+
+    /// Their controllers remove these when they are no longer needed.
+    private static let disposableDependents: Set<String> = [
+        "replicasets", "controllerrevisions", "jobs", "endpointslices",
+    ]
+    /// Kubernetes makes and removes these by itself.
+    private static let records: Set<String> = [
+        "ipaddresses", "certificatesigningrequests", "volumeattachments", "csistoragecapacities", "resourceslices",
+        "csinodes",
+    ]
+
+    let id: ID
+    /// The last version before the deletion began.
+    var lastChange: Int64 = 0
+    /// The first version that showed the deletion, or else the deletion of the key.
+    var began: Moment?
+    var finished: Moment?
+    /// False if it went in revisions that the source lacks.
+    var isSeen = true
+
+    private(set) var uid: Int?
+    /// The objects whose deletion deletes this one: its owners, or the claim of a volume that is erased with it.
+    private(set) var holders: [Int] = []
+    /// The Service of an address or of Endpoints, as `NAMESPACE/NAME`.
+    private(set) var service: String?
+    private(set) var application: Int?
+    /// The Helm release that has installed it.
+    private(set) var release: Int?
+    private(set) var isOpaque = false
+    /// True if its deletion is part of the cluster's ordinary work, unless another deletion caused it.
+    private(set) var isRoutine = false
+
+    init(_ id: ID) { self.id = id }
+
+    /// Only for a life whose deletion has begun.
+    var start: Moment { began ?? Moment(revision: .max) }
+
+    /// True if a revision lies between the beginning of the deletion and its end.
+    func isEnding(at revision: Int64) -> Bool { start.revision <= revision && revision <= finished?.revision ?? .max }
+
+    /// Takes the traits of the newest version.
+    mutating func update(_ object: StoredObject, at place: ObjectPlace) {
+        isOpaque = object.isOpaque
+        isRoutine = Self.records.contains(place.builtInName)
+        if place.builtInName == "endpoints" { service = place.fullName }
+        guard let relations = object.relations else { return }
+        uid = relations.uid.hashValue
+        holders = relations.ownerUIDs.map(\.hashValue)
+        if relations.erasesData, let claim = relations.claimUID { holders.append(claim.hashValue) }
+        service = relations.service ?? service
+        application = (relations.helmRelease ?? relations.application)?.hashValue
+        release = relations.helmRelease?.hashValue
+        let isDisposable = place.isCustom || Self.disposableDependents.contains(place.builtInName)
+        if relations.hasController && isDisposable { isRoutine = true }
+        if relations.ownerKinds.contains(where: { $0 == "Pod" || $0 == "Job" }) { isRoutine = true }
+        if relations.isDisposable || relations.helmHook != nil { isRoutine = true }
+    }
+}
+
+/// A Secret or ConfigMap in which Helm records one version of a release.
+struct ReleaseRecord {
+    private static let namePrefix = "sh.helm.release.v1."
+
+    /// `NAMESPACE/NAME`.
+    let release: String
+    let version: Int
+
+    init?(_ place: ObjectPlace?) {
+        guard let place, let namespace = place.namespace, place.name.hasPrefix(Self.namePrefix),
+            ["secrets", "configmaps"].contains(place.builtInName)
+        else { return nil }
+        let rest = place.name.dropFirst(Self.namePrefix.count)
+        guard let dot = rest.lastIndex(of: "."), let version = Int(rest[dot...].dropFirst(2)) else { return nil }
+        self.release = "\(namespace)/\(rest[..<dot])"
+        self.version = version
+    }
+}

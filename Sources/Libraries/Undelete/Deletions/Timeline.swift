@@ -1,0 +1,83 @@
+import Backups
+import Primitives
+import RemoteStore
+
+/// A point in a history.
+struct Moment {
+    let revision: Int64
+    /// The time that the source has recorded.
+    var seconds: Int?
+    /// The time that a `deletionTimestamp` shows.
+    var stamp: Int?
+}
+
+/// Judges whether a pause lies between two moments, also in a source without times.
+///
+/// A tool sends its deletions one after the other, so a pause ends what one command did. Without recorded times, the
+/// evidence is what Kubernetes wrote in between: above all the Leases, which their holders renew every few seconds.
+struct Timeline {
+    /// The namespace controller waits as long before it begins, so its work never prolongs a command's.
+    private static let pauseSeconds = 5
+    /// A shorter time counts as a pause if somebody created an object in it.
+    private static let shortPauseSeconds = 2
+    /// Without any clock, so many revisions count as a pause.
+    private static let pauseRevisions: Int64 = 20
+    /// The year 2000. An earlier time comes from a clock that was never set.
+    private static let setClockMin = 946_684_800
+
+    /// The renewal of each Lease at which its current span began. Only times of one Lease are compared, because the
+    /// clocks of the holders differ.
+    private var renewals: [Bytes: (revision: Int64, seconds: Int)] = [:]
+    /// Spans of revisions that took at least a pause, by their ends.
+    private var spans: [ClosedRange<Int64>] = []
+    private var creations: [Int64] = []
+
+    var hasClock: Bool { !spans.isEmpty }
+
+    static func isKnown(_ seconds: Int, toBeBefore limit: Int) -> Bool { seconds >= setClockMin && seconds < limit }
+
+    mutating func addLease(_ record: KeyRecord) {
+        guard record.seconds == nil, let value = record.value, let seconds = ObjectRelations(value.array)?.renewSeconds
+        else { return }
+        if let last = renewals[record.key], last.revision < record.revision {
+            guard abs(seconds - last.seconds) >= Self.pauseSeconds else { return }
+            spans.append(last.revision...record.revision)
+        }
+        renewals[record.key] = (record.revision, seconds)
+    }
+
+    /// Adds the creation of an object that no controller made.
+    mutating func addCreation(at revision: Int64) { creations.append(revision) }
+
+    mutating func endPart() {
+        renewals = [:]
+        spans.sort { $0.upperBound < $1.upperBound }
+        creations.sort()
+    }
+
+    /// - Parameter areRelated: True if the deleted objects belong to one application. Only time separates those.
+    func isPause(from earlier: Moment, to later: Moment, areRelated: Bool = false) -> Bool {
+        guard earlier.revision < later.revision else { return false }
+        let next = creations.dropFirst(Self.count(of: creations) { $0 <= earlier.revision }).first
+        let hasCreation = !areRelated && next ?? .max < later.revision
+        if let first = earlier.seconds, let second = later.seconds {
+            return abs(second - first) >= (hasCreation ? Self.shortPauseSeconds : Self.pauseSeconds)
+        }
+        if let first = earlier.stamp, let second = later.stamp, abs(second - first) >= Self.pauseSeconds { return true }
+        if hasCreation { return true }
+        guard hasClock else { return later.revision - earlier.revision > Self.pauseRevisions }
+        return spans.dropFirst(Self.count(of: spans) { $0.upperBound <= earlier.revision })
+            .lazy.prefix { $0.upperBound < later.revision }.contains { $0.lowerBound > earlier.revision }
+    }
+
+    /// The number of leading elements with a trait that no later element has.
+    private static func count<Element>(of sorted: [Element], while hasTrait: (Element) -> Bool) -> Int {
+        var low = 0
+        var high = sorted.count
+        while low < high {
+            let middle = (low + high) / 2
+            if hasTrait(sorted[middle]) { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}

@@ -1,0 +1,58 @@
+import Primitives
+import RemoteStore
+
+/// Finds the volumes whose data Kubernetes is about to erase. It has no I/O.
+struct VolumeDanger {
+    private let registry: Registry
+    private var erasable: [StoredObject] = []
+    private var hasOpaqueVolumes = false
+
+    init(in registry: Registry) { self.registry = registry }
+
+    /// The command that makes Kubernetes keep the data of a volume.
+    static func retainCommand(_ name: String) -> String {
+        #"kubectl patch pv \#(name) -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#
+    }
+
+    /// Adds a volume of the target.
+    mutating func add(_ volume: StoredObject) {
+        if volume.isOpaque { hasOpaqueVolumes = true }
+        if volume.relations?.erasesData == true, volume.relations?.claimUID != nil { erasable.append(volume) }
+    }
+
+    /// The claims and namespaces whose values `warning` needs.
+    var relatedKeys: [Bytes] { Set(erasable.flatMap(holders)).sorted() }
+
+    /// Returns nil if no volume is in danger.
+    func warning(live: [Bytes: StoredObject]) -> String? {
+        let doomed = erasable.filter { volume in
+            let keys = holders(of: volume)
+            guard let claim = keys.first.flatMap({ live[$0] }), claim.mayHave(uid: volume.relations?.claimUID)
+            else { return true }
+            return volume.isTerminating || keys.contains { live[$0]?.isTerminating == true }
+        }
+        guard !doomed.isEmpty else { return nil }
+        let commands = doomed.map {
+            "  \(Self.retainCommand($0.place?.name ?? ""))  # claim \($0.relations?.claim ?? "")"
+        }
+        let heading =
+            "Kubernetes erases the data of \(counted(doomed.count, "volume")) as soon as the claim is gone. "
+            + "To keep the data, run this NOW:"
+        return ([heading] + commands).joined(separator: "\n")
+    }
+
+    /// What must precede the advice to wait for a deletion.
+    func precaution(hasWarned: Bool) -> String {
+        if hasOpaqueVolumes {
+            return "The volumes cannot be read here, and may be erased with their claims. First find them with "
+                + "`kubectl get pv`, and keep each with `\(Self.retainCommand("NAME"))`. "
+        }
+        return hasWarned ? "First keep the volumes that are named above. " : ""
+    }
+
+    /// The claim, and then its namespace.
+    private func holders(of volume: StoredObject) -> [Bytes] {
+        guard let key = volume.relations?.claim.map(registry.claimKey) else { return [] }
+        return [key] + registry.containers(of: registry.place(of: key))
+    }
+}
