@@ -20,11 +20,11 @@ struct RecoveryOptions: ParsableArguments {
 
     /// Runs `body` on the store at the endpoints.
     func run(
-        _ global: GlobalOptions, _ objects: ResourceOptions, _ source: SourceOptions,
+        _ global: GlobalOptions, _ objects: ResourceOptions, _ origin: OriginOptions, _ moment: MomentOptions,
         limits: TransactionLimits = TransactionLimits(),
         _ body: (Undeletion, ObjectStore, ProgressDisplay) async throws -> Void
     ) async throws {
-        try await global.undeletion(objects, from: { try source.open($0) }, limits: limits) {
+        try await global.undeletion(objects, from: { try moment.open(origin, $0) }, limits: limits) {
             undeletion, store, progress in
             var undeletion = undeletion
             undeletion.allowsUnreadable = allowUnreadable

@@ -18,7 +18,8 @@ struct RevertCommand: AsyncParsableCommand {
     var words: [String] = []
 
     @OptionGroup var objects: ResourceOptions
-    @OptionGroup var source: SourceOptions
+    @OptionGroup var origin: OriginOptions
+    @OptionGroup var moment: MomentOptions
     @OptionGroup var recovery: RecoveryOptions
 
     @Option(help: "Write only if the object's last change has this revision, which an earlier plan has shown.")
@@ -28,12 +29,12 @@ struct RevertCommand: AsyncParsableCommand {
 
     func run() async throws {
         // "The version before" would be another one at each run.
-        guard source.toRevision != nil || source.toTime != nil else {
+        guard moment.toRevision != nil || moment.toTime != nil else {
             throw CommandError.badArguments("name the moment with --to-revision or --to-time")
         }
-        try source.check()
+        try moment.check(origin)
         let isJSON = try global.wantsJSON()
-        try await recovery.run(global, objects, source) { undeletion, store, progress in
+        try await recovery.run(global, objects, origin, moment) { undeletion, store, progress in
             let key = try await objects.key(named: words, in: store, undeletion)
             let (plan, state) = try await undeletion.planRevert(of: key, ifRevision: ifRevision)
             if !isJSON { progress.print(Self.text(plan, state, title: undeletion.registry.title(of: key))) }

@@ -69,17 +69,16 @@ struct OriginOptions: ParsableArguments {
     }
 }
 
-/// The flags that name the source of old versions, and a moment in it.
-struct SourceOptions: ParsableArguments {
+/// The flags that name a moment in the source. They do not contain `OriginOptions`, because each level of groups doubles
+/// the time for parsing a command line.
+struct MomentOptions: ParsableArguments {
     @Option(help: "Take the state right after this revision.")
     var toRevision: Int64?
 
     @Option(help: "Take the state of backups at this time: RFC 3339, or a duration such as \"2h ago\".")
     var toTime: String?
 
-    @OptionGroup var origin: OriginOptions
-
-    func check() throws(CommandError) {
+    func check(_ origin: OriginOptions) throws(CommandError) {
         guard toRevision == nil || toTime == nil else {
             throw .badArguments("--to-revision and --to-time exclude each other")
         }
@@ -88,7 +87,7 @@ struct SourceOptions: ParsableArguments {
         try origin.check(needsTimes: toTime != nil)
     }
 
-    func open(_ progress: ProgressDisplay) throws(CommandError) -> UndeleteSource {
+    func open(_ origin: OriginOptions, _ progress: ProgressDisplay) throws(CommandError) -> UndeleteSource {
         var source = try origin.open(progress, relativeTime: toTime)
         source.toRevision = toRevision
         if let toTime { source.toSeconds = try PlaceOptions.time(toTime, flag: "--to-time") }

@@ -40,7 +40,8 @@ struct UndeleteCommand: AsyncParsableCommand {
     var exact: String?
 
     @OptionGroup var objects: ResourceOptions
-    @OptionGroup var source: SourceOptions
+    @OptionGroup var origin: OriginOptions
+    @OptionGroup var moment: MomentOptions
     @OptionGroup var recovery: RecoveryOptions
 
     @Option(help: "The server's limit for the operations of a transaction.")
@@ -53,7 +54,7 @@ struct UndeleteCommand: AsyncParsableCommand {
         let isJSON = try global.wantsJSON()
         var limits = TransactionLimits(operationsMax: maxTxnOps)
         if global.maxRequestBytes > 0 { limits.bytesMax = global.maxRequestBytes }
-        try await recovery.run(global, objects, source, limits: limits) { undeletion, store, progress in
+        try await recovery.run(global, objects, origin, moment, limits: limits) { undeletion, store, progress in
             var report = try await plan(undeletion, in: store)
             if !isJSON { progress.print(report.planText) }
             if recovery.yes { try await undeletion.carryOut(&report, settle: recovery.settle) }
@@ -71,11 +72,11 @@ struct UndeleteCommand: AsyncParsableCommand {
         // An unset variable in a script must not stand for the whole store.
         guard prefix != "", exact != "" else { throw .badArguments("the key or prefix is empty") }
         guard deletion ?? 1 > 0 else { throw .badArguments("--deletion must be positive") }
-        guard deletion == nil || source.toRevision == nil && source.toTime == nil else {
+        guard deletion == nil || moment.toRevision == nil && moment.toTime == nil else {
             throw .badArguments("--deletion names the moment itself: leave out --to-revision and --to-time")
         }
         guard maxTxnOps > 0 else { throw .badArguments("--max-txn-ops must be positive") }
-        try source.check()
+        try moment.check(origin)
     }
 
     private func plan(_ undeletion: Undeletion, in store: ObjectStore) async throws -> UndeleteReport {
