@@ -83,8 +83,9 @@ struct DataDirectoryChoice {
             let reason = String(cString: strerror(errno))
             throw ConfigurationError(
                 "\(path) cannot be written: \(reason). Create it, and give it to the service's user with "
-                    + "`chown -R martlet: \(path)`. Under systemd, also run `systemctl edit martlet` and add "
-                    + "ReadWritePaths=\(path) to [Service]; below /home or /root also ProtectHome=read-only")
+                    + "`chown -R martlet: \(path)`. Under systemd, choose a folder outside /usr, /etc, /home and /root, "
+                    + "or run `systemctl edit martlet` and add ReadWritePaths=\(path) and ProtectHome=read-only to "
+                    + "[Service]")
         }
         guard let resolved = realpath(existing, nil) else { return }
         defer { free(resolved) }
