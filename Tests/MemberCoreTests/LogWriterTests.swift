@@ -24,6 +24,28 @@ import WriteAheadLog
         } catch { return error }
     }
 
+    @Test("A damaged segment asks for a commit until the store has its last entry")
+    func damagedSegment() throws {
+        let fileSystem = MemoryFileSystem(seed: 1)
+        let log = try WriteAheadLog.create(
+            in: "wal", fileSystem, metadata: WALMetadata(clusterID: 1, memberID: MemberID(1)), salt: 1,
+            options: WALOptions(segmentBytes: 4096))
+        var (turn, actions) = (LogTurn(writer: LogWriter(log: log)), LogActions())
+        let resting = turn.patienceNanoseconds
+        func step(_ items: [LogItem]) throws -> Bool {
+            try turn.write(items, into: &actions)
+            try turn.lookAfterSegments(now: 0, into: &actions)
+            return turn.keepsDamagedSegment
+        }
+        #expect(try !step([.append(Self.batch(1, index: 1, bytes: 10))]))
+        turn.damagedSegment = 1
+        // This entry arrives after the first commit has begun.
+        #expect(try step([.append(Self.batch(2, index: 2, bytes: 10)), .cut(through: LogIndex(1))]))
+        #expect(turn.patienceNanoseconds < resting)
+        #expect(try !step([.cut(through: LogIndex(2))]))
+        #expect(try fileSystem.list("wal").allSatisfy { !$0.hasPrefix("0000000000000001-") })
+    }
+
     @Test("Batches written before the disk was full are synced with the next ones")
     func fullDisk() throws {
         let fileSystem = MemoryFileSystem(seed: 1, capacityBytes: 4096)

@@ -52,6 +52,9 @@ package struct LogTurn {
     package private(set) var isDiskFull = false
     /// The newest segment in which the background check has found damage; 0 for none.
     package var damagedSegment: UInt64 = 0
+    /// True while the log keeps that segment, because the store lacks some of its entries. The store must then commit at
+    /// once: until it has, a power cut leaves a log that does not open.
+    package private(set) var keepsDamagedSegment = false
 
     package init(writer: LogWriter) { self.writer = writer }
 
@@ -60,7 +63,7 @@ package struct LogTurn {
 
     /// The time that the owner may sleep without an item.
     package var patienceNanoseconds: UInt64 {
-        isBehind || isDiskFull ? Self.fullPatienceNanoseconds : Self.lookNanoseconds
+        isBehind || isDiskFull || keepsDamagedSegment ? Self.fullPatienceNanoseconds : Self.lookNanoseconds
     }
 
     // MARK: Writing
@@ -107,7 +110,7 @@ package struct LogTurn {
         actions.removeAll()
         if let cut { try writer.cut(through: cut) }
         cut = nil
-        if damagedSegment > 0 { try writer.retire(segment: damagedSegment) }
+        if damagedSegment > 0 { keepsDamagedSegment = try !writer.retire(segment: damagedSegment) }
         let hasRoom = try writer.reserve(now: now)
         // The disk counts as full while batches are pending, even if the next segment is reserved.
         isDiskFull = !hasRoom || isBehind

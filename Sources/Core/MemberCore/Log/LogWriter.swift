@@ -89,9 +89,13 @@ package final class LogWriter {
 
     /// Drops a damaged segment and those before it, as soon as the store has persisted their entries and the disk has room
     /// for a new one. Members that lag then get a snapshot. Does nothing if the segment is gone.
-    package func retire(segment sequence: UInt64) throws(WALError) {
-        do throws(WALError) { _ = try log.retire(segment: sequence, through: unneeded) } catch {
+    ///
+    /// - Returns: whether the segment is gone.
+    @discardableResult
+    package func retire(segment sequence: UInt64) throws(WALError) -> Bool {
+        do throws(WALError) { return try log.retire(segment: sequence, through: unneeded) } catch {
             guard error.code == .noSpace else { throw error }
+            return false
         }
     }
 

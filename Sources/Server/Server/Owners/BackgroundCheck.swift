@@ -93,9 +93,9 @@ struct BackgroundCheck {
                     "the log is damaged on its disk, and goes on without this segment; check this machine's disk",
                     metadata: ["error": "\(error)"])
                 context.status.disks.damagedSegment.max(segment, ordering: .relaxed)
-                // The segment can go when the store has its entries.
-                context.inboxes.wantsCommit.store(true, ordering: .releasing)
-                context.inboxes.backendSignal.raise()
+                // One of these two threads owns the log.
+                context.inboxes.log.wake()
+                context.inboxes.replica.wake()
             }
         } catch {
             context.logger.error("cannot check the log on its disk", metadata: ["error": "\(error)"])

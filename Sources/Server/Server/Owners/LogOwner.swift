@@ -122,6 +122,10 @@ final class LogOwner {
         useDisk { () throws(WALError) in
             try turn.lookAfterSegments(now: clock.now(), into: &actions)
         }
+        if turn.keepsDamagedSegment {
+            inboxes.wantsCommit.store(true, ordering: .releasing)
+            inboxes.backendSignal.raise()
+        }
         publish()
     }
 
