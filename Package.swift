@@ -375,7 +375,7 @@ let package = Package(
             "ClusterTests",
             [
                 "TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", "Primitives", "Wire", nio, posix,
-                concurrencyHelpers, protobuf,
+                "MemberCore", concurrencyHelpers, protobuf,
             ]),
     ]
 )

@@ -272,11 +272,34 @@ import WriteAheadLog
         let removal = world.change(survivor, .remove(other.id))
         try world.tick(2)
         #expect(survivor.core?.replica.lastIndex == last.advanced(by: 1) && world.outcome(removal, at: survivor) == nil)
+        if isFlagLeftOn {
+            // The other member has started since the last force, so only a start without the flag arms it again.
+            try world.restart(survivor)
+            try world.tick(30)
+            #expect(survivor.core?.replica.isSoleVoter == false)
+            survivor.flags.forceNewCluster = false
+            try world.restart(survivor)
+        }
         survivor.flags.forceNewCluster = true
         try world.restart(survivor)
         let put = world.put(survivor)
         try world.wait("the survivor writes alone") { world.outcome(put, at: survivor) != nil }
         #expect(survivor.core?.replica.isSoleVoter == true)
+    }
+
+    @Test("A force that was left on removes a member that has never started")
+    func forceAfterWrongAddition() throws {
+        let world = try ClusterWorld(seed: 1, count: 1)
+        let survivor = world.node(1)
+        survivor.flags.forceNewCluster = true
+        try world.restart(survivor)
+        try world.settle()
+        let absent = ClusterMember(id: MemberID(2), name: "", peerURLs: ["http://wrong:2380"])
+        _ = world.change(survivor, .add(absent, learnersMax: 1))
+        try world.tick(2)
+        #expect(survivor.core?.replica.isSoleVoter == false)
+        try world.restart(survivor)
+        #expect(survivor.core?.recovery.membersForcedOut == [absent.id])
     }
 
     @Test("One member forms a new cluster with its data", arguments: 0..<10 as Range<UInt64>)

@@ -10,7 +10,7 @@ import WriteAheadLog
 /// Data directories with parts that do not match are refused. The error names the place.
 @Suite struct RecoveryTests {
     /// A stopped member that has applied and persisted some puts.
-    private static func world() throws -> World {
+    private static func world(losesPower: Bool = true) throws -> World {
         let world = World(seed: 4)
         world.options.log.segmentBytes = 64 << 10
         try world.open()
@@ -18,7 +18,7 @@ import WriteAheadLog
         for number in 0..<20 { world.propose(.put(PutOperation(key: "k", value: Bytes(utf8: "\(number)")))) }
         try world.settle()
         while try #require(world.driver).hasWork(.store) { try world.take(.store) }
-        world.die(losesPower: true)
+        world.die(losesPower: losesPower)
         return world
     }
 
@@ -36,7 +36,8 @@ import WriteAheadLog
 
     @Test("A log that has lost its end is not continued")
     func lostEnd() throws {
-        let world = try Self.world()
+        // The mark of the last sync names the lost entries. A power failure may lose that mark.
+        let world = try Self.world(losesPower: false)
         let path = try Self.logPath(world)
         let bytes = try #require(world.fileSystem.contents(of: path))
         world.fileSystem.replaceContents(

@@ -20,6 +20,22 @@ import Testing
         #expect(RepairRules.allowsRepair(after: [time, time, time], now: Self.day))
     }
 
+    @Test func aRepairAgesOverManyBoots() {
+        var age = RepairAge(number: 30)
+        var writes = 0
+        var hours = 0
+        // The machine runs five hours a day, and the member looks once a minute.
+        while age.number != 0, hours < 100 {
+            for minute in 0..<Int64(60) {
+                let next = age.advanced(to: 30 + Int64(hours % 5) * 3600 + minute * 60)
+                if next != age { writes += 1 }
+                age = next
+            }
+            hours += 1
+        }
+        #expect((24...31).contains(hours) && writes <= hours)
+    }
+
     @Test func refusedTransfersWaitForRoomOrTime() throws {
         let free: Int64 = 100 << 20
         let files = MemoryFileSystem(seed: 1, capacityBytes: Int(free))

@@ -36,17 +36,28 @@ import Testing
 
     private typealias Change = (inout StartFindings) -> Void
 
-    private static let met = StartFindings.EarlierLife.met(cluster(3, id: 2))
+    private static let met: StartFindings.EarlierLife = {
+        var other = cluster(3, id: 2)
+        other.hasLeader = true
+        return .met(other)
+    }()
 
     private static func peers(_ change: @escaping (inout StartFindings.Peers) -> Void) -> Change {
         { change(&$0.peers) }
+    }
+
+    private static func forcedAndLeftAlone(_ findings: inout StartFindings) {
+        findings.disk?.markers.insert(.forced)
+        findings.disk?.mayOthersHaveStarted = false
     }
 
     /// Each list is one finding, with a change for each of its values.
     private static var dimensions: [[Change]] {
         let stores: [StartFindings.Store] = [.empty, .sound, .lost("store"), .unusable("store")]
         let logs: [StartFindings.Log] = [.missing, .waiting, .untouched, .sound, .lost("log"), .unusable("log")]
-        let lives: [StartFindings.EarlierLife] = [.none, .storeDiffers, .logLost("log"), met]
+        let lives: [StartFindings.EarlierLife] = [
+            .none, .storeDiffers, .logLost("log"), met, .superseded, .nobodyHasData,
+        ]
         let (founders, alone, pair) = (cluster(3, served: false), cluster(1), cluster(2))
         let named = StartFindings.Answers([founders, cluster(3)])
         let other = StartFindings.Answers([cluster(3, id: 2)])
@@ -60,11 +71,13 @@ import Testing
                 { findings in
                     findings.disk?.noted = known
                     findings.disk?.logOwner = founders.owner
-                    findings.disk?.hasOnlyFounders = true
+                    findings.disk?.foundedAt = ["p1"]
+                    findings.flags.clusterID = 2
                     if findings.disk?.store == .sound { findings.disk?.stored = known ?? pair }
                 }
             },
-            markers([.recovering, .lossAccepted]), markers([.forced]), markers([.chosen, .displaced]),
+            markers([.recovering, .lossAccepted]), markers([.superseded, .displaced]),
+            markers([.forced]) + [forcedAndLeftAlone],
             [{ _ in }, { $0.flags.repairs = false }, { $0.disk?.allowsRepair = false }],
             [{ _ in }, { $0.flags.joins = true }],
             StartFindings.Force.allCases.map { force in { $0.flags.force = force } },
@@ -76,7 +89,7 @@ import Testing
                 peers { ($0.proposed, $0.callers) = (alone, other) },
                 peers { ($0.proposed, $0.callers) = (alone, .init(trouble: "a stranger")) },
             ],
-            StartFindings.Reply.allCases.map { reply in peers { ($0.ownAddress, $0.otherMembers) = (reply, reply) } },
+            StartFindings.Reply.allCases.map { reply in peers { $0.ownAddress = reply } },
         ]
     }
 
@@ -98,24 +111,28 @@ import Testing
         case .join(let cluster, let recovers):
             return disk.store == .empty && (recovers ? flags.repairs : knowsOfLoss || !cluster.hasServed && !isKnown)
         case .serve:
-            return isWhole && flags.force != .given && !disk.markers.contains(.displaced)
+            return isWhole && flags.force != .given && disk.markers.isDisjoint(with: [.displaced, .superseded])
+                && findings.earlierLife != .superseded
                 && findings.earlierLife != .logLost("log") && !(hasOthers && peers.ownAddress == .answered)
-                && !(findings.earlierLife == met && disk.givesWay)
+                && !(findings.earlierLife == met && findings.origin != nil)
         case .force:
             return isWhole && flags.force == .given
-                && (!disk.markers.contains(.forced) || peers.otherMembers == .silent)
+                && (!disk.markers.contains(.forced) || !disk.mayOthersHaveStarted && !knowsOfLoss)
         case .fetchStore: return mayRepair && hasOthers && disk.log != .lost("log") && disk.log != .missing
         case .replaceLog: return mayRepair && hasOthers && disk.store == .sound && !isWhole
         // Only a store that has never had a leader is set aside although it is sound.
-        case .setAside: return isWhole ? flags.repairs && disk.log == .untouched && disk.givesWay : mayRepair
+        case .setAside: return isWhole ? flags.repairs && disk.log == .untouched && findings.origin != nil : mayRepair
         case .beginRecovery: return flags.repairs && isWhole
-        case .giveWay: return disk.givesWay
+        case .beginAnew: return disk.store == .empty && disk.log == .waiting && findings.earlierLife == .nobodyHasData
+        case .giveWay(.superseded): return findings.earlierLife == .superseded
+        case .giveWay(let marker): return marker == .displaced && findings.earlierLife == met && findings.origin != nil
         case .forgetForce: return flags.force == .absent
-        case .ignoreForce: return flags.force == .given && (disk.markers.contains(.forced) || disk.store == .empty)
+        case .ignoreForce:
+            let hasLostFolder = disk.log == .lost("log") && disk.noted == nil
+            return flags.force == .given && (disk.markers.contains(.forced) || disk.store == .empty || hasLostFolder)
         case .ask(.namedPeers): return peers.proposed == nil
         case .ask(.callers): return peers.callers == nil && peers.proposed != nil
         case .ask(.ownAddress): return peers.ownAddress == .notAsked && findings.known?.own != nil
-        case .ask(.otherMembers): return peers.otherMembers == .notAsked && hasOthers
         case .refuse: return true
         case .settleLayout, .convert, .installSnapshot, .look: return false
         }
@@ -187,6 +204,58 @@ import Testing
         #expect(cause(name: "m1", founding: 7) == nil && cause(name: "m1", founding: 0) == nil)
     }
 
+    @Test func aServingMemberIsDisplacedOnlyOnEvidence() {
+        func step(foundedAt: [String] = ["p1"], _ change: (inout Membership) -> Void) -> StartStep {
+            var caller = Self.cluster(3)
+            change(&caller)
+            return Self.step { findings, disk in
+                (disk.store, disk.log, disk.stored, disk.foundedAt) = (.sound, .sound, Self.cluster(1), foundedAt)
+                findings.earlierLife = .met(caller)
+            }
+        }
+        #expect(step { _ in } == .giveWay(.displaced))
+        #expect(step { ($0.clusterID, $0.hasLeader) = (2, true) } == .giveWay(.displaced))
+        #expect(step { $0.clusterID = 2 } == .serve)
+        #expect(step { $0.members[0].name = "another" } == .serve)
+        #expect(step { $0.hasData = false } == .serve)
+        #expect(step(foundedAt: ["elsewhere"]) { _ in } == .serve)
+        #expect(step(foundedAt: []) { _ in } == .serve)
+    }
+
+    @Test func onlyAMemberWithDataSaysThatAnotherHasServed() {
+        let founders = Self.cluster(3, id: 2, served: false)
+        var empty = Self.cluster(3)
+        empty.hasData = false
+        let step = Self.step { findings, _ in
+            (findings.peers.proposed, findings.peers.named) = (founders, .init([empty]))
+        }
+        #expect(step == .found(founders))
+        #expect(empty.isWithoutData([empty, empty], successor: nil))
+        #expect(empty.isWithoutData([empty, founders], successor: 2))
+        #expect(!empty.isWithoutData([empty, founders], successor: nil))
+        #expect(!empty.isWithoutData([empty], successor: 2))
+    }
+
+    @Test func aJoinerWhosePeersAreGoneListensForCallers() {
+        func step(callers: StartFindings.Answers?) -> StartStep {
+            Self.step { findings, _ in
+                (findings.flags.joins, findings.peers.proposed, findings.peers.callers) = (
+                    true, Self.cluster(2), callers
+                )
+            }
+        }
+        #expect(step(callers: nil) == .ask(.callers))
+        #expect(step(callers: .init([Self.cluster(3)])) == .join(Self.cluster(3), recovers: true))
+        #expect(step(callers: .init()) == .refuse(StartRefusal(.nobodyAnswers(""), member: nil)))
+    }
+
+    @Test func anUnreadableNoteFoundsNoCluster() {
+        let cause = Self.cause { findings, disk in
+            (findings.peers.proposed, disk.hasUnreadableNote) = (Self.cluster(3, served: false), true)
+        }
+        #expect(cause == .clusterUnknown)
+    }
+
     @Test func aMemberThatIsLeftAloneWaitsForNoRepair() {
         let cause = Self.cause { _, disk in
             (disk.store, disk.log, disk.noted) = (.lost("flipped"), .sound, Self.cluster(1))
@@ -210,7 +279,7 @@ import Testing
         let all: [Remedy] = [
             .restart, .rebuild(own), .restore, .restoreOrRebuild, .allowRepair(own), .keepOrRebuild(nil),
             .chooseCluster(isForceLeftOn: true), .startOthers, .addMember, .nameCluster, .startAsNewMember,
-            .putKeyBack(own), .shrinkFirst,
+            .putKeyBack(own), .shrinkFirst, .followRestore(isForceLeftOn: false), .findDataOrFound, .putFileBack(own),
         ]
         let refused = hasOwnAuthority ? ["member add", "--initial-cluster"] : ["member replace", "--join"]
         for repairs in [false, true] {

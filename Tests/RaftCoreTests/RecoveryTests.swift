@@ -4,11 +4,11 @@ import Testing
 
 /// Tests members that have lost their log.
 @Suite struct RecoveryTests {
-    private func wipe(_ id: UInt64, in cluster: TestCluster) {
+    private func wipe(_ id: UInt64, in cluster: TestCluster, wasEmpty: Bool = false) {
         let disk = TestDisk()
         disk.image.configuration = cluster[id].raft.configurationState
         cluster.nodes[Int(id) - 1] = TestNode(options: cluster[id].options, disk: disk, seed: id)
-        cluster[id].raft.beginRecovery(number: 7)
+        cluster[id].raft.beginRecovery(number: 7, wasEmpty: wasEmpty)
     }
 
     /// Member 1 leads, and has a write that member 2 lacks. Member 3 had acknowledged it.
@@ -71,6 +71,22 @@ import Testing
         cluster.tick(times: 100)
         #expect(cluster[2].raft.isRecovering != isSettled)
         #expect((cluster[1].raft.role == .leader) == isSettled)
+    }
+
+    @Test(arguments: [false, true], [false, true])
+    func anEmptyOneOfTwoNeedsAPartnerThatRanOn(wasEmpty: Bool, partnerRestarts: Bool) {
+        let cluster = TestCluster(voters: 2)
+        cluster.elect(1)
+        cluster.propose(1, "acknowledged")
+        cluster.tick(times: 2)
+        cluster.partition([1])
+        cluster.tick(times: 30)
+        wipe(2, in: cluster, wasEmpty: wasEmpty)
+        if partnerRestarts { cluster.nodes[0] = TestNode(options: cluster[1].options, disk: cluster[1].disk, seed: 1) }
+        cluster[1].raft.isPairSettled = true
+        cluster.heal()
+        cluster.tick(times: 100)
+        #expect(cluster[2].raft.isRecovering == (wasEmpty && partnerRestarts))
     }
 
     @Test func aMemberSupportsNoCandidateBehindTheLeastLog() {

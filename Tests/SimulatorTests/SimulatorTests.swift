@@ -66,7 +66,7 @@ import Testing
         Issue.record("\(bug.rawValue) was not found by its checkers; other checkers: \(others.sorted())")
     }
 
-    /// Only these two bugs bring about their mishaps, which must pass without them.
+    /// The mishaps of these two bugs must pass without them.
     @Test(arguments: [PlantedBug.trustCopies, .trustAbsent], [1, 3] as [UInt64])
     func mishapWithoutItsBug(_ bug: PlantedBug, seed: UInt64) {
         var options = SimulationOptions(seed: seed, steps: 100, bug: bug)

@@ -31,8 +31,6 @@ package struct MemberOptions: Sendable {
     package var dataDirectory: String
     /// Empty: `wal` inside that folder.
     package var walDirectory = ""
-    /// The ID of a cluster that these members found from their flags.
-    package var clusterIDOfFounders: @Sendable ([MemberID]) -> UInt64 = { _ in 0 }
     package var electionTicks = 10
     package var heartbeatTicks = 1
     package var preVote = true
@@ -97,18 +95,18 @@ package struct MemberParts {
         package var lossOfLog: String?
         /// The members that a joining member knows until its first snapshot.
         package var firstMembers: [ClusterMember] = []
-        /// See `StartFindings.Disk.givesWay`.
-        package var givesWay = false
+        /// See `StartFindings.origin`.
+        package var origin: Origin?
 
-        /// Returns whether the running member must stop for a cluster that knows its address as that of a member that
-        /// has served.
+        /// Returns the origin of the running member's data, if a caller's cluster may still claim its address.
         ///
         /// - Parameters:
         ///   - isAlone: it leads without peers, has applied its whole log, and has never had another member.
         ///   - lastIndex: that of its log.
-        package func givesWay(isAlone: Bool, lastIndex: LogIndex, isOwnCluster: Bool) -> Bool {
-            // Its own cluster tells an empty founder by Raft's messages, and it then recovers with its files.
-            givesWay && (isAlone || lastIndex <= Founding.position.index && !isOwnCluster)
+        ///   - isPeer: the caller is a member of this one's cluster, as this member knows it.
+        package func claimableOrigin(isAlone: Bool, lastIndex: LogIndex, isPeer: Bool) -> Origin? {
+            // A peer tells an empty founder by Raft's messages, and the founder then recovers with its files.
+            isAlone || lastIndex <= Founding.position.index && !isPeer ? origin : nil
         }
     }
 }

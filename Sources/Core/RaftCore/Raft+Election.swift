@@ -83,11 +83,12 @@ extension Raft {
         }
         let last = log.last
         let context: Bytes = kind == .transfer ? Message.transferContext : vouches ? Message.vouchContext : Bytes()
+        let commit: LogIndex = vouches && wasInStep ? log.commit : .zero
         for member in tracker.configuration.voters.members where member != id {
             send(
                 Message(
                     type: request, to: member, term: requestTerm, logTerm: last.term, index: last.index,
-                    context: context))
+                    commit: commit, context: context))
         }
         // A candidate's pre-vote for itself counts at once. Its vote counts when it is durable (`countOwnVote`).
         if kind == .preElection {
@@ -166,7 +167,7 @@ extension Raft {
     /// promoted and not know it yet.
     mutating func handleVoteRequest(_ message: Message) {
         let last = EntryID(term: message.logTerm, index: message.index)
-        if isRecovering && message.context != Message.vouchContext || last.precedes(candidateLastMin) { return }
+        if isRecovering && !provesNewestState(message) || last.precedes(candidateLastMin) { return }
         let isPreVote = message.type == .preVote
         let response: MessageType = isPreVote ? .preVoteResponse : .voteResponse
         let canVote =

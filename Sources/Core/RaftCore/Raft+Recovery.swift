@@ -16,10 +16,13 @@ extension Raft {
 
     /// Begins to recover. Call it before the first message.
     ///
-    /// - Parameter number: differs from process to process, so that no earlier fence counts.
-    package mutating func beginRecovery(number: UInt64) {
+    /// - Parameters:
+    ///   - number: differs from process to process, so that no earlier fence counts.
+    ///   - wasEmpty: true if the member has lost its store too, and all else that tells of its past.
+    package mutating func beginRecovery(number: UInt64, wasEmpty: Bool = false) {
         invariant(role == .follower && number != 0, "only a follower that has just started recovers")
         recovery = number
+        self.wasEmpty = wasEmpty
     }
 
     /// Votes again without a fence. A leader may then be elected that lacks acknowledged entries.
@@ -38,6 +41,20 @@ extension Raft {
     /// Two voters in this member's configuration do not prove that. A change counts from its application, and until then
     /// the other member may have committed entries alone, or with a third. Hence `isPairSettled`.
     var vouches: Bool { isPairSettled && !isRecovering && isPair }
+
+    /// Records that this process has worked together with a quorum.
+    mutating func noteStep() {
+        if !wasInStep, leader != .none, log.term(atCommitted: log.commit) == term { wasInStep = true }
+    }
+
+    /// Returns whether a member that recovers may vote for this candidate.
+    ///
+    /// A member with an empty disk does not know whether it went on alone, by `--force-new-cluster`, while the candidate
+    /// was switched off. The candidate would vouch for its old data all the same. So it must have been running since the
+    /// two were last in step, which it says by naming its commit index.
+    func provesNewestState(_ request: Message) -> Bool {
+        request.context == Message.vouchContext && (!wasEmpty || request.commit > .zero)
+    }
 
     /// Returns the commit index in a heartbeat as far as it can be trusted. Before the fence, the leader may believe
     /// acknowledgements that were on their way when the log was lost.

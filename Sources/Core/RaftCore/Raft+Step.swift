@@ -3,6 +3,7 @@ import Primitives
 extension Raft {
     /// Advances the election and heartbeat timers by one tick.
     package mutating func tick() {
+        noteStep()
         if waitForVotes() { return }
         electionElapsedTicks += 1
         guard role == .leader else {

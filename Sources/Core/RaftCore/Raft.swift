@@ -27,7 +27,7 @@ package import Primitives
 /// - `Raft+Membership`: `applyConfigurationChange(_:)`
 /// - `Raft+ReadIndex`: `readIndex(context:)`
 /// - `Raft+Election`: `campaign()`, `forgetLeader()`
-/// - `Raft+Recovery`: `beginRecovery(number:)`, `abandonRecovery()`
+/// - `Raft+Recovery`: `beginRecovery(number:wasEmpty:)`, `abandonRecovery()`
 /// - `Raft+Transfer`: `transferLeadership(to:)`
 /// - `Raft+Abdication`: `abdicate()`, `advanceElectionTimer(by:)`
 /// - `Raft+Replication`: `reportUnreachable(_:)`, `reportSnapshot(to:succeeded:)`, `retryReplication()`
@@ -65,6 +65,10 @@ package struct Raft: ~Copyable {
     package var fencePayload: (MemberID) -> Bytes = { _ in Bytes() }
     /// True if this member has applied an entry that both of the present two voters have committed. See `vouches`.
     package var isPairSettled = false
+    /// True once this process has known a leader, and an entry that this leader has committed. See `provesNewestState`.
+    var wasInStep = false
+    /// True if this member recovers on a disk that was empty.
+    var wasEmpty = false
     /// This member supports no candidate whose log ends before this entry, and is no such candidate.
     package var candidateLastMin = EntryID.zero
 

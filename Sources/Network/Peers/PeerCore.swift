@@ -150,7 +150,6 @@ final class PeerCore: Sendable {
     /// Logs a connection rejected by TLS or by `ClientCertificateCheck`, with etcd's message and fields, unless the
     /// reason is the same as the last time.
     func logRejection(_ address: SocketAddress?, _ reason: String) {
-        delegate?.rejected(address, reason: reason)
         let host = address.map { $0.ipAddress ?? "" } ?? "unknown"
         guard reasons.shouldLog("from unknown \(host)", reason) else { return }
         logger.warning(

@@ -67,21 +67,38 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// The founding of this member's cluster; 0 while it is unknown. Any thread.
     var founding: UInt64 { get }
 
+    /// True if this member has neither data nor entries, so that it cannot know who has served. Any thread.
+    var isEmpty: Bool { get }
+
+    /// True if this member knows a leader. Any thread.
+    var hasLeader: Bool { get }
+
+    /// Returns whether this member's data were restored from a backup of that cluster. Called on an event loop.
+    func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool
+
+    /// Called on an event loop when this member has dialled `member`, and the holder of that member's key has answered
+    /// that it was restored from a backup of this cluster.
+    func foundRestored(_ member: MemberID)
+
     /// The answer to every call but `Members` and `Join`; nil to take the calls. Read on an event loop.
     var refusal: RPCStatus? { get }
 
     /// Called on an event loop when a member of any cluster opens its stream of messages, before the call is checked.
     func called(by caller: PeerCaller)
 
-    /// Called on an event loop when a connection has failed in TLS.
-    func rejected(_ address: SocketAddress?, reason: String)
+    /// Called on an event loop when a caller and this member do not trust each other's certificates.
+    func distrusted(_ address: SocketAddress?, reason: String)
 }
 
 extension PeerDelegate {
     package var founding: UInt64 { 0 }
     package var refusal: RPCStatus? { nil }
     package func called(by caller: PeerCaller) {}
-    package func rejected(_ address: SocketAddress?, reason: String) {}
+    package var isEmpty: Bool { false }
+    package var hasLeader: Bool { false }
+    package func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool { false }
+    package func foundRestored(_ member: MemberID) {}
+    package func distrusted(_ address: SocketAddress?, reason: String) {}
     package func hasMember(withKey digest: [UInt8]) -> Bool { false }
 
     package func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {

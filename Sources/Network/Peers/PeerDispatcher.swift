@@ -55,6 +55,8 @@ final class PeerDispatcher: RPCDispatcher {
             members: delegate.membersBytes())
         answer.founding = delegate.founding
         answer.process = FetchedMembers.thisProcess
+        answer.isEmpty = delegate.isEmpty
+        answer.hasLeader = delegate.hasLeader
         call.reply(size: answer.encodedSize) { PeerProtocol.write(answer, to: $0) }
     }
 
@@ -128,6 +130,10 @@ final class PeerDispatcher: RPCDispatcher {
             let to = PeerProtocol.number(call.metadata(PeerProtocol.Header.to))
         else { throw RPCStatus(.invalidArgument, "not a call of a member") }
         guard cluster == ours.clusterID else {
+            let founding: UInt64 = PeerProtocol.number(call.metadata(PeerProtocol.Header.founding)) ?? 0
+            if core.keys != nil, core.delegate?.wasRestored(fromCluster: cluster, founding: founding) == true {
+                throw PeerProtocol.restored
+            }
             throw RPCStatus(
                 .failedPrecondition,
                 "cluster ID mismatch: the caller's is \(cluster.hex()), "

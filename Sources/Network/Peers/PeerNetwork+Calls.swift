@@ -54,7 +54,6 @@ extension PeerNetwork {
         limits.connectTimeout = timeout
         let dialer = PeerDialer(security: try PeerSecurity(tls, logger: silent), limits: limits)
         var reasons: [String] = []
-        var code = PeerError.Code.unreachable
         for url in urls {
             let connection: PeerConnection
             do throws(RPCStatus) { connection = try await dialer.connect(url, on: group.next()) } catch {
@@ -68,12 +67,11 @@ extension PeerNetwork {
                 return try answer.withUnsafeBytes { try FetchedMembers(decoding: $0) }
             } catch {
                 connection.close()
-                if (error as? RPCStatus)?.code == .permissionDenied { code = .refused }
                 reasons.append("\(url): \((error as? RPCStatus).map(connection.reason) ?? "\(error)")")
             }
         }
         throw PeerError(
-            code, "no peer gave its members: \(reasons.isEmpty ? "no URL" : reasons.joined(separator: "; "))")
+            .unreachable, "no peer gave its members: \(reasons.isEmpty ? "no URL" : reasons.joined(separator: "; "))")
     }
 }
 
@@ -100,6 +98,9 @@ package struct FetchedMembers: Sendable, Equatable {
     package var founding: UInt64 = 0
     /// A random number of the process that answered; 0 from version 0.3.
     var process: UInt64 = 0
+    /// See `PeerDelegate.isEmpty`. False from version 0.4 and earlier, as is `hasLeader`.
+    package var isEmpty = false
+    package var hasLeader = false
 
     static let thisProcess: UInt64 = .random(in: 1...UInt64.max)
 

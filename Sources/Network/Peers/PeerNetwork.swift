@@ -48,9 +48,8 @@ package final class PeerNetwork: Sendable {
     package func start() async throws(PeerError) -> [SocketAddress] {
         let (core, receiving) = (core, receiving)
         let methods = PeerProtocol.methods(configuration.limits)
-        let security = core.dialer.security.listening { address, reason in
-            core.logRejection(address, reason)
-        }
+        let security = core.dialer.security.listening(
+            refused: { core.logRejection($0, $1) }, distrusted: { core.delegate?.distrusted($0, reason: $1) })
         do {
             let server = try await GRPCServer.make(group: home, configuration: serverConfiguration) { _ in
                 PeerDispatcher(core: core, receiving: receiving, methods: methods)

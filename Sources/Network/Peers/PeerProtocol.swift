@@ -78,6 +78,9 @@ enum PeerProtocol {
 
     /// etcd's error text for a removed member. The refused member matches this text to learn of its removal.
     static let removedText = "the member has been permanently removed from the cluster"
+    /// The answer to a member of a cluster from which this one was restored. That member matches this text too.
+    static let restored = RPCStatus(
+        .failedPrecondition, "cluster ID mismatch: this member was restored from a backup of the caller's cluster")
     static let replaced = RPCStatus(.aborted, "replaced by a newer stream of the same member")
     static let stopping = RPCStatus(.unavailable, "the member is stopping")
 
@@ -160,7 +163,7 @@ struct PeerCall: WireEncodable {
 }
 
 /// The answer of `Members`: `uint64 cluster_id = 1; uint64 member_id = 2; bytes members = 3; uint64 founding = 4;
-/// uint64 process = 5`.
+/// uint64 process = 5; bool is_empty = 6; bool has_leader = 7`.
 extension FetchedMembers: WireEncodable {
     init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         self.init(clusterID: 0, memberID: .none, members: Bytes())
@@ -172,6 +175,8 @@ extension FetchedMembers: WireEncodable {
             case .bytes(3): members = Bytes(copying: try reader.bytes())
             case .varint(4): founding = try reader.uint64()
             case .varint(5): process = try reader.uint64()
+            case .varint(6): isEmpty = try reader.bool()
+            case .varint(7): hasLeader = try reader.bool()
             default: try reader.skip(tag)
             }
         }
@@ -180,6 +185,7 @@ extension FetchedMembers: WireEncodable {
     var encodedSize: Int {
         ProtoSize.uint64(1, clusterID) + ProtoSize.uint64(2, memberID.rawValue)
             + ProtoSize.bytes(3, count: members.count) + ProtoSize.uint64(4, founding) + ProtoSize.uint64(5, process)
+            + ProtoSize.bool(6, isEmpty) + ProtoSize.bool(7, hasLeader)
     }
 
     func write(to writer: inout ProtoWriter) {
@@ -188,6 +194,8 @@ extension FetchedMembers: WireEncodable {
         writer.bytes(3, members)
         writer.uint64(4, founding)
         writer.uint64(5, process)
+        writer.bool(6, isEmpty)
+        writer.bool(7, hasLeader)
     }
 }
 

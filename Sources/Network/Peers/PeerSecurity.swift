@@ -40,8 +40,12 @@ final class PeerSecurity: Sendable {
     var hasCertificate: Bool { server != nil }
 
     /// Returns the TLS handlers for accepted connections; nil without a certificate. `refused` is called on the
-    /// connection's event loop with the reason when a client is rejected.
-    func listening(refused: @escaping @Sendable (SocketAddress?, String) -> Void) -> PipelineSecurity? {
+    /// connection's event loop with the reason when a client is rejected. `distrusted` is called too if the
+    /// reason is a certificate, which sets a member of another CA apart from a monitor or a scanner.
+    func listening(
+        refused: @escaping @Sendable (SocketAddress?, String) -> Void,
+        distrusted: @escaping @Sendable (SocketAddress?, String) -> Void
+    ) -> PipelineSecurity? {
         guard let server else { return nil }
         let (tls, verifiesClients) = (tls, verifiesClients)
         let strangers = tls.admitsByKey ? Strangers() : nil
@@ -50,6 +54,7 @@ final class PeerSecurity: Sendable {
                 let address = channel.remoteAddress?.unmapped
                 let failed: @Sendable (TLSError) -> Void = { error in
                     if !error.isRoutine { refused(address, error.message) }
+                    if error.code == .alert || error.code == .peerCertificate { distrusted(address, error.message) }
                 }
                 let pipeline = channel.pipeline.syncOperations
                 try pipeline.addHandler(TLSHandler(source: server))

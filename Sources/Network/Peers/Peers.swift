@@ -130,8 +130,6 @@ package struct PeerError: Error, Sendable, Equatable, CustomStringConvertible {
         case listen
         /// None of the URLs answered.
         case unreachable
-        /// A server with a trusted certificate answered, but knows no member with this one's key.
-        case refused
         /// A member's answer does not follow the protocol.
         case malformed
     }

@@ -52,7 +52,11 @@ package struct DataDirectory {
                 // The log tells whose store it is.
             }
         }
-        if try holdsLog(log) { return holdsLogOfMartlet ? .martlet : .etcd }
+        if try holdsLog(log) {
+            // A log whose header is overwritten looks like another program's, but etcd writes no note.
+            let hasNote: Bool = try files.isReachable(log + "/" + DataLayout.repairNoteName)
+            return hasNote || holdsLogOfMartlet ? .martlet : .etcd
+        }
         return try files.isReachable(layout.store) ? .martlet : .nothing
     }
 

@@ -260,5 +260,7 @@ package enum DataDirectoryRestore {
                 start: start, hardState: HardState(term: start.term, commit: start.index), options: plan.log)
             try log.close()
         }
+        // The old data knew whether --force-new-cluster was left in the settings. In doubt it must not count.
+        try orStop { () throws(IOError) in try StartMarkers(in: directory, fileSystem).set(.forced) }
     }
 }

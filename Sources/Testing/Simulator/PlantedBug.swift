@@ -99,6 +99,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case foundUnasked = "found-unasked"
     /// A member that has founded by mistake goes on when its cluster calls.
     case keepFounding = "keep-founding"
+    /// A member that has founded a cluster stops for any caller that knows its address.
+    case believeStranger = "believe-stranger"
+    /// An empty member of two takes the data of a partner that has restarted.
+    case trustStalePartner = "trust-stale-partner"
     /// A member does not ask who is at its address.
     case trustClone = "trust-clone"
     /// `--force-new-cluster` is carried out at every start.
@@ -113,7 +117,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         switch self {
         case .forgetFences: .missingMount
         case .acceptBlindly: .lostMajority
-        case .foundUnasked, .keepFounding: .wipedFirstMember
+        case .foundUnasked, .keepFounding, .believeStranger: .wipedFirstMember
+        case .trustStalePartner: .stalePartner
         case .trustClone: .copiedDisk
         case .trustCopies: .wrongDonor
         case .trustAbsent: .hastyRemoval
@@ -170,6 +175,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .vouchAlways: "lets a recovering member vote in a cluster of any size"
         case .foundUnasked: "founds a cluster without listening for the old one"
         case .keepFounding: "serves a new founding beside the cluster that knows the member"
+        case .believeStranger: "stops a new cluster for a member of an old one that has no leader"
+        case .trustStalePartner: "refills an empty member of two from a partner that was switched off"
         case .trustClone: "starts a copy beside the running member"
         case .forceAgain: "cuts a living cluster, because --force-new-cluster was left on"
         case .trustCopies: "lets copies of a wrong store outvote the right one"
@@ -209,7 +216,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .countRecovering: ["durability"]
         case .vouchAlways: ["recovery"]
         case .forgetFences, .acceptBlindly, .foundUnasked, .keepFounding, .trustClone: ["mishap"]
-        case .trustCopies, .trustAbsent: ["mishap"]
+        case .trustCopies, .trustAbsent, .believeStranger, .trustStalePartner: ["mishap"]
         case .forceAgain: ["durability", "state machine", "leader completeness"]
         case .keepLeadership: ["failover"]
         case .yieldToEqual, .hastyElections: ["progress"]

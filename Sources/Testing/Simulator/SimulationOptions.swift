@@ -84,6 +84,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var checksChangesStrictly = false
     var hasSmallInbox = false
     var comparesAtStart = false
+    /// The members have keys, and a new one needs a token.
+    var hasTokens = false
 
     // The phases after the first convergence.
     /// The failure in the phase `failover`; nil without that phase.
@@ -145,7 +147,11 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         if memberCount < 3 || quotaBytes >= 0 || flipsRecordBits { restoresDisks = false }
         if restoresDisks || quotaBytes >= 0 || flipsRecordBits { mishap = nil }
         if mishap == .hastyRemoval { checksChangesStrictly = true }
-        // The member that looks for the others does not answer a joining one here.
+        if mishap == .lostKey { (hasTokens, changesMembers, repairs) = (true, false, true) }
+        // The operator of the first phases adds members without keys.
+        if changesMembers || hasDamage && !repairs { hasTokens = false }
+        if mishap == .lostKey { (spareCount, leaderFailure, slowSyncNanoseconds) = (max(spareCount, 1), nil, nil) }
+        // A member that is left alone, and then gets one that has not started, may be forced again.
         if memberCount < 3 || changesMembers { leavesForceOn = false }
         // These phases need a cluster that survives the loss of its leader.
         if memberCount < 3 || changesMembers || hasDamage { (leaderFailure, slowSyncNanoseconds) = (nil, nil) }
@@ -178,8 +184,9 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         leaderFailure = Simulation.LeaderFailure.allCases[random.next(in: 0..<3)]
         if random.chance(oneIn: 2) { slowSyncNanoseconds = [1200, 2500, 4000][random.next(in: 0..<3)] * 1_000_000 }
         restoresDisks = random.chance(oneIn: 2)
-        mishap = Simulation.Mishap.drawn[random.next(in: 0..<Simulation.Mishap.drawn.count)]
+        mishap = Simulation.Mishap.allCases[random.next(in: 0..<Simulation.Mishap.allCases.count)]
         leavesForceOn = random.chance(oneIn: 5)
+        hasTokens = random.chance(oneIn: 2)
     }
 
     private mutating func drawNetwork(_ random: inout PRNG) {
@@ -270,6 +277,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         case .forceAgain: (leavesForceOn, changesMembers, spareCount) = (true, false, 0)
         case .voteWhileRecovering, .forgetRecovery, .countRecovering, .vouchAlways:
             (repairs, cutsLogs, cutsNetwork) = (true, true, true)
+        case .trustStalePartner: (memberCount, changesMembers, spareCount) = (2, false, 0)
         case .trustWiped: (repairs, wipes, cutsNetwork) = (true, true, true)
         case .trustRecords: flipsRecordBits = true
         case .ignoreDifferences, .serveCorrupt: (alters, hashStride, comparesAtStart) = (true, 16, false)
@@ -329,6 +337,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (autoCompaction != nil, "auto-compaction"), (checksChangesStrictly, "strict changes"),
             (comparesAtStart, "initial check"), (hasSmallInbox, "small inbox"), (slowsDisks, "slow disks"),
             (cutsLogs, "cut logs"), (repairs, "repairs"), (wipes, "wipes"), (leavesForceOn, "force left on"),
+            (hasTokens, "tokens"),
         ]
         words += switches.filter(\.0).map(\.1)
         if let mishap { words.append("mishap \(mishap)") }

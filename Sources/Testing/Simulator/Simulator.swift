@@ -95,6 +95,10 @@ package struct SimulationCounters: Sendable, Equatable {
     package var foundersDisplaced = 0
     package var copiesRefused = 0
     package var pairRecoveries = 0
+    package var stalePartners = 0
+    package var keysLost = 0
+    package var tokensUsed = 0
+    package var copiesJudged = 0
     package var accessChanges = 0
     package var readsPermitted = 0
     package var readsDenied = 0
@@ -168,6 +172,10 @@ package struct SimulationCounters: Sendable, Equatable {
         a.foundersDisplaced += b.foundersDisplaced
         a.copiesRefused += b.copiesRefused
         a.pairRecoveries += b.pairRecoveries
+        a.stalePartners += b.stalePartners
+        a.keysLost += b.keysLost
+        a.tokensUsed += b.tokensUsed
+        a.copiesJudged += b.copiesJudged
         a.accessChanges += b.accessChanges
         a.readsPermitted += b.readsPermitted
         a.readsDenied += b.readsDenied

@@ -68,6 +68,12 @@ final class TestMember: Sendable {
         return try await client.range(request).kvs.first.map { String(decoding: $0.value, as: UTF8.self) }
     }
 
+    /// What `martletctl doctor` prints as JSON.
+    func findings() async throws -> String {
+        try await Shell.run([try Binaries.martlet() + "ctl", "--endpoints", server.endpoint, "doctor", "-w", "json"])
+            .output
+    }
+
     /// Runs etcdctl 3.4 against this member alone.
     func etcdctl(_ line: String, input: String = "") async throws -> Shell.Result {
         try await server.etcdctl(line.split(separator: " ").map(String.init), input: input)

@@ -52,12 +52,15 @@ extension ClusterTests {
                 try second.server.launch()
                 #expect(try await lastLine(of: first.server).contains("It serves nobody"))
                 #expect(try await refusal(of: first).contains("move \(first.dataDirectory)/member away"))
-                // The printed remedy. The other one of the two members suffices for the recovery.
+                // The printed remedy. The other member has restarted meanwhile, so it may be stale.
                 try files.moveItem(atPath: first.dataDirectory + "/member", toPath: first.dataDirectory + ".kept")
-                try await first.server.start()
+                try first.server.launch()
+                try await first.server.waitForLog("the recovery waits for a leader", "only by a partner")
+                let consent = [try Binaries.martlet() + "ctl", "member", "accept-data-loss", "--data-dir"]
+                #expect(try await Shell.run(consent + [first.dataDirectory]).exitStatus == 0)
+                try await first.server.waitUntilServing()
                 #expect(try await first.localValue("old") == "1")
                 #expect(try await first.localValue("beside") == nil)
-                try await first.server.waitForLog("this member votes again")
             }
         }
 
@@ -115,7 +118,14 @@ extension ClusterTests {
                 try await restart()
                 _ = try await grow(cluster)
                 try await restart()
-                try await first.server.waitForLog("--force-new-cluster is ignored", "is running")
+                try await first.server.waitForLog("--force-new-cluster is ignored", "other members may run")
+                #expect(try await first.findings().contains("force-ignored"))
+                // The marker of the last force is lost with the log's folder.
+                await first.server.terminate()
+                try files.removeItem(atPath: first.dataDirectory + "/member/wal")
+                try first.server.launch(["--force-new-cluster"])
+                try await first.server.waitForLog("this member votes again")
+                try await first.server.waitUntilServing()
                 #expect(try await first.client.memberList().members.count == 2)
                 // After a start without the flag, it counts again. Nobody then calls the other's files deletable.
                 await first.server.terminate()

@@ -24,17 +24,28 @@ package struct LostLog {
 
     package func isRecovering() throws(IOError) -> Bool { try markers.has(.recovering) }
 
+    /// True if the member recovers on a disk that was empty.
+    package func wasEmpty() throws(IOError) -> Bool { try markers.has(.emptied) }
+
     /// Makes the member recover from its next opening on.
-    package func beginRecovery() throws(IOError) {
+    ///
+    /// - Parameter wasEmpty: true if the disk had nothing of the member's past. That is remembered until the recovery ends.
+    package func beginRecovery(wasEmpty: Bool = false) throws(IOError) {
+        if wasEmpty {
+            try markers.set(.emptied)
+        } else if try !isRecovering(), try !isLossAccepted() {
+            // The end of an earlier recovery may have been interrupted.
+            try markers.clear(.emptied)
+        }
         try markers.set(.recovering)
         try markers.clear(.lossAccepted)
     }
 
     /// Begins the recovery, and moves the log out of the way. It replaces the log of an earlier recovery only if that one
     /// was completed, because until then no other copy may exist.
-    package func setAside() throws(IOError) {
+    package func setAside(wasEmpty: Bool = false) throws(IOError) {
         if try !isRecovering(), try fileSystem.exists(directory) { try removeOldLog() }
-        try beginRecovery()
+        try beginRecovery(wasEmpty: wasEmpty)
         let names = try fileSystem.list(directory)
         for name in names where name.hasSuffix(".wal") || name == "synced.mark" || name == "next.spare" {
             let path = directory + "/" + name
@@ -51,6 +62,7 @@ package struct LostLog {
     package func endRecovery() throws(IOError) {
         try markers.clear(.lossAccepted)
         try markers.clear(.recovering)
+        try markers.clear(.emptied)
     }
 
     /// Ends the recovery for the operator. The member may still be empty, and must not begin another one for that reason.

@@ -2,6 +2,7 @@ import MVCC
 import Primitives
 import RaftCore
 import StateMachine
+import Wire
 import WriteAheadLog
 
 extension Opening {
@@ -46,5 +47,28 @@ extension Opening {
         recovered.lastIndex = log.lastIndex
         self.log?.recovered = recovered
         return others
+    }
+
+    /// Returns false only if store and log show that none of the other members has ever started.
+    ///
+    /// A member that starts publishes its name. With one other voter, that entry needs this member's log, like every
+    /// other. Two other voters could have committed it without this member.
+    func mayOthersHaveStarted(besides own: MemberID) throws(StartError) -> Bool {
+        let others: [ClusterMember] = try finalTable(keepsLeaving: true).members.filter { $0.id != own }
+        let publishers: [MemberID] = laterEntries.compactMap(Self.publisher)
+        return others.count { !$0.isLearner } > 1 || others.contains { $0.isStarted || publishers.contains($0.id) }
+    }
+
+    /// The member whose name and client URLs the entry publishes; nil for any other entry.
+    private static func publisher(of entry: Entry) -> MemberID? {
+        guard entry.kind == .normal else { return nil }
+        return entry.payload.withUnsafeBytes { bytes -> MemberID? in
+            guard case .clusterMemberAttrSet(let body)? = try? InternalRaftRequestView(decoding: bytes).body else {
+                return nil
+            }
+            var reader = ProtoReader(body)
+            guard case .varint(1)? = try? reader.nextField(), let id = try? reader.uint64() else { return nil }
+            return MemberID(id)
+        }
     }
 }

@@ -29,8 +29,8 @@ extension Opening {
         let id: MemberID = disk.logOwner?.memberID ?? noted ?? (named.count == 1 ? named[0].id : .none)
         disk.stored = Membership(clusterID: clusterID, memberID: id, founding: founding, members: table.members)
         disk.hasUncommittedChange = hasUncommittedChange
-        disk.hasOnlyFounders =
-            table.removed.isEmpty && options.clusterIDOfFounders(table.members.map(\.id)) == clusterID
+        disk.hasRemovedMembers = !table.removed.isEmpty
+        if disk.markers.contains(.forced) { disk.mayOthersHaveStarted = try mayOthersHaveStarted(besides: id) }
     }
 
     /// For a store that does not open.
@@ -104,7 +104,7 @@ extension Opening {
     }
 
     /// The entries that will be applied to the store, if they are committed.
-    private var laterEntries: [Entry] { log.flatMap { reachesStore($0.file) ? $0.recovered.entries : nil } ?? [] }
+    var laterEntries: [Entry] { log.flatMap { reachesStore($0.file) ? $0.recovered.entries : nil } ?? [] }
 
     /// True if `finalTable` counts a change that the log does not record as committed.
     var hasUncommittedChange: Bool {
@@ -113,10 +113,14 @@ extension Opening {
     }
 
     /// The members once all entries of the log are applied.
-    func finalTable() throws(StartError) -> MemberTable {
+    ///
+    /// - Parameter keepsLeaving: true to leave out the removals that the log does not record as committed.
+    func finalTable(keepsLeaving: Bool = false) throws(StartError) -> MemberTable {
         var table: MemberTable = try storedTable()
+        let commit: LogIndex = log?.recovered.hardState.commit ?? .zero
         for entry in laterEntries where entry.kind == .configurationChangeV2 {
             guard let request = entry.payload.withUnsafeBytes({ MemberChange(decoding: $0) }) else { continue }
+            if keepsLeaving, entry.index > commit, case .remove = request.change { continue }
             // A change that the table refuses here is also refused when it is applied.
             try? table.apply(request.change)
         }

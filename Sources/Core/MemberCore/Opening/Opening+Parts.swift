@@ -60,7 +60,7 @@ extension Opening {
         replica.noteFences(in: log.recovered.entries)
         try orStop { () throws(IOError) in
             if try lostLog.isRecovering() {
-                replica.beginRecovery()
+                replica.beginRecovery(wasEmpty: try lostLog.wasEmpty())
             } else if try lostLog.isLossAccepted() {
                 replica.acceptLoss()
             }

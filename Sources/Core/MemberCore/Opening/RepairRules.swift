@@ -54,15 +54,10 @@ package struct RepairRules: Sendable {
     }
 
     /// - Parameters:
-    ///   - earlier: the machine's uptime in seconds at each earlier repair; 0 for none.
+    ///   - earlier: the `RepairAge.number` of each earlier repair.
     ///   - now: the machine's uptime in seconds. The wall clock of a machine without a battery proves nothing.
     package static func allowsRepair(after earlier: [Int64], now: Int64) -> Bool {
-        earlier.count { isRecent($0, now: now) } < repairsMax
-    }
-
-    /// Returns whether a repair at the uptime `time` still counts.
-    package static func isRecent(_ time: Int64, now: Int64) -> Bool {
-        time != 0 && secondsPassed(since: time, now: now) < periodSeconds
+        earlier.count { RepairAge(number: $0).counts(now: now) } < repairsMax
     }
 
     /// The least time that has passed between two readings of the uptime, with or without a boot between them.

@@ -46,8 +46,8 @@ extension Replica {
         return longest.member
     }
 
-    func beginRecovery() {
-        raft.beginRecovery(number: max(1, options.nonce))
+    func beginRecovery(wasEmpty: Bool) {
+        raft.beginRecovery(number: max(1, options.nonce), wasEmpty: wasEmpty)
         knowsOfLoss = true
     }
 

@@ -46,13 +46,17 @@ package final class MemberStart {
     /// - Parameters:
     ///   - backend: the store's file, or the reason why it does not open.
     ///   - verifiesAll: true to read every record of the store, because an earlier run has found damage.
+    ///   - noted: nil if the note is missing or cannot be read.
     package func look(
         at backend: Result<any Backend, StartError>, verifiesAll: Bool, noted: Membership?, allowsRepair: Bool
     ) throws(StartError) {
         var disk = StartFindings.Disk()
         disk.markers = try orStop { () throws(IOError) in try markers.all() }
         disk.noted = noted
+        let note: String = options.logDirectory + "/" + DataLayout.repairNoteName
+        if noted == nil { disk.hasUnreadableNote = try orStop { () throws(IOError) in try fileSystem.exists(note) } }
         disk.allowsRepair = allowsRepair
+        disk.foundedAt = Origin.peerURLs(in: options.logDirectory, fileSystem)
         do throws(StartError) {
             if opening == nil { opening = try Opening(options, fileSystem, backend.get(), verifiesAll: verifiesAll) }
             try opened.inspect(into: &disk, name: findings.flags.name)
@@ -73,6 +77,7 @@ package final class MemberStart {
             try close()
             if findings.earlierLife != .none { findings.earlierLife = .handled }
         case .found(let cluster):
+            try orStop { try Origin.record(cluster.own?.peerURLs ?? [], in: options.logDirectory, fileSystem) }
             try opened.found(cluster, &random)
             recovery.isFirstStart = true
         case .join(let cluster, let recovers): try join(cluster, recovers: recovers, &random)
@@ -81,14 +86,21 @@ package final class MemberStart {
             recovery.lossOfLog = reason
         case .setAside(_, let reason):
             try close()
-            try orStop { () throws(IOError) in try lostLog.setAside() }
+            try orStop { () throws(IOError) in try lostLog.setAside(wasEmpty: hasNoPast) }
             recovery.lossOfLog = reason
             if findings.earlierLife != .none { findings.earlierLife = .handled }
         case .beginRecovery:
-            try orStop { () throws(IOError) in try lostLog.beginRecovery() }
+            try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: hasNoPast) }
             findings.earlierLife = .handled
-        case .giveWay:
-            try orStop { () throws(IOError) in try markers.set(.displaced) }
+        case .beginAnew:
+            try close()
+            try orStop { () throws(IOError) in
+                try lostLog.setAside()
+                try lostLog.endRecovery()
+            }
+            findings.earlierLife = .handled
+        case .giveWay(let marker):
+            try orStop { () throws(IOError) in try markers.set(marker) }
             findings.earlierLife = .handled
         case .forgetForce: try orStop { () throws(IOError) in try markers.clear(.forced) }
         case .ignoreForce:
@@ -103,9 +115,12 @@ package final class MemberStart {
     package func serve(random: inout PRNG) throws(StartError) -> MemberParts {
         defer { opening = nil }
         recovery.firstMembers = findings.joined?.members ?? []
-        recovery.givesWay = findings.disk?.givesWay == true
+        recovery.origin = findings.origin
         return try opened.makeParts(recovery, &random)
     }
+
+    /// True if the files began on an empty disk, and have had no leader's entry since.
+    private var hasNoPast: Bool { findings.disk?.log == .untouched || findings.disk?.log == .waiting }
 
     private var opened: Opening {
         guard let opening else { invariantFailed("the plan has a step for a store that is not open") }
@@ -121,9 +136,9 @@ package final class MemberStart {
         let log: StartFindings.Log? = findings.disk?.log
         if log == .untouched {
             try opened.closeLog()
-            try orStop { () throws(IOError) in try lostLog.setAside() }
+            try orStop { () throws(IOError) in try lostLog.setAside(wasEmpty: true) }
         } else if recovers {
-            try orStop { () throws(IOError) in try lostLog.beginRecovery() }
+            try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: true) }
         }
         if log != .waiting {
             try opened.createLog(for: cluster, after: .zero, &random)
@@ -137,8 +152,9 @@ package final class MemberStart {
         recovery.membersForcedOut = try opened.forceNewCluster(&random)
         try orStop { () throws(IOError) in
             try lostLog.endRecovery()
-            try markers.set(.chosen)
+            try Origin.forget(in: options.logDirectory, fileSystem)
             try markers.clear(.displaced)
+            try markers.clear(.superseded)
             try markers.set(.forced)
         }
         findings.flags.force = .settled

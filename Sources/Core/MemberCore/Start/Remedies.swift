@@ -13,6 +13,13 @@ package enum Remedy: Sendable, Equatable {
     /// The member has writes that the leading members lack.
     case keepOrRebuild(ClusterMember?)
     case chooseCluster(isForceLeftOn: Bool)
+    case followRestore(isForceLeftOn: Bool)
+    /// No member has data.
+    case findDataOrFound
+    case recoverOrFound
+    case keepOrJoin
+    case makeAuthority
+    case putFileBack(ClusterMember?)
     case startOthers
     case addMember
     case nameCluster
@@ -22,7 +29,7 @@ package enum Remedy: Sendable, Equatable {
 }
 
 /// Words the remedies for one kind of cluster. Every message that tells an operator how to bring a member back gets its
-/// commands from here, because a cluster with its own CA refuses `member add`.
+/// commands from here, because a cluster with join tokens refuses `member add`.
 package struct Remedies: Sendable {
     package var name = "NAME"
     package var dataDirectory: String
@@ -52,8 +59,20 @@ package struct Remedies: Sendable {
                 + "--force-new-cluster --listen-peer-urls \(peerScheme)://127.0.0.1:23800, where the others do not reach "
                 + "it, and take a snapshot. To go on with the others, \(rebuilding(member))"
         case .chooseCluster(let isForceLeftOn):
-            "If its disk is not mounted, mount it. To return to that cluster, \(rebuilding(nil)). To serve these files "
-                + "instead, start once \(isForceLeftOn ? "without and then once " : "")with --force-new-cluster"
+            "If its disk is not mounted, mount it. To serve these files, \(forcing(isForceLeftOn)). To return to that "
+                + "cluster instead, which gives up all writes since the founding, \(rebuilding(nil))"
+        case .followRestore(let isForceLeftOn):
+            "If the restore was a mistake, stop the restored member, and here \(forcing(isForceLeftOn)). To join the "
+                + "restored cluster, which gives up the writes that its backup lacks, \(clearing), and \(adding)"
+        case .findDataOrFound:
+            "If a disk is not mounted, mount it. If you have a backup, restore it. To begin a new cluster without the old "
+                + "data, stop all members, on each host \(clearing), and start them again"
+        case .recoverOrFound: "\(text(.restoreOrRebuild)). For a new cluster, move \(dataDirectory)/pki away"
+        case .keepOrJoin: "To keep the data in that directory, remove --join. To join, choose an empty data directory"
+        case .makeAuthority:
+            "Put the folder back, or start with --cluster-init in place of --join. That makes a new CA, so all clients "
+                + "need new certificates"
+        case .putFileBack(let member): "Put a copy back, or \(replacing(member))"
         case .startOthers: "Start the other members, and then this one again"
         case .addMember: "First \(adding)"
         case .nameCluster:
@@ -74,6 +93,10 @@ package struct Remedies: Sendable {
         elsewhere.dataDirectory = "DATA-DIR"
         elsewhere.logDirectory = logDirectory.isEmpty ? "" : "WAL-DIR"
         return elsewhere.text(.rebuild(member))
+    }
+
+    private func forcing(_ isForceLeftOn: Bool) -> String {
+        "start once \(isForceLeftOn ? "without and then once " : "")with --force-new-cluster"
     }
 
     private var clearing: String {

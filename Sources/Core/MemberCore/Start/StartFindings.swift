@@ -10,6 +10,10 @@ package struct Membership: Sendable, Equatable {
     /// See `StateMachine.founding`; 0 if it is unknown.
     package var founding: UInt64
     package var members: [ClusterMember]
+    /// False if the source is a peer that is empty itself. It only repeats what its flags or others have told it.
+    package var hasData = true
+    /// True if the source is a peer that knows a leader.
+    package var hasLeader = false
 
     package init(clusterID: UInt64, memberID: MemberID, founding: UInt64 = 0, members: [ClusterMember]) {
         self.clusterID = clusterID
@@ -21,12 +25,19 @@ package struct Membership: Sendable, Equatable {
     package var own: ClusterMember? { members.first { $0.id == memberID } }
     package var others: [ClusterMember] { members.filter { $0.id != memberID } }
     /// True if this member has served clients, and so may have voted and acknowledged entries.
-    package var hasServed: Bool { own?.clientURLs.isEmpty == false }
+    package var hasServed: Bool { hasData && own?.clientURLs.isEmpty == false }
     package var owner: WALMetadata { WALMetadata(clusterID: clusterID, memberID: memberID) }
 
     /// Returns whether the other cluster has this one's ID, and is not known to have been founded apart from it.
     package func sharesHistory(with other: Membership) -> Bool {
         other.clusterID == clusterID && !isOtherFounding(other.founding)
+    }
+
+    /// Returns whether all other members have answered, and none of them has data to refill this one.
+    ///
+    /// - Parameter successor: the ID of a cluster whose data do not count, because it is meant to replace this one.
+    package func isWithoutData(_ answers: [Membership], successor: UInt64?) -> Bool {
+        answers.count == others.count && answers.allSatisfy { !$0.hasData || $0.clusterID == successor }
     }
 
     func isOtherFounding(_ other: UInt64) -> Bool { other != founding && other != 0 && founding != 0 }
@@ -82,8 +93,13 @@ package struct StartFindings: Sendable, Equatable {
         package var logOwner: WALMetadata?
         /// False if the member has been repaired too often (`RepairRules`).
         package var allowsRepair = true
-        /// True if the store has the members that founded it from flags, and has never had another.
-        package var hasOnlyFounders = false
+        /// True if the note exists, but cannot be read.
+        package var hasUnreadableNote = false
+        package var hasRemovedMembers = false
+        /// False if store and log show that no other member has started. Only looked up beside the marker `forced`.
+        package var mayOthersHaveStarted = true
+        /// The peer URLs at which the data began empty (`Origin`); none if they do not record that.
+        package var foundedAt: [String] = []
 
         package init() {}
     }
@@ -106,10 +122,15 @@ package struct StartFindings: Sendable, Equatable {
         package var expectsCallers = false
         /// The founding that the token of `--join` names, or 0; nil without that flag.
         package var tokenFounding: UInt64?
-        /// The digest of the member's key; nil unless the cluster has a CA of its own.
+        /// The digest of the member's key; nil unless the cluster has join tokens.
         package var key: [UInt8]?
+        /// The ID of the cluster that the flags would found; nil if they join one, or if only a discovery can tell.
+        package var clusterID: UInt64?
 
         package init() {}
+
+        /// The ID of the cluster that the flags would found, if it is not the given one.
+        package func successor(of cluster: Membership) -> UInt64? { clusterID == cluster.clusterID ? nil : clusterID }
     }
 
     /// The result of `StartQuestion.namedPeers` or `.callers`.
@@ -134,7 +155,6 @@ package struct StartFindings: Sendable, Equatable {
         package var named = Answers()
         package var callers: Answers?
         package var ownAddress = Reply.notAsked
-        package var otherMembers = Reply.notAsked
 
         package init() {}
     }
@@ -149,8 +169,12 @@ package struct StartFindings: Sendable, Equatable {
         case storeDiffers
         /// A peer has proved that the log lacks entries. The text says how.
         case logLost(String)
-        /// A peer of another cluster knows this member's address as that of a member that has served.
+        /// A caller's cluster has claimed this member's address (`Origin.isClaimed`).
         case met(Membership)
+        /// Another member of this one's cluster serves a restore of its history.
+        case superseded
+        /// The member waits for data, and all other members are without them (`Membership.isWithoutData`).
+        case nobodyHasData
     }
 
     package var layout = Layout.unsettled
@@ -166,13 +190,13 @@ package struct StartFindings: Sendable, Equatable {
 
     /// The best knowledge of the cluster that needs no peer.
     package var known: Membership? { disk?.stored ?? joined ?? disk?.noted }
-}
 
-extension StartFindings.Disk {
-    /// True if the store may have been founded by mistake, on a disk that was wiped or not mounted: it is a founder's
-    /// that is still alone, or that has never had a leader. Such a member gives way to a cluster that knows it.
-    package var givesWay: Bool {
-        guard let stored, hasOnlyFounders, !markers.contains(.chosen) else { return false }
-        return stored.others.isEmpty || log == .untouched
+    /// Set if the store may have been founded by mistake: it is a founder's that is still alone, or that has never had a
+    /// leader. Such a member gives way to a cluster that claims its address.
+    package var origin: Origin? {
+        guard let disk, let stored = disk.stored, !disk.foundedAt.isEmpty, !disk.hasRemovedMembers,
+            stored.others.isEmpty || disk.log == .untouched
+        else { return nil }
+        return Origin(name: flags.name, peerURLs: disk.foundedAt, owner: stored.owner)
     }
 }

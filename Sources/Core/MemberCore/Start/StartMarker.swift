@@ -7,12 +7,14 @@ package enum StartMarker: String, Sendable, CaseIterable {
     case recovering
     /// The operator has ended a recovery, and the member has not followed a leader since.
     case lossAccepted = "loss-accepted"
-    /// The last start had `--force-new-cluster`.
+    /// The recovery has begun on an empty disk.
+    case emptied
+    /// The last start had `--force-new-cluster`, or the data were restored after it.
     case forced
-    /// The operator has once forced a cluster from these files, so they give way to no other.
-    case chosen
     /// The member has founded a cluster, and has then met one that knows it from before.
     case displaced
+    /// The member has found another member of its cluster serving a restore.
+    case superseded
 }
 
 /// The markers of one member.

@@ -1,7 +1,7 @@
 // Decides how a member starts: findings go in, and one step comes out. The server and the simulator carry the step out
 // (`MemberStart`), and ask again until the member serves or refuses.
 //
-// Pure; any thread.
+// In a cluster with join tokens, the steps of StartPlan+Authority.swift come first. Pure; any thread.
 //
 // Invariants: a member that may have forgotten a vote or an acknowledgement recovers before it votes. An empty directory
 // founds a cluster only after every peer that can be heard has been asked. No step removes data: files are set aside.
@@ -54,17 +54,19 @@ package struct StartPlan {
     /// The flag is meant for one start. Left in the settings, it would cut the cluster that has grown since, and lose the
     /// writes that the others have acknowledged while this member was down.
     private var flagLeftOn: StartStep? {
-        guard disk.markers.contains(.forced) else { return nil }
-        if flags.force == .absent { return .forgetForce }
+        let isLeftOn: Bool = disk.markers.contains(.forced)
+        if flags.force == .absent { return isLeftOn ? .forgetForce : nil }
         guard flags.force == .given else { return nil }
-        if disk.store == .empty { return .ignoreForce(.empty) }
-        // The other one of two commits nothing without this member, so forcing its removal through loses nothing.
-        guard hasOthers else { return disk.hasUncommittedChange ? nil : .ignoreForce(.alone) }
-        switch peers.otherMembers {
-        case .notAsked: return .ask(.otherMembers)
-        case .answered: return .ignoreForce(.clusterLives)
-        case .silent: return nil
+        guard isLeftOn else {
+            // The marker is gone with the log's folder, as the note is.
+            guard case .lost = disk.log, disk.noted == nil, hasOthers else { return nil }
+            return .ignoreForce(.doubt)
         }
+        if disk.store == .empty { return .ignoreForce(.empty) }
+        guard hasOthers || disk.hasUncommittedChange else { return .ignoreForce(.alone) }
+        guard disk.store == .sound, disk.log == .sound, !knowsOfLoss else { return .ignoreForce(.doubt) }
+        // A member that was added and has never started has cost the quorum, and has no writes to lose.
+        return disk.mayOthersHaveStarted ? .ignoreForce(.clusterLives) : nil
     }
 
     // MARK: Whose data is this?
@@ -79,6 +81,8 @@ package struct StartPlan {
         }
         // A forced member leaves the others, so it needs neither their trust nor its address.
         guard flags.force != .given else { return nil }
+        if findings.earlierLife == .superseded { return .giveWay(.superseded) }
+        if disk.markers.contains(.superseded) { return refuse(.superseded(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.displaced) { return refuse(.displaced(isForceLeftOn: flags.force == .settled)) }
         guard hasOthers, let own = known.own else { return nil }
         if let key = flags.key, disk.store == .sound, own.key != key {
@@ -131,9 +135,9 @@ package struct StartPlan {
 
     private var withData: StartStep {
         switch findings.earlierLife {
-        case .met(let cluster) where disk.givesWay:
+        case .met(let cluster) where findings.origin?.isClaimed(by: cluster) == true:
             // A sole founder may have taken writes, which only the operator can give up.
-            guard hasOthers, flags.repairs else { return .giveWay }
+            guard hasOthers, flags.repairs else { return .giveWay(.displaced) }
             return .setAside(cluster, reason: "cluster \(cluster.clusterID.hex()) knows this member from before")
         case .logLost(let text):
             return flags.repairs ? .beginRecovery(reason: text) : refuse(.loss(text, .switchedOff))
@@ -151,6 +155,8 @@ package struct StartPlan {
         if disk.log == .waiting {
             if flags.force == .given { return refuse(.nothingToForce) }
             if findings.joined != nil { return .serve }
+            // Flags that name another cluster are the operator's word that this one is given up.
+            if findings.earlierLife == .nobodyHasData, known.flatMap(flags.successor) != nil { return .beginAnew }
         }
         if knowsOfLoss, hasOthers, let known { return entering(.join(known, recovers: false)) }
         guard let proposed = peers.proposed else { return .ask(.namedPeers) }
@@ -158,20 +164,26 @@ package struct StartPlan {
         if disk.log == .untouched, disk.logOwner != proposed.owner || flags.joins { return refuse(.logWithoutStore) }
         let answers: [Membership] = peers.named.clusters + (peers.callers?.clusters ?? [])
         if let cluster = answers.first(where: \.hasServed) { return rejoining(cluster) }
-        if flags.joins {
-            guard let cluster = answers.first else { return refuse(.nobodyAnswers(peers.named.trouble)) }
-            guard cluster.own != nil else { return refuse(.notAdded(peerURLs: proposed.own?.peerURLs ?? [])) }
-            return entering(.join(cluster, recovers: false))
-        }
-        return founding(proposed)
+        return flags.joins ? joining(proposed, answers) : founding(proposed)
+    }
+
+    /// The flags join a cluster, and no peer knows that this member has served.
+    private func joining(_ proposed: Membership, _ answers: [Membership]) -> StartStep {
+        if let cluster = answers.first(where: { $0.own != nil }) { return entering(.join(cluster, recovers: false)) }
+        // The flags may name only members that have left.
+        if flags.expectsCallers, peers.callers == nil { return .ask(.callers) }
+        guard !peers.named.clusters.isEmpty else { return refuse(.nobodyAnswers(peers.named.trouble)) }
+        return refuse(.notAdded(peerURLs: proposed.own?.peerURLs ?? []))
     }
 
     /// No peer knows that this member has served.
     private func founding(_ proposed: Membership) -> StartStep {
         // A founder of another cluster has a name. A member that was added has none until it starts.
         let added: Membership? =
-            peers.named.clusters.first { $0.clusterID != proposed.clusterID && $0.own?.isStarted == false }
-            ?? peers.callers?.clusters.first { $0.own != nil }
+            peers.named.clusters.first {
+                $0.hasData && $0.clusterID != proposed.clusterID && $0.own?.isStarted == false
+            }
+            ?? peers.callers?.clusters.first { $0.hasData && $0.own != nil }
         if let added { return refuse(.added(added.memberID)) }
         if hasOthers, let known { return rejoining(known) }
         // A sole founder serves at once, and the flags of a cluster's first member name no others.
@@ -179,6 +191,8 @@ package struct StartPlan {
             guard let callers = peers.callers else { return .ask(.callers) }
             if !callers.trouble.isEmpty { return refuse(.calledByStranger(callers.trouble)) }
         }
+        // Only a member of a cluster has a note.
+        if disk.hasUnreadableNote { return refuse(.clusterUnknown) }
         guard knowsOfLoss || disk.log == .waiting else { return entering(.found(proposed)) }
         return proposed.others.isEmpty ? refuse(.clusterUnknown) : entering(.join(proposed, recovers: false))
     }

@@ -27,10 +27,24 @@ package struct StartRefusal: Sendable, Equatable {
         case calledByStranger(String)
         case clusterUnknown
         case displaced(isForceLeftOn: Bool)
+        case superseded(isForceLeftOn: Bool)
         case clone
         case joinOnDisk(of: String)
         case tokenOfOtherHistory
+        case tokenOfOtherAuthority
+        /// The text is the answer of the token's cluster, with its advice.
+        case tokenRefused(String)
+        case joinOnData
         case lostKey
+        /// The member has lost its key and the CA's, and is alone.
+        case lostAuthority
+        /// The text names a key or certificate that the member cannot make again.
+        case lostFile(String)
+        /// Only the administrator's certificates are left of a member.
+        case lostMember
+        case unreadablePeers
+        case foreignCertificates
+        case authorityOnEtcd
         case authorityNeedsSoleMember(count: Int)
         case nothingToForce
         case removedBeforeForce
@@ -50,9 +64,14 @@ package struct StartRefusal: Sendable, Equatable {
     /// Nil if the cause's own text says all that is known.
     package var remedy: Remedy? {
         switch cause {
-        case .unusable, .noProgress: nil
+        case .unusable, .noProgress, .tokenRefused, .foreignCertificates, .authorityOnEtcd: nil
+        case .tokenOfOtherAuthority, .joinOnData: .keepOrJoin
+        case .lostAuthority: .makeAuthority
+        case .lostFile: .putFileBack(member)
+        case .lostMember: .recoverOrFound
+        case .superseded(let isForceLeftOn): .followRestore(isForceLeftOn: isForceLeftOn)
         case .loss(_, .alone), .loss(_, .forced), .nothingToForce, .removedBeforeForce: .restore
-        case .loss(_, .unknownPeers), .logWithoutStore: .restoreOrRebuild
+        case .loss(_, .unknownPeers), .logWithoutStore, .unreadablePeers: .restoreOrRebuild
         case .loss(_, .unknownMember), .loss(_, .tooOften), .tokenOfOtherHistory: .rebuild(member)
         case .loss(_, .switchedOff), .wiped: .allowRepair(member)
         case .nobodyAnswers: .startOthers
@@ -88,6 +107,9 @@ package struct StartRefusal: Sendable, Equatable {
         case .displaced:
             "this member has founded a cluster in the empty directory \(directory), but a running cluster knows its "
                 + "address as that of an earlier member. It serves nobody, and its files are unchanged"
+        case .superseded:
+            "this member's cluster has been restored from a backup, and another of its hosts runs the restored data. "
+                + "This member serves nobody, and its files in \(directory) are unchanged"
         case .clone:
             "another process runs as member \(member?.id ?? .none) at \(member?.peerURLs.joined(separator: ",") ?? ""), "
                 + "so \(directory) is a copy of that member, or has its settings"
@@ -96,7 +118,17 @@ package struct StartRefusal: Sendable, Equatable {
         case .tokenOfOtherHistory:
             "--join: the token is of a cluster that was founded or restored apart from the one in \(directory); remove "
                 + "the flag if this directory is the right one"
-        case .lostKey: "\(directory)/member/pki does not hold the key by which the cluster knows this member"
+        case .tokenOfOtherAuthority: "--join: the token is of another cluster than \(directory)"
+        case .tokenRefused(let text): "--join: \(text)"
+        case .joinOnData: "--join needs an empty data directory, and \(directory) holds a member's data"
+        case .lostFile(let text): "\(text). This member cannot make the file again"
+        case .lostMember: "\(directory) has lost its member's data, and --cluster-init would found an empty cluster"
+        case .unreadablePeers:
+            "\(directory) has no store, and member/pki/peers, which names the members that have one, cannot be read"
+        case .foreignCertificates: "\(directory)/pki holds other certificates, which would be replaced: move it away"
+        case .authorityOnEtcd: "\(directory) holds etcd's data: start once without --cluster-init, which converts it"
+        case .lostKey, .lostAuthority:
+            "\(directory)/member/pki does not hold the key by which the cluster knows this member"
         case .authorityNeedsSoleMember(let count):
             "--cluster-init needs a member that is alone, and this cluster has \(count)"
         case .nothingToForce: "--force-new-cluster: \(directory) holds no data to make a cluster of"

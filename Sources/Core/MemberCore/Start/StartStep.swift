@@ -6,8 +6,6 @@ package enum StartQuestion: Sendable, CaseIterable {
     case callers
     /// Asks whether another process answers as this member at its recorded peer URL.
     case ownAddress
-    /// Looks for any other member of the stored cluster, for a minute.
-    case otherMembers
 }
 
 /// One step of the start. Each is safe to repeat after a crash.
@@ -15,10 +13,12 @@ package enum StartStep: Sendable, Equatable {
     package enum ReasonToIgnore: Sendable {
         /// There is no data to make a cluster of.
         case empty
-        /// The last start had the flag too, and no member has been added since.
+        /// The flag was left on, and there is no other member to remove.
         case alone
-        /// The last start had the flag too, and a member that was added since has answered.
+        /// The flag was left on, and another member may have started since the last force.
         case clusterLives
+        /// The files that would tell whether the flag was left on, or what has happened since, are lost or restored.
+        case doubt
     }
 
     /// Completes interrupted conversions, and moves the files of an earlier release.
@@ -41,8 +41,10 @@ package enum StartStep: Sendable, Equatable {
     case setAside(Membership?, reason: String)
     /// Begins a recovery with the present files.
     case beginRecovery(reason: String)
-    /// Records that another cluster knows this member.
-    case giveWay
+    /// Gives up waiting for a cluster whose members are all empty, so that the flags found theirs.
+    case beginAnew
+    /// Records, by the marker `displaced` or `superseded`, that this member must not serve beside another cluster.
+    case giveWay(StartMarker)
     /// Records that this start is without `--force-new-cluster`.
     case forgetForce
     case ignoreForce(ReasonToIgnore)
@@ -50,4 +52,38 @@ package enum StartStep: Sendable, Equatable {
     case force
     case serve
     case refuse(StartRefusal)
+}
+
+extension StartStep {
+    /// The steps without their values. The raw value names a step in the log.
+    package enum Kind: String, CaseIterable, Sendable {
+        case settleLayout, convert, installSnapshot, look, askNamedPeers, askCallers, askOwnAddress, found, join
+        case fetchStore, replaceLog, setAside, beginRecovery, beginAnew, giveWay, forgetForce, ignoreForce, force
+        case serve, refuse
+    }
+
+    package var kind: Kind {
+        switch self {
+        case .settleLayout: .settleLayout
+        case .convert: .convert
+        case .installSnapshot: .installSnapshot
+        case .look: .look
+        case .ask(.namedPeers): .askNamedPeers
+        case .ask(.callers): .askCallers
+        case .ask(.ownAddress): .askOwnAddress
+        case .found: .found
+        case .join: .join
+        case .fetchStore: .fetchStore
+        case .replaceLog: .replaceLog
+        case .setAside: .setAside
+        case .beginRecovery: .beginRecovery
+        case .beginAnew: .beginAnew
+        case .giveWay: .giveWay
+        case .forgetForce: .forgetForce
+        case .ignoreForce: .ignoreForce
+        case .force: .force
+        case .serve: .serve
+        case .refuse: .refuse
+        }
+    }
 }

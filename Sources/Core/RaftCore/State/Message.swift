@@ -46,7 +46,7 @@ package struct Message: Sendable, Hashable {
     /// `heartbeat`: the fence of the receiver's recovery.
     package var index: LogIndex
     /// The sender's commit index: in `append`, `heartbeat` (as far as the receiver is known to match) and, unlike
-    /// etcd, in `voteResponse` and `preVoteResponse`.
+    /// etcd, in `voteResponse` and `preVoteResponse`. For `vote` and `preVote`, see `Raft.provesNewestState`.
     package var commit: LogIndex
     /// The founding that the sender's state began with, 0 while it knows none (`Raft.founding`). Carried in
     /// `raftpb.Message.vote`, which has no other use between members.

@@ -29,5 +29,9 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
         guard try log.isRecovering() else { throw CommandError.failure("no member recovers its log in \(directory)") }
         try log.acceptLoss()
         print("The member votes again. Acknowledged writes that none of the running members has are lost.")
+        guard try log.wasEmpty() else { return }
+        Output.error(
+            "Warning: this member's disk was empty, so it serves only after another member has sent it the data. If no "
+                + "member has any, its log says how to begin a new cluster")
     }
 }

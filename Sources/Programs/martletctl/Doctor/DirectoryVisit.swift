@@ -144,6 +144,12 @@ struct DirectoryVisit {
                 why: "Its disk was empty or not mounted. It refuses to start, and keeps the writes that it has taken.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
+        if try StartMarkers(in: logDirectory, files).has(.superseded) {
+            examination.add(
+                .critical, "superseded", "The member's cluster has been restored on another host.",
+                why: "It refuses to start beside the restored cluster, and keeps its files.",
+                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
+        }
         if let fault = store.opening.catalogFault {
             examination.add(
                 .warning, "unusable-catalog", "The store's catalog cannot be used: \(fault).",

@@ -9,6 +9,7 @@ package struct MemberReport: Report {
     package var isRecovering = false
     /// True if the entries that this member sends as the leader reach no majority, although its heartbeats do.
     package var isCommitStalled = false
+    package var start = StartReport()
     package var term = 0
     package var commitIndex = 0
     package var appliedIndex = 0
@@ -55,6 +56,7 @@ package struct MemberReport: Report {
         field("leader", &leader)
         field("isRecovering", &isRecovering)
         field("isCommitStalled", &isCommitStalled)
+        field("start", &start)
         field("term", &term)
         field("commitIndex", &commitIndex)
         field("appliedIndex", &appliedIndex)

@@ -43,6 +43,7 @@ package struct Examination {
             guard let report = member.report else { continue }
             checkCertificates(report.certificates, of: member.title, now: report.time)
             checkPeerPort(member, report)
+            checkStart(member, report)
             checkLag(member, report)
             checkWatches(member, report)
             checkBackups(member, report)

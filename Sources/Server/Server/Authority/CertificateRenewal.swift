@@ -35,15 +35,13 @@ struct CertificateRenewal: Sendable {
         serverHosts = Set(MemberPKI.hosts(of: urls) + others).sorted()
     }
 
-    /// Makes the files that the member can make. Throws if it cannot serve with those that it has then.
-    func prepare() throws {
+    /// Makes the files that the member can make, and returns whether it can serve with those that it has then.
+    func prepare() throws -> AuthorityFindings.Certificates {
         check()
         // With its present certificates the member can serve, and fetch a sound key of the CA.
-        guard let file = pki.firstUnusableCertificate(key: try KeyFile.publicKey(pki.key)) else { return }
-        if let fault = pki.faults.current, (try? pki.authority(of: .peer)) != nil {
-            throw StartError("cannot make \(file): \(fault)")
-        }
-        throw StartError("\(file) is damaged or missing, and so is \(pki.authorityKey). \(MemberPKI.replacementAdvice)")
+        guard let file = pki.firstUnusableCertificate(key: try KeyFile.publicKey(pki.key)) else { return .usable }
+        guard let fault = pki.faults.current, (try? pki.authority(of: .peer)) != nil else { return .lost(file: file) }
+        return .unmade(file: file, fault: fault)
     }
 
     /// Checks and renews until the process ends. A learner begins when it has the CA's key.

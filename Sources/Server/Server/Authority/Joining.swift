@@ -15,8 +15,8 @@ final class Joining {
     /// Longer than the requests that a member makes for a join.
     private static let timeout = TimeAmount.seconds(30)
 
-    /// No member has agreed, and none has refused for good.
-    private struct Unanswered: Error, CustomStringConvertible { let description: String }
+    /// The member is not admitted.
+    private struct Failure: Error { let answer: AuthorityFindings.Answer }
 
     let token: JoinToken
     let configuration: ServerConfiguration
@@ -32,42 +32,28 @@ final class Joining {
 
     private var pki: MemberPKI { renewal.pki }
 
-    /// - Parameter isDue: false for a member that has started before, which needs its token no more.
-    func run(publicKey: [UInt8], isDue: Bool) async throws {
+    /// Carries out `AuthorityStep.showToken`.
+    ///
+    /// - Throws: if a file cannot be read or written.
+    func run(isPatient: Bool) async throws -> AuthorityFindings.Answer {
         var tls = PeerTLS()
         let pinned = pki.folder + "/token-ca.crt"
         try pki.write(token.rootPEM, to: pinned)
         defer { unlink(pinned) }
         tls.trustedCAFile = pinned
-        // A damaged root proves nothing about the token.
-        if pki.isEnrolled, let own = try? PeerCertificate(file: pki.peerRoot), own.isSigned(by: own),
-            try own.publicKey != PeerCertificate(file: pinned).publicKey
-        {
-            throw StartError(
-                "--join: the token is of another cluster than \(configuration.effectiveDataDirectory). To keep the "
-                    + "data in that directory, remove --join. To join, choose an empty data directory")
+        do { try await join(publicKey: try KeyFile.publicKey(pki.key), tls, isPatient: isPatient) } catch {
+            guard let failure = error as? Failure else { throw error }
+            return failure.answer
         }
-        let hasVoted: Bool = pki.isEnrolled && MemberPKI.exists(pki.authorityKey)
-        if isDue {
-            // A join needs a quorum, which may need this member. If the others still know its key, it recovers instead.
-            do { try await join(publicKey: publicKey, tls, isPatient: !hasVoted) } catch let error as Unanswered {
-                logger.warning("cannot join, so starting as the member from before", metadata: ["error": "\(error)"])
-            }
-            return
-        }
-        // A learner cannot make its own certificates, so at a new address it asks for them again.
-        guard !hasVoted,
-            (try? PeerCertificate(file: pki.peerCertificate))?.names(all: renewal.peerHosts) != true
-        else { return }
-        do { try await join(publicKey: publicKey, tls, isPatient: false) } catch {
-            logger.warning("cannot get certificates for the new address", metadata: ["error": "\(error)"])
-        }
+        return .admitted
     }
+
+    private func refusal(_ text: String) -> Failure { Failure(answer: .refused(text)) }
 
     private func join(publicKey: [UInt8], _ tls: PeerTLS, isPatient: Bool) async throws {
         if !configuration.hasGivenPeerURLs, let url = token.urls.first(where: { !$0.isLoopback }) {
-            throw StartError(
-                "--join: the member at \(url) cannot dial this one at localhost: give --initial-advertise-peer-urls "
+            throw refusal(
+                "the member at \(url) cannot dial this one at localhost: give --initial-advertise-peer-urls "
                     + "and --listen-peer-urls, as `martletctl token create --print-join-command` shows")
         }
         let request = [
@@ -77,7 +63,7 @@ final class Joining {
         ]
         let (url, answer) = try await ask(TextFields.encode(request), tls, isPatient: isPatient)
         guard let files = TextFields.decode(answer), files.count >= 3 else {
-            throw StartError("--join: the answer of \(url) cannot be read")
+            throw refusal("the answer of \(url) cannot be read")
         }
         if token.replaced == .none {
             unlink(pki.replacedFile)
@@ -110,19 +96,18 @@ final class Joining {
                             at: url, body: request, tls: tls, timeout: Self.timeout, group: group)
                     )
                 } catch let status as RPCStatus {
-                    if status.code == JoinService.refusal { throw StartError("--join: \(status.message)") }
+                    if status.code == JoinService.refusal { throw refusal(status.message) }
                     failures.append(RPCStatus(status.code, "\(url): \(status.message)"))
                 }
             }
             let reasons = failures.map(\.message).joined(separator: "; ")
             if failures.allSatisfy({ $0.code == .unauthenticated }) {
-                throw StartError(
-                    "--join: the token is not of the cluster that answers, or a clock is wrong: \(reasons)")
+                throw refusal("the token is not of the cluster that answers, or a clock is wrong: \(reasons)")
             }
             if token.isExpired, !pki.isEnrolled {
-                throw StartError("--join: \(token.expiryText(clock: "this machine's clock")): \(reasons)")
+                throw refusal("\(token.expiryText(clock: "this machine's clock")): \(reasons)")
             }
-            guard isPatient else { throw Unanswered(description: "--join: \(reasons)") }
+            guard isPatient else { throw Failure(answer: .unanswered(reasons)) }
             if reasons != logged {
                 let advice =
                     "if this lasts, run `martletctl doctor` at another member. If the members' addresses have "

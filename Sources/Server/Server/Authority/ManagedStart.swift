@@ -4,79 +4,137 @@ import Logging
 import MemberCore
 import Primitives
 import StateMachine
-import Synchronization
 import SystemIO
 import Transport
 import TransportSecurity
 
-/// Prepares the files of a member whose cluster has a CA of its own: founds the CA or joins, and renews certificates.
-enum ManagedStart {
+/// Carries out the first steps of `StartPlan` for a member whose cluster has join tokens: it founds the CA or joins, and
+/// renews certificates. It decides nothing. Owner: the task of the start.
+struct ManagedStart {
+    private let given: ServerConfiguration
+    private let logger: Logger
+    private let renewal: CertificateRenewal
+    private var pki: MemberPKI
+    private var findings = AuthorityFindings()
+
     /// Returns the settings with which the member starts. The caller holds the lock of the data directory.
     static func prepare(_ given: ServerConfiguration, logger: Logger) async throws -> ServerConfiguration {
-        guard var pki = given.pki else { return given }
+        guard let pki = given.pki else { return given }
         try AddressCheck.run(given)
         for step in try given.directory.settle() { logger.warning("\(step)") }
-        let content = try given.directory.content()
-        let isEnrolled = pki.isEnrolled
-        if !isEnrolled { try refuseFirstStart(given, pki, content) }
-        try SystemFileSystem().createDirectoryAndParents(pki.folder)
-        let key = try pki.loadKey(logger)
-        try SystemFileSystem().syncDirectory(pki.folder)
-        pki.keyDigest = key.withUnsafeBytes(Digest.sha256)
-        let renewal = CertificateRenewal(given, pki: pki, logger: logger)
-        if let token = given.joinToken {
-            let joining = Joining(token: token, configuration: given, renewal: renewal, logger: logger)
-            try await joining.run(publicKey: key, isDue: content == .nothing)
-        } else if !isEnrolled {
-            try KeyFile.ensure(pki.authorityKey)
-            pki.isNew = true
-            logger.log(
-                level: content == .nothing ? .info : .warning,
-                content == .nothing
-                    ? "made a new CA"
-                    : "made a new CA for existing data: earlier certificates and tokens are not valid",
-                metadata: ["administrator-files": "\(pki.administratorFolder)"])
-        }
-        try renewal.prepare()
-        renewal.start()
-        var configuration = given
-        configuration.pki = pki
-        let own = given.initialAdvertisePeerURLs.map(\.description)
-        let others = pki.peers.split(separator: ",").map(String.init).filter { !own.contains($0) }
-        if !others.isEmpty {
-            // These settings count only if the store is empty.
-            let parts = own.map { "\(given.name)=\($0)" } + others.map { "\(given.name)-peer=\($0)" }
-            (configuration.initialCluster, configuration.initialClusterState) = (
-                parts.joined(separator: ","), .existing
-            )
-        }
-        return configuration
+        var start = ManagedStart(given, pki, logger)
+        return try await start.run()
     }
 
-    private static func refuseFirstStart(
-        _ configuration: ServerConfiguration, _ pki: MemberPKI, _ content: DataDirectory.Content
-    ) throws {
-        let directory = configuration.effectiveDataDirectory
-        if configuration.joinToken != nil, content != .nothing {
-            throw StartError(
-                "--join needs an empty data directory, and \(directory) holds another member's data. To keep that "
-                    + "data, remove --join. To join, choose an empty data directory")
+    private init(_ given: ServerConfiguration, _ pki: MemberPKI, _ logger: Logger) {
+        self.given = given
+        self.pki = pki
+        self.logger = logger
+        renewal = CertificateRenewal(given, pki: pki, logger: logger)
+    }
+
+    private mutating func run() async throws -> ServerConfiguration {
+        for _ in 0..<MemberStart.stepsMax {
+            try look()
+            switch StartPlan.next(findings) {
+            case .makeKey: try makeKey()
+            case .makeAuthority: try makeAuthority()
+            case .showToken(let isPatient): try await showToken(isPatient: isPatient)
+            case .renewCertificates: findings.certificates = try renewal.prepare()
+            case .proceed: return try proceed()
+            case .refuse(let refusal): throw StartError(refusal.text(given.remedies))
+            }
         }
-        if content == .etcd {
-            throw StartError("\(directory) holds etcd's data: start once without --cluster-init, which converts it")
+        throw StartError(StartRefusal(.noProgress, member: nil).text(given.remedies))
+    }
+
+    // MARK: The look
+
+    private mutating func look() throws {
+        findings.name = given.name
+        findings.forces = given.forceNewCluster
+        findings.content =
+            switch try given.directory.content() {
+            case .nothing: .nothing
+            case .martlet, .earlierMartlet: .martlet
+            case .etcd: .etcd
+            }
+        findings.keyFault = nil
+        do throws(TLSError) { _ = try KeyFile.publicKey(pki.key) } catch { findings.keyFault = error.message }
+        findings.hasCertificate = MemberPKI.exists(pki.peerCertificate)
+        findings.isAddressCertified =
+            (try? PeerCertificate(file: pki.peerCertificate))?.names(all: renewal.peerHosts) == true
+        findings.hasAuthorityKey = MemberPKI.exists(pki.authorityKey)
+        findings.peers = pki.peersState
+        findings.administratorFolder = administratorFolder
+        findings.token = try token
+        // An enrolled member's store is opened later, by code that can repair it.
+        let stored: StoredMembers? = findings.isEnrolled ? nil : StoredMembers(given.directory)
+        findings.stored = stored.map { Membership(clusterID: 0, memberID: $0.ownID, members: $0.all) }
+    }
+
+    private var administratorFolder: AuthorityFindings.AdministratorFolder {
+        let paths: [String] = [pki.administratorRoot, pki.administratorKey, pki.administratorCertificate]
+        guard paths.contains(where: MemberPKI.exists) else { return .empty }
+        return (try? PeerCertificate(file: pki.administratorRoot))?.commonName == MemberPKI.rootName ? .own : .foreign
+    }
+
+    private var token: AuthorityFindings.Token {
+        get throws {
+            guard let token = given.joinToken else { return .absent }
+            // A damaged root proves nothing about the token.
+            guard pki.isEnrolled, let own = try? PeerCertificate(file: pki.peerRoot), own.isSigned(by: own) else {
+                return .given
+            }
+            return try own.publicKey == PeerCertificate(pem: token.rootPEM).publicKey ? .given : .ofOtherAuthority
         }
-        let paths = [pki.administratorRoot, pki.administratorKey, pki.administratorCertificate]
-        if paths.contains(where: MemberPKI.exists),
-            (try? PeerCertificate(file: pki.administratorRoot))?.commonName != MemberPKI.rootName
-        {
-            throw StartError(
-                "\(pki.administratorFolder) holds other certificates, which would be replaced: move it away")
+    }
+
+    // MARK: Steps
+
+    private func makeKey() throws {
+        try SystemFileSystem().createDirectoryAndParents(pki.folder)
+        _ = try pki.renewKeyIfDamaged(pki.key, logger)
+        try SystemFileSystem().syncDirectory(pki.folder)
+    }
+
+    private mutating func makeAuthority() throws {
+        try KeyFile.ensure(pki.authorityKey)
+        pki.isNew = true
+        let isEmpty: Bool = findings.content == .nothing
+        logger.log(
+            level: isEmpty ? .info : .warning,
+            isEmpty
+                ? "made a new CA" : "made a new CA for existing data: earlier certificates and tokens are not valid",
+            metadata: ["administrator-files": "\(pki.administratorFolder)"])
+    }
+
+    private mutating func showToken(isPatient: Bool) async throws {
+        guard let token = given.joinToken else { invariantFailed("the plan shows a token that was not given") }
+        let joining = Joining(token: token, configuration: given, renewal: renewal, logger: logger)
+        findings.answer = try await joining.run(isPatient: isPatient)
+        switch (findings.answer, findings.content) {
+        case (.unanswered(let text), .nothing):
+            logger.warning("cannot join, so starting as the member from before", metadata: ["error": "\(text)"])
+        case (.unanswered(let text), _), (.refused(let text), .martlet):
+            logger.warning("cannot get certificates for the new address", metadata: ["error": "\(text)"])
+        default: break
         }
-        if configuration.joinToken == nil, content == .nothing, MemberPKI.exists(pki.administratorRoot) {
-            throw StartError(
-                "\(directory) has lost its member's data, and --cluster-init would found an empty cluster. "
-                    + "\(configuration.remedies.text(.restoreOrRebuild)). For a new cluster, move "
-                    + "\(pki.administratorFolder) away")
+    }
+
+    private mutating func proceed() throws -> ServerConfiguration {
+        renewal.start()
+        pki.keyDigest = try KeyFile.publicKey(pki.key).withUnsafeBytes(Digest.sha256)
+        var configuration: ServerConfiguration = given
+        configuration.pki = pki
+        let own: [String] = given.initialAdvertisePeerURLs.map(\.description)
+        let others: [String] = pki.peers.split(separator: ",").map(String.init).filter { !own.contains($0) }
+        if findings.peers == .known, !others.isEmpty {
+            // These settings count only if the store is empty.
+            let parts: [String] = own.map { "\(given.name)=\($0)" } + others.map { "\(given.name)-peer=\($0)" }
+            configuration.initialCluster = parts.joined(separator: ",")
+            configuration.initialClusterState = .existing
         }
+        return configuration
     }
 }

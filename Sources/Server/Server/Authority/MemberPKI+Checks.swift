@@ -1,6 +1,5 @@
 import Glibc
 import Logging
-import MemberCore
 import Synchronization
 import TransportSecurity
 
@@ -10,17 +9,6 @@ extension MemberPKI {
     static func certificate(in path: String, signedBy root: PeerCertificate) -> PeerCertificate? {
         guard let certificate = try? PeerCertificate(file: path), certificate.isSigned(by: root) else { return nil }
         return certificate
-    }
-
-    /// Returns the public half of the member's key. Makes the key at the first start, and again for a member that is
-    /// alone. Other members would admit no new key.
-    func loadKey(_ logger: Logger) throws -> [UInt8] {
-        guard Self.exists(peerCertificate), !peers.isEmpty || !Self.exists(authorityKey) else {
-            return try renewKeyIfDamaged(key, logger)
-        }
-        do throws(TLSError) { return try KeyFile.publicKey(key) } catch {
-            throw StartError("\(error.message). \(Self.replacementAdvice)")
-        }
     }
 
     /// Returns the public half of a key. A missing key is made, and a damaged one is first set aside.
@@ -40,10 +28,6 @@ extension MemberPKI {
         }
         return nil
     }
-
-    static let replacementAdvice =
-        "This member cannot make the file again: put a copy back, or empty the data directory and join with the token "
-        + "of `martletctl member replace`"
 }
 
 /// What is wrong with a member's keys and certificates while it runs. Any thread.

@@ -1,4 +1,4 @@
-// The keys and certificates of a member whose cluster has a CA of its own.
+// The keys and certificates of a member whose cluster has join tokens.
 //
 // One key signs under two roots with different names. Clients and the client port trust `ca.crt`, and the peer port
 // trusts `peer-ca.crt`, so a certificate of one kind is worthless as the other. Every voter has the key, and renews its
@@ -6,6 +6,7 @@
 
 import Glibc
 import IOInterfaces
+import MemberCore
 import Primitives
 import StateMachine
 import SystemIO
@@ -48,6 +49,8 @@ struct MemberPKI: Sendable {
     private var peersFile: String { folder + "/peers" }
     /// Holds the ID of the member whose place this one takes, until that member is removed.
     var replacedFile: String { folder + "/replaces" }
+    /// Holds the ID that the member's token has named. A restore changes the member's ID, and keeps this file.
+    var joinedFile: String { folder + "/joined" }
 
     /// True if the member has founded or joined a cluster. A refused join leaves only the member's key.
     var isEnrolled: Bool { Self.exists(peerCertificate) || Self.exists(authorityKey) }
@@ -113,11 +116,23 @@ struct MemberPKI: Sendable {
     /// does not found a cluster.
     var peers: String { String(decoding: (try? SecretFile.read(peersFile)) ?? [], as: UTF8.self) }
 
+    var peersState: AuthorityFindings.Peers {
+        guard Self.exists(peersFile) else { return .none }
+        guard let bytes = try? SecretFile.read(peersFile) else { return .unreadable }
+        if bytes.isEmpty { return .none }
+        return (try? ServerURL.list(String(decoding: bytes, as: UTF8.self))) == nil ? .unreadable : .known
+    }
+
     func write(peers: String) throws { try write(Array(peers.utf8), to: peersFile) }
 
-    /// The member whose place this one takes; nil if there is none.
-    var replaced: MemberID? {
-        (try? SecretFile.read(replacedFile)).flatMap { UInt64(String(decoding: $0, as: UTF8.self), radix: 16) }
+    /// The member whose place this one takes; nil if there is none, or if the file cannot be read.
+    var replaced: MemberID? { Self.memberID(in: replacedFile) }
+
+    /// The member that the used token has named; nil if none was used, or if the file cannot be read.
+    var joinedAs: MemberID? { Self.memberID(in: joinedFile) }
+
+    private static func memberID(in path: String) -> MemberID? {
+        (try? SecretFile.read(path)).flatMap { UInt64(String(decoding: $0, as: UTF8.self), radix: 16) }
             .map { MemberID($0) }
     }
 

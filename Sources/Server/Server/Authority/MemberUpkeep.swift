@@ -60,6 +60,12 @@ struct MemberUpkeep: Sendable {
     private mutating func run(_ pki: MemberPKI) async {
         notedPeers = pki.peers
         replaced = pki.replaced
+        if let member = configuration.joinToken?.member, member == stateMachine.identity.memberID,
+            member != pki.joinedAs
+        {
+            // If the disk refuses the file, the next start writes it.
+            try? pki.write(Array("\(member)".utf8), to: pki.joinedFile)
+        }
         while !Task.isCancelled {
             let table = table
             if table[leader] == nil { await learnOfLaterMembers() }

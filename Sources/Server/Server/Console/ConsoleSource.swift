@@ -71,6 +71,7 @@ final class ConsoleSource: MonitoredMember {
         report.leader = leader == .none ? "" : leader.description
         report.isRecovering = status.raft.isRecovering.load(ordering: .relaxed)
         report.isCommitStalled = status.raft.isCommitStalled.load(ordering: .relaxed)
+        report.start = metrics.start.report
         report.term = Int(clamping: status.raft.term.load(ordering: .relaxed))
         report.appliedIndex = Int(clamping: status.applied.appliedIndex.load(ordering: .relaxed))
         report.commitIndex = max(report.appliedIndex, Int(clamping: status.raft.commitIndex.load(ordering: .relaxed)))

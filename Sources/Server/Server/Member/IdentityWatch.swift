@@ -23,35 +23,40 @@ final class IdentityWatch: Sendable {
             configuration: context.configuration, tls: context.flags.peerTLS, group: group, logger: context.logger)
     }
 
-    /// A founder that may have been empty by mistake asks whoever calls it.
+    /// Notes a caller of another cluster. A founder that may have been empty by mistake asks what the caller knows.
     func called(by caller: PeerCaller) {
-        guard givesWay(to: caller) else { return }
+        let known: Membership = context.stateMachine.membership
+        let theirs = Membership(
+            clusterID: caller.clusterID, memberID: caller.member, founding: caller.founding, members: [])
+        if !known.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
+        guard claimableOrigin(for: caller) != nil else { return }
         ask(.callers) { [self] in
-            guard let cluster = try? await questions.ask(caller), cluster.hasServed, givesWay(to: caller) else {
-                return
-            }
+            guard let cluster = try? await questions.ask(caller),
+                claimableOrigin(for: caller)?.isClaimed(by: cluster) == true
+            else { return }
             context.endLife(.met(cluster))
         }
     }
 
     /// Two processes with one member ID take each other's connections. The one that is not at the recorded address ends.
     func connectionBroke() {
-        let identity: StateMachine.Identity = context.stateMachine.identity
-        guard let own = context.stateMachine.published.withLock({ $0.table[identity.memberID] }) else { return }
+        let known: Membership = context.stateMachine.membership
+        guard let own = known.own else { return }
         ask(.ownAddress) { [self] in
-            guard await questions.isTaken(own, clusterID: identity.clusterID) else { return }
+            guard await questions.isAddressTaken(in: known) else { return }
             context.failStop(StartRefusal(.clone, member: own).text(context.configuration.remedies))
         }
     }
 
-    private func givesWay(to caller: PeerCaller) -> Bool {
+    private func claimableOrigin(for caller: PeerCaller) -> Origin? {
         let raft: RaftStatus = context.status.raft
-        let isAlone: Bool =
-            raft.servesReadsLocally.load(ordering: .acquiring)
-            && context.stateMachine.published.withLock { $0.members.count == 1 && $0.removed.isEmpty }
-        return recovery.givesWay(
-            isAlone: isAlone, lastIndex: LogIndex(raft.lastIndex.load(ordering: .relaxed)),
-            isOwnCluster: caller.clusterID == context.stateMachine.identity.clusterID)
+        let state: PublishedState = context.stateMachine.published.withLock { $0 }
+        return recovery.claimableOrigin(
+            isAlone: raft.servesReadsLocally.load(ordering: .acquiring) && state.members.count == 1
+                && state.removed.isEmpty,
+            lastIndex: LogIndex(raft.lastIndex.load(ordering: .relaxed)),
+            isPeer: caller.clusterID == context.stateMachine.identity.clusterID
+                && state.members.contains { $0.id == caller.member })
     }
 
     private func ask(_ question: StartQuestion, _ body: @escaping @Sendable () async -> Void) {
@@ -65,5 +70,14 @@ final class IdentityWatch: Sendable {
             await body()
             nextAsked.withLock { $0[question] = .now() + Self.interval }
         }
+    }
+}
+
+extension StateMachine {
+    /// This member's cluster, as far as it has applied the log.
+    fileprivate var membership: Membership {
+        Membership(
+            clusterID: identity.clusterID, memberID: identity.memberID, founding: founding.load(ordering: .acquiring),
+            members: published.withLock { $0.members })
     }
 }

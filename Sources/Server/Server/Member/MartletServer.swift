@@ -10,6 +10,7 @@
 package import DataTransfer
 import Glibc
 import IOInterfaces
+import LMDBStore
 package import Logging
 import MVCC
 import MemberCore
@@ -102,13 +103,18 @@ package final class MartletServer: Sendable {
             ports = lasting.ports
             let backups =
                 earlier == nil ? lasting.flags.backups : try BackupThread(configuration, logger: logger)
-            let opened = try await StartSteps(configuration, lock: held, after: lasting, logger: logger)
-                .run(random: &random)
-            opened.report(configuration, to: logger)
-            let context = MemberContext(configuration, opened.core, lasting, logger, logQueue, endLife: onLifeEnd)
-            let owners = try MemberOwners(context, opened, backups: backups, group: group, seed: random.next())
+            let seed: UInt64 = random.next()
+            let (owners, backend) = try await StartThread.run { () -> (MemberOwners, LMDBBackend) in
+                var random = PRNG(seed: seed)
+                let opened = try StartSteps(configuration, lock: held, after: lasting, logger: logger)
+                    .run(random: &random)
+                opened.report(configuration, to: logger)
+                let context = MemberContext(configuration, opened.core, lasting, logger, logQueue, endLife: onLifeEnd)
+                let owners = try MemberOwners(context, opened, backups: backups, group: group, seed: random.next())
+                return (owners, opened.backend)
+            }
             running = owners
-            let remains = Remains(flags: lasting.flags, ports: lasting.ports, backend: opened.backend)
+            let remains = Remains(flags: lasting.flags, ports: lasting.ports, backend: backend)
             return try await MartletServer(owners, remains, lock: ownLock, random: &random, onServing: onServing)
         } catch {
             await running?.stopThreads()
@@ -150,6 +156,8 @@ package final class MartletServer: Sendable {
             case .storeDiffers: .storeDiffers
             case .lostLog(let reason): .logLost(reason)
             case .met(let cluster): .met(cluster)
+            case .superseded: .superseded
+            case .nobodyHasData: .nobodyHasData
             case .signal, .removed, .calledRemoved: .handled
             }
         return remains

@@ -1,5 +1,6 @@
 import Auth
 import Console
+import DataTransfer
 import Diagnosis
 import IOInterfaces
 import LMDBStore
@@ -29,6 +30,7 @@ final class PeerSide: PeerDelegate {
     private let inboxes: Inboxes
     /// The only members that a joining member knows before its snapshot.
     private let founders: [ClusterMember]
+    private let ancestors: [UInt64]
     private let logger: Logger
     private let endLife: @Sendable (LifeEnd) -> Void
     private let consistency: ConsistencyCheck
@@ -52,6 +54,7 @@ final class PeerSide: PeerDelegate {
         backend = opened.backend
         consistency = ConsistencyCheck(context, repair: repair)
         founders = opened.core.recovery.firstMembers
+        ancestors = opened.ancestors
         nonce = opened.options.replica.nonce
         self.repair = repair
         identityWatch = IdentityWatch(context, recovery: opened.core.recovery, group: timers)
@@ -193,6 +196,19 @@ final class PeerSide: PeerDelegate {
     // MARK: Membership
 
     var founding: UInt64 { stateMachine.founding.load(ordering: .acquiring) }
+
+    var isEmpty: Bool {
+        raft.lastIndex.load(ordering: .relaxed) <= Founding.position.index.rawValue
+            && stateMachine.store.currentRevision <= 1
+    }
+
+    var hasLeader: Bool { raft.leader.load(ordering: .relaxed) != 0 }
+
+    func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool {
+        ancestors.contains(Ancestor.history(clusterID: clusterID, founding: founding))
+    }
+
+    func foundRestored(_ member: MemberID) { endLife(.superseded) }
 
     func called(by caller: PeerCaller) { identityWatch.called(by: caller) }
 

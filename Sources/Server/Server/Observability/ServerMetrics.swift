@@ -38,6 +38,7 @@ package final class ServerMetrics: Sendable {
     package let healedDamage = Counter()
     let backups = BackupMetrics()
     let clientCertificates = ClientCertificates()
+    let start = StartNotes()
     package let healthSuccess = Counter()
     package let healthFailures = Counter()
 

@@ -33,6 +33,10 @@ final class OwnerThreads: Sendable {
                 configuration: context.configuration, raft: context.status.raft, inboxes: inboxes,
                 logger: context.logger)
             Task { await recovery.run() }
+            if !core.recovery.firstMembers.isEmpty {
+                let search = DataSearch(context, members: core.recovery.firstMembers)
+                Task { await search.run() }
+            }
         }
         nonisolated(unsafe) let applyThread = ApplyThread(context, onMembershipChange: onMembershipChange)
         nonisolated(unsafe) let maintenanceThread = MaintenanceThread(context, store: core.store)

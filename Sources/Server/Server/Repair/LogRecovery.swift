@@ -72,12 +72,19 @@ struct LogRecovery {
                 metadata: ["leader": "\(leader)", "last-index": "\(raft.lastIndex.load(ordering: .relaxed))"])
         }
         let log: String = configuration.walDirectory.isEmpty ? "" : " --wal-dir \(configuration.walDirectory)"
+        let command = "martletctl member accept-data-loss --data-dir \(configuration.effectiveDataDirectory)\(log)"
+        var advice: Logger.Metadata = ["if-they-are-lost": "\(command)"]
+        if (try? configuration.lostLog.wasEmpty()) == true {
+            advice["empty-disk"] =
+                """
+                one of two members is refilled only by a partner that has not restarted since both were in step. If \
+                this member's disk is not mounted, mount it. If it is lost, the same command takes the partner's data, \
+                and gives up the writes that only this disk had
+                """
+        }
         logger.error(
             "the recovery waits for a leader: start the other members. This member does not count for their majority",
-            metadata: [
-                "if-they-are-lost":
-                    "martletctl member accept-data-loss --data-dir \(configuration.effectiveDataDirectory)\(log)"
-            ])
+            metadata: advice)
     }
 
     private func finish(isOverridden: Bool) {

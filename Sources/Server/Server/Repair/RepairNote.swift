@@ -7,7 +7,7 @@ import SystemIO
 
 /// What a member must know for a repair and cannot read from a damaged store. It is a file beside the log.
 ///
-/// Format: numbers of 8 bytes, little-endian: cluster, member, founding, and the times of the last repairs. Then the
+/// Format: numbers of 8 bytes, little-endian: cluster, member, founding, and the ages of the last repairs. Then the
 /// members (`MemberList`), and as a last number the CRC-32C of all before it.
 struct RepairNote: Equatable {
     private static let numberCount = 3 + RepairRules.repairsMax
@@ -17,8 +17,7 @@ struct RepairNote: Equatable {
     /// See `StateMachine.founding`.
     var founding: UInt64 = 0
     var members: [ClusterMember] = []
-    /// The machine's uptime in seconds, the newest last; 0 for none. Version 0.3 wrote seconds since 1970, which read as
-    /// times of an earlier boot.
+    /// The `RepairAge.number` of each, the newest last.
     private var repairTimes = [Int64](repeating: 0, count: RepairRules.repairsMax)
 
     init(clusterID: UInt64, memberID: MemberID) {
@@ -46,9 +45,16 @@ struct RepairNote: Equatable {
 
     mutating func countRepair() { repairTimes = repairTimes.dropFirst() + [SystemClock.uptimeSeconds] }
 
-    /// Forgets the repairs that no longer count. After the next boot, their age could not be told any more.
-    mutating func forgetOldRepairs() {
-        repairTimes = repairTimes.map { RepairRules.isRecent($0, now: SystemClock.uptimeSeconds) ? $0 : 0 }
+    /// Records the time that has passed since the repairs. After the next boot, the uptime could not tell it any more.
+    mutating func ageRepairs() {
+        repairTimes = repairTimes.map { RepairAge(number: $0).advanced(to: SystemClock.uptimeSeconds).number }
+    }
+
+    static func remove(_ configuration: ServerConfiguration) throws {
+        let (files, path) = (SystemFileSystem(), Self.path(configuration))
+        guard try files.exists(path) else { return }
+        try files.remove(path)
+        try files.syncDirectory(parentDirectory(of: path))
     }
 
     func write(_ configuration: ServerConfiguration) throws {

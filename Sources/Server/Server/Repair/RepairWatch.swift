@@ -123,7 +123,7 @@ final class RepairWatch: Sendable {
             var note = state.note
             // While the log is applied again, the founding may not be known yet.
             (note.members, note.founding) = (members, founding == 0 ? note.founding : founding)
-            note.forgetOldRepairs()
+            note.ageRepairs()
             guard note != state.note else { return }
             // If the disk refuses the note, the next start writes it.
             let job = MaintenanceJob { [note, configuration] _ in try? note.write(configuration) }

@@ -14,6 +14,10 @@ package enum LifeEnd: Sendable {
     case lostLog(reason: String)
     /// Another cluster knows this member from before its founding. The member restarts, and gives way.
     case met(Membership)
+    /// Another member of this one's cluster serves a restore of it. The member restarts, and gives way.
+    case superseded
+    /// The member waits for data that no member has, and its flags name a new cluster. It restarts, and founds that.
+    case nobodyHasData
     /// The member has applied its own removal.
     case removed
     /// Another member says that this one was removed. That may be the work of `--force-new-cluster`.
@@ -29,7 +33,7 @@ extension LifeEnd {
     var isFinal: Bool {
         switch self {
         case .signal, .removed, .calledRemoved: true
-        case .snapshotReceived, .storeDiffers, .lostLog, .met: false
+        case .snapshotReceived, .storeDiffers, .lostLog, .met, .superseded, .nobodyHasData: false
         }
     }
 }

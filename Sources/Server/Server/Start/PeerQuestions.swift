@@ -16,7 +16,6 @@ final class PeerQuestions: Sendable {
     private static let probeTimeout = TimeAmount.seconds(1)
     /// A member dials an absent one again within this time (`PeerLimits.backoffMax`).
     private static let listeningTime = TimeAmount.seconds(2)
-    private static let searchTime = TimeAmount.seconds(60)
     private static let pollMilliseconds: UInt64 = 20
 
     let configuration: ServerConfiguration
@@ -49,12 +48,10 @@ final class PeerQuestions: Sendable {
             guard !others.isEmpty else {
                 throw StartError("--initial-cluster-state existing: --initial-cluster names no other member to ask")
             }
-            do { answers.clusters = [try await fetch(others, timeout: Self.joinTimeout).cluster] } catch {
-                answers.trouble = "\(error)"
-            }
+            answers = await askInTurn(others)
         } else {
             // Asks all members, because some of them may have lost their data too.
-            answers.clusters = await fetchAll(others).clusters
+            answers.clusters = await fetchAll(others.map { [$0] })
         }
         for (position, answer) in answers.clusters.enumerated() {
             answers.clusters[position].memberID = try await NIOThreadPool.singleton.runIfActive {
@@ -68,7 +65,19 @@ final class PeerQuestions: Sendable {
         return (proposed, answers)
     }
 
-    private static func proposal(
+    /// Asks one URL after the other, until a member with data has answered. That answer comes first.
+    private func askInTurn(_ urls: [ServerURL]) async -> StartFindings.Answers {
+        var clusters: [Membership] = []
+        var troubles: [String] = []
+        for url in urls where clusters.first?.hasData != true {
+            do { clusters.insert(try await fetch([url], timeout: Self.joinTimeout).cluster, at: 0) } catch {
+                troubles.append("\(error)")
+            }
+        }
+        return StartFindings.Answers(clusters, trouble: troubles.joined(separator: "; "))
+    }
+
+    static func proposal(
         _ configuration: ServerConfiguration, _ cluster: InitialCluster
     ) throws(StartError) -> Membership {
         let isAlone = cluster.names.count == 1
@@ -98,12 +107,12 @@ final class PeerQuestions: Sendable {
 
     // MARK: StartQuestion.callers
 
-    /// Listens at the peer URLs, until a caller's cluster has answered or no caller can be expected any more.
+    /// Listens at the peer URLs, until a caller with data has answered or no caller can be expected any more.
     func askCallers(as proposed: Membership) async throws -> StartFindings.Answers {
         try await listening(as: proposed) { listener in
             let deadline: NIODeadline = .now() + Self.listeningTime
             var answers = StartFindings.Answers()
-            while answers.clusters.isEmpty, .now() < deadline {
+            while !answers.clusters.contains(where: \.hasData), .now() < deadline {
                 try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
                 for caller in listener.takeCallers() {
                     do { answers.clusters.append(try await ask(caller)) } catch { answers.trouble = "\(error)" }
@@ -130,29 +139,19 @@ final class PeerQuestions: Sendable {
 
     // MARK: StartQuestion.ownAddress
 
-    /// Returns whether another process answers as this member at its recorded peer URLs.
-    func isTaken(_ own: ClusterMember, clusterID: UInt64) async -> Bool {
-        let urls: [ServerURL] = own.peerURLs.compactMap { try? ServerURL($0) }
+    /// Returns whether another process answers as this member at its recorded peer URLs. IDs come from flags, so a
+    /// process of another founding is another member.
+    func isAddressTaken(in known: Membership) async -> Bool {
+        let urls: [ServerURL] = known.own?.peerURLs.compactMap { try? ServerURL($0) } ?? []
         guard let (cluster, answer) = try? await fetch(urls, timeout: Self.probeTimeout) else { return false }
-        return cluster.clusterID == clusterID && answer.memberID == own.id && !answer.isOfThisProcess
+        return known.sharesHistory(with: cluster) && answer.memberID == known.memberID && !answer.isOfThisProcess
     }
 
-    // MARK: StartQuestion.otherMembers
+    // MARK: A member that waits for data
 
-    /// Returns whether another member of the cluster answers within a minute. This member answers the same question
-    /// meanwhile, because the others may have the same flag. A refusal is an answer: the cluster lives, and has removed
-    /// this member.
-    func findOtherMember(of known: Membership) async throws -> Bool {
-        let urls: [ServerURL] = known.others.flatMap(\.peerURLs).compactMap { try? ServerURL($0) }
-        return try await listening(as: known) { _ in
-            let deadline: NIODeadline = .now() + Self.searchTime
-            while .now() < deadline {
-                let (answers, isRefused) = await fetchAll(urls)
-                if isRefused || answers.contains(where: known.sharesHistory) { return true }
-                try? await Task.pause(for: .milliseconds(500))
-            }
-            return false
-        }
+    /// Returns what those of the other members know that answer.
+    func askOthers(of known: Membership) async -> [Membership] {
+        await fetchAll(known.others.map { member in member.peerURLs.compactMap { try? ServerURL($0) } })
     }
 
     // MARK: The network
@@ -164,30 +163,22 @@ final class PeerQuestions: Sendable {
         guard let members = MemberList.decode(answer.members) else {
             throw StartError("the answer of another member cannot be read")
         }
-        let cluster = Membership(
+        var cluster = Membership(
             clusterID: answer.clusterID, memberID: .none, founding: answer.founding, members: members)
+        cluster.hasData = !answer.isEmpty
+        cluster.hasLeader = answer.hasLeader
         return (cluster, answer)
     }
 
-    /// Asks all URLs at once. Returns the answers in the order of the URLs, and whether one has refused this member's key.
-    private func fetchAll(_ urls: [ServerURL]) async -> (clusters: [Membership], isRefused: Bool) {
-        await withTaskGroup(of: (Int, Membership?, Bool).self) { tasks in
-            for (position, url) in urls.enumerated() {
-                tasks.addTask {
-                    do {
-                        return (position, try await self.fetch([url], timeout: Self.probeTimeout).cluster, false)
-                    } catch {
-                        return (position, nil, (error as? PeerError)?.code == .refused)
-                    }
-                }
+    /// Asks all peers at once, each at its URLs. Returns the answers in the order of the peers.
+    private func fetchAll(_ peers: [[ServerURL]]) async -> [Membership] {
+        await withTaskGroup(of: (Int, Membership?).self) { tasks in
+            for (position, urls) in peers.enumerated() {
+                tasks.addTask { (position, try? await self.fetch(urls, timeout: Self.probeTimeout).cluster) }
             }
-            var answers = [Membership?](repeating: nil, count: urls.count)
-            var isRefused = false
-            for await (position, answer, refuses) in tasks {
-                answers[position] = answer
-                if refuses { isRefused = true }
-            }
-            return (answers.compactMap { $0 }, isRefused)
+            var answers = [Membership?](repeating: nil, count: peers.count)
+            for await (position, answer) in tasks { answers[position] = answer }
+            return answers.compactMap { $0 }
         }
     }
 

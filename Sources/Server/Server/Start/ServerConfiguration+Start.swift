@@ -6,7 +6,6 @@ import MemberCore
 import Primitives
 import StateMachine
 import Transport
-import TransportSecurity
 
 /// The settings in the terms of MemberCore.
 extension ServerConfiguration {
@@ -14,7 +13,6 @@ extension ServerConfiguration {
     func makeMemberOptions() -> MemberOptions {
         var options = MemberOptions(dataDirectory: layout.member)
         options.walDirectory = directory.log
-        options.clusterIDOfFounders = { ClusterIdentity.clusterID(members: $0, sha1: Digest.sha1) }
         options.electionTicks = max(2, electionMilliseconds / heartbeatMilliseconds)
         options.preVote = preVote
         options.advancesFirstElection = initialElectionTickAdvance
@@ -37,9 +35,19 @@ extension ServerConfiguration {
         flags.force = forceNewCluster ? .given : .absent
         flags.repairs = repairsStore
         flags.expectsCallers = !listenPeerURLs.isEmpty && initialAdvertisePeerURLs.contains { !$0.isDefaultPeerURL }
-        flags.tokenFounding = joinToken?.founding
+        // The token with which this member has joined says nothing about data that were restored since.
+        flags.tokenFounding = joinToken.map { $0.member == pki?.joinedAs ? 0 : $0.founding }
         flags.key = pki?.keyDigest
+        flags.clusterID = proposedClusterID
         return flags
+    }
+
+    /// See `StartFindings.Flags.clusterID`.
+    private var proposedClusterID: UInt64? {
+        guard initialClusterState == .new, pki == nil, discovery.token.isEmpty, discovery.domain.isEmpty,
+            let cluster = try? InitialCluster(parsing: effectiveInitialCluster)
+        else { return nil }
+        return try? PeerQuestions.proposal(self, cluster).clusterID
     }
 
     var remedies: Remedies {
@@ -56,6 +64,6 @@ extension ServerConfiguration {
 }
 
 extension ServerURL {
-    /// A cluster with its own CA has the default with https.
+    /// A cluster with join tokens has the default with https.
     fileprivate var isDefaultPeerURL: Bool { address == ServerURL.localhost(port: 2380).address }
 }

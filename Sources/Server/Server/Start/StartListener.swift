@@ -31,7 +31,7 @@ final class StartListener: AbsentMember {
 
     init(_ member: Membership) { self.member = member }
 
-    /// Why the last connection that has failed in its TLS handshake did so.
+    /// Why the last caller that trusts another CA was refused.
     var rejection: String? { lastRejection.withLock { $0 } }
 
     /// Returns the members that have called since the last time.
@@ -45,11 +45,12 @@ final class StartListener: AbsentMember {
     // MARK: PeerDelegate
 
     var founding: UInt64 { member.founding }
+    var isEmpty: Bool { true }
     var refusal: RPCStatus? { Self.starting }
 
     func called(by caller: PeerCaller) { callers.withLock { if $0.count < Self.callersMax { $0.append(caller) } } }
 
-    func rejected(_ address: SocketAddress?, reason: String) {
+    func distrusted(_ address: SocketAddress?, reason: String) {
         lastRejection.withLock { $0 = "\(address?.ipAddress ?? "a machine") dials it with another CA (\(reason))" }
     }
 

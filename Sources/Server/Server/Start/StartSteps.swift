@@ -6,10 +6,11 @@ import MVCC
 import MemberCore
 import NIOCore
 import Primitives
+import Synchronization
 import SystemIO
 
 /// Carries out the steps of `StartPlan` on this machine, until the member serves or refuses. `MemberStart` does the part
-/// of each step that the simulator shares.
+/// of each step that the simulator shares. Owner: the `StartThread`.
 final class StartSteps {
     /// A member whose store differs can still vote. So it waits only this long for another member's store.
     private static let patienceWithStore = TimeAmount.seconds(30)
@@ -39,7 +40,7 @@ final class StartSteps {
     }
 
     /// - Throws: `StartError` or `ConfigurationError`.
-    consuming func run(random: inout PRNG) async throws -> OpenedMember {
+    consuming func run(random: inout PRNG) throws -> OpenedMember {
         while true {
             let step: StartStep = start.next()
             report(step)
@@ -52,7 +53,7 @@ final class StartSteps {
             default:
                 try prepare(step)
                 try start.carryOut(step, random: &random)
-                try await complete(step)
+                try complete(step)
             }
         }
     }
@@ -65,32 +66,38 @@ final class StartSteps {
         case .replaceLog(let cluster, _), .setAside(let cluster?, _): try note(cluster, countsRepair: true)
         // The flags may not lead to this cluster, and the next start must find it again.
         case .join(let cluster, recovers: true):
-            try configuration.lostLog.beginRecovery()
+            try configuration.lostLog.beginRecovery(wasEmpty: true)
             try note(cluster, countsRepair: false)
         default: break
         }
     }
 
-    private func complete(_ step: StartStep) async throws {
+    private func complete(_ step: StartStep) throws {
+        let (configuration, logger) = (configuration, logger)
         switch step {
         case .settleLayout:
             start.findings.layout = try EtcdTakeover.settle(configuration, logger: logger)
         case .convert:
-            try await EtcdTakeover.run(configuration, logger: logger)
+            try StartThread.wait { try await EtcdTakeover.run(configuration, logger: logger) }
             start.findings.layout = .ours
         case .installSnapshot:
             try SnapshotInstall.publish(in: configuration.layout.snap, SystemFileSystem())
             logger.info("applied snapshot", metadata: earlier.snapshotFields)
         case .look: try look()
-        case .ask(let question): try await ask(question)
+        case .ask(let question): try ask(question)
         case .fetchStore(let reason, let isUsable):
             directory = nil
-            // Probes must be answered meanwhile.
-            try await earlier.ports.listen()
-            repairAttempt = try await StoreRepair(configuration, logger: logger).run(
-                reason: reason, patience: isUsable ? Self.patienceWithStore : nil, tls: earlier.flags.peerTLS,
-                earlier.ports)
+            let patience: TimeAmount? = isUsable ? Self.patienceWithStore : nil
+            repairAttempt = try StartThread.wait { [ports = earlier.ports, tls = earlier.flags.peerTLS] in
+                // Probes must be answered meanwhile.
+                try await ports.listen()
+                return try await StoreRepair(configuration, logger: logger)
+                    .run(reason: reason, patience: patience, tls: tls, ports)
+            }
         case .setAside: try setStoreAside()
+        // The note goes last. While it stays, a start that was interrupted waits for the old cluster again.
+        case .beginAnew: try RepairNote.remove(configuration)
+        case .ignoreForce(let reason): earlier.ports.metrics.start.noteIgnoredForce(because: reason.text)
         default: break
         }
     }
@@ -116,20 +123,19 @@ final class StartSteps {
         return try StoreDirectory.open(configuration, lock: lock, checksAllPages: wasDamaged)
     }
 
-    private func ask(_ question: StartQuestion) async throws {
+    private func ask(_ question: StartQuestion) throws {
+        let questions: PeerQuestions = questions
         switch (question, start.findings.peers.proposed, start.findings.known) {
         case (.namedPeers, _, _):
-            (start.findings.peers.proposed, start.findings.peers.named) = try await questions.askNamedPeers()
-        case (.callers, let proposed?, _): start.findings.peers.callers = try await questions.askCallers(as: proposed)
+            let (proposed, answers) = try StartThread.wait { try await questions.askNamedPeers() }
+            start.findings.peers.proposed = proposed
+            start.findings.peers.named = answers
+        case (.callers, let proposed?, _):
+            start.findings.peers.callers = try StartThread.wait { try await questions.askCallers(as: proposed) }
         case (.ownAddress, _, let known?):
-            guard let own = known.own else { fallthrough }
-            let isTaken: Bool = await questions.isTaken(own, clusterID: known.clusterID)
+            let isTaken: Bool = try StartThread.wait { await questions.isAddressTaken(in: known) }
             start.findings.peers.ownAddress = isTaken ? .answered : .silent
-        case (.callers, nil, _), (.ownAddress, _, nil), (.otherMembers, _, nil):
-            invariantFailed("the plan asks \(question) too early")
-        case (.otherMembers, _, let known?):
-            try await earlier.ports.listen()
-            start.findings.peers.otherMembers = try await questions.findOtherMember(of: known) ? .answered : .silent
+        case (.callers, nil, _), (.ownAddress, _, nil): invariantFailed("the plan asks \(question) too early")
         }
     }
 
@@ -158,12 +164,16 @@ final class StartSteps {
         let core: MemberParts = try start.serve(random: &random)
         DamageMarker(configuration).clear()
         configuration.directory.linkEarlierPaths()
-        return OpenedMember(core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt)
+        earlier.ports.metrics.start.noteDisk(wasEmpty: try configuration.lostLog.wasEmpty())
+        return OpenedMember(
+            core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
+            ancestors: Ancestor.list(core.store.meta(Ancestor.metaKey)).map(\.history))
     }
 
     // MARK: The log
 
     private func report(_ step: StartStep) {
+        logger.debug("start step", metadata: ["step": "\(step.kind.rawValue)"])
         switch step {
         case .replaceLog(_, let reason): logger.error("set a damaged log aside", metadata: ["reason": "\(reason)"])
         case .setAside(_, let reason):
@@ -174,12 +184,13 @@ final class StartSteps {
             logger.error(
                 "the data directory is empty, but the cluster knows this member from before: check that its disk is mounted",
                 metadata: ["cluster-id": "\(cluster.clusterID.hex())", "member-id": "\(cluster.memberID)"])
-        case .ask(.otherMembers):
-            logger.warning(
-                "--force-new-cluster was given at the last start too: looking for the other members for a minute")
+        case .beginAnew:
+            logger.warning("none of the members has the old cluster's data: founding the cluster that the flags name")
         case .ignoreForce(let reason):
+            let advice: String = "to force a new cluster, start once without the flag, and then once with it"
             logger.warning(
-                "--force-new-cluster is ignored: remove it from the settings", metadata: ["reason": "\(reason.text)"])
+                "--force-new-cluster is ignored: remove it from the settings",
+                metadata: ["reason": "\(reason.text)", "advice": "\(advice)"])
         default: break
         }
     }
@@ -189,8 +200,9 @@ extension StartStep.ReasonToIgnore {
     fileprivate var text: String {
         switch self {
         case .empty: "the data directory is empty"
-        case .alone: "it was given at the last start too, and this member is still alone"
-        case .clusterLives: "it was given at the last start too, and a member that has joined since is running"
+        case .alone: "the last start had it too or was before a restore, and this member is alone"
+        case .clusterLives: "the last start had it too or was before a restore, and other members may run"
+        case .doubt: "the data were restored or damaged, and do not tell whether it was left on"
         }
     }
 }

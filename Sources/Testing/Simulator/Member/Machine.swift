@@ -37,8 +37,8 @@ final class Machine {
     var note: Membership?
     /// Why the member starts again in the same process.
     var earlierLife = StartFindings.EarlierLife.none
-    /// True if no other member will answer, however long this one looks for them.
-    var areOthersLost = false
+    /// What production keeps in `member/pki`; nil unless the cluster has join tokens.
+    var keys: MachineKeys?
     var clock: MachineClock
     var random: PRNG
 

@@ -18,6 +18,8 @@ package struct MemberFlags: Sendable {
     var repairs = false
     /// The name beside `--join`; nil without that flag.
     var joiningName: String?
+    /// The member that the token of `--join` names; nil without that flag.
+    var token: MemberID?
 
     package init(memberID: MemberID, cluster: Cluster) {
         self.memberID = memberID
@@ -55,7 +57,6 @@ extension MemberParts {
         start.findings.peers.named = StartFindings.Answers(flags.findings.joins ? [flags.proposed] : [])
         start.findings.peers.callers = StartFindings.Answers()
         start.findings.peers.ownAddress = .silent
-        start.findings.peers.otherMembers = .silent
         while true {
             switch start.next() {
             case .serve: return try start.serve(random: &random)

@@ -28,9 +28,10 @@ extension Simulation {
         case wrongDonor
         /// The operator removes a sound member while another recovers.
         case hastyRemoval
-
-        /// The mishaps that a seed draws. The others run for their planted bugs, and without them on fixed seeds.
-        static let drawn: [Mishap] = allCases.filter { $0 != .wrongDonor && $0 != .hastyRemoval }
+        /// One of two members is forced, and later boots without its disk beside the other one.
+        case stalePartner
+        /// A member of a cluster with join tokens loses its key.
+        case lostKey
     }
 
     private static let otherClusterID: UInt64 = 0xc2
@@ -46,7 +47,8 @@ extension Simulation {
         for machine in members { try bringBack(machine) }
         _ = try write(count: random.next(in: 1..<10))
         try settle()
-        switch voters.count == 2 && mishap != .lastSurvivor && mishap != .copiedDisk ? .halfOfPair : mishap {
+        let suitsPair: Bool = [.lastSurvivor, .copiedDisk, .stalePartner, .lostKey].contains(mishap)
+        switch voters.count == 2 && !suitsPair ? .halfOfPair : mishap {
         case .missingMount: try missMount(voters)
         case .lostMajority: try loseMajority(voters)
         case .wipedFirstMember: try wipeFirstMember(voters)
@@ -55,6 +57,8 @@ extension Simulation {
         case .halfOfPair: try loseLog(of: voters[0], among: voters)
         case .wrongDonor: try repairBesideWrongState(voters)
         case .hastyRemoval: try removeDuringRecovery(voters)
+        case .stalePartner: try voters.count == 2 ? meetStalePartner(voters) : loseLog(of: voters[0], among: voters)
+        case .lostKey: try loseKey(voters)
         }
     }
 
@@ -105,10 +109,17 @@ extension Simulation {
         let isFirstUp: Bool = random.chance(oneIn: 2)
         if isFirstUp { stopAll() } else { leaveOut([victim]) }
         emptyDisk(of: victim)
-        victim.flags.cluster = .new(clusterID: Self.otherClusterID, members: [Self.member(victim.index)])
-        victim.options.clusterIDOfFounders = { [id = victim.id] in $0 == [id] ? Self.otherClusterID : 0 }
+        var founder: ClusterMember = Self.member(victim.index)
+        founder.peerURLs = victim.peerURLs
+        victim.flags.cluster = .new(clusterID: Self.otherClusterID, members: [founder])
         try bringBack(victim)
         if isFirstUp {
+            // One host of the old cluster has no leader, and is no evidence against the new one.
+            try bringBack(voters[1])
+            try pass(seconds: 5)
+            guard victim.isUp else {
+                throw Violation("mishap", "a caller without a leader has stopped member \(victim.id.rawValue)")
+            }
             for machine in voters { try bringBack(machine) }
             try pass(seconds: 10)
             // A service manager starts it again.
@@ -127,6 +138,7 @@ extension Simulation {
         copy.fileSystem = original.fileSystem.copy(seed: random.next())
         copy.backend = original.backend.copy()
         copy.note = original.note
+        copy.keys = original.keys
         // With a token and a name of its own, it is refused also while the original is down.
         if random.chance(oneIn: 2) {
             copy.flags.joiningName = "another"
@@ -141,8 +153,7 @@ extension Simulation {
     private func force(_ survivor: Machine) throws(Violation) {
         let revision: Int64 = newestRevision
         stopAll()
-        survivor.flags.forceNewCluster = true
-        survivor.areOthersLost = true
+        try armForce(of: survivor)
         // The flag stays in the settings.
         for _ in 0..<2 {
             try bringBack(survivor)
@@ -156,17 +167,62 @@ extension Simulation {
         try pass(seconds: 5)
         _ = try write(count: random.next(in: 1..<10))
         let revision: Int64 = newestRevision
-        leaveOut(random.chance(oneIn: 2) ? voters : [victim])
-        if random.chance(oneIn: 2) { emptyDisk(of: victim) } else { deleteSegments(of: victim) }
+        let allRestart: Bool = random.chance(oneIn: 2)
+        let isEmptied: Bool = random.chance(oneIn: 2)
+        leaveOut(allRestart ? voters : [victim])
+        if isEmptied { emptyDisk(of: victim) } else { deleteSegments(of: victim) }
+        if !isEmptied, random.chance(oneIn: 2) { deleteSideFiles(of: victim) }
         for machine in voters[1...] { try bringBack(machine) }
-        try recover(victim)
+        if voters.count == 2, allRestart, isEmptied { try expectWait(of: victim) } else { try recover(victim) }
         if voters.count == 2 { counters.pairRecoveries += 1 }
         try expect(voters, keep: revision)
     }
 
+    private func meetStalePartner(_ voters: [Machine]) throws(Violation) {
+        let victim: Machine = voters[0]
+        try pass(seconds: 5)
+        try force(victim)
+        victim.flags.forceNewCluster = false
+        emptyDisk(of: victim)
+        try bringBack(voters[1])
+        try expectWait(of: victim)
+        try expect(voters, keep: 0)
+    }
+
+    /// Checks that an empty member of two is refilled by a partner that has restarted only at the operator's command.
+    private func expectWait(of victim: Machine) throws(Violation) {
+        victim.isForgetful = true
+        for _ in 0..<2 {
+            leaveOut([victim])
+            try bringBack(victim)
+            try pass(seconds: 10)
+            guard !running.contains(where: { $0.1.isLeader }) else {
+                throw Violation("mishap", "a partner that may be stale refills member \(victim.id.rawValue)")
+            }
+        }
+        try wait("a recovery's beginning") { victim.driver?.raft.isRecovering == true }
+        try? victim.lostLog.acceptLoss()
+        hand(victim, .acceptLoss)
+        counters.stalePartners += 1
+    }
+
     // MARK: Helpers
 
-    private var newestRevision: Int64 { running.map { $0.1.core.store.currentRevision }.max() ?? 0 }
+    /// Sets `--force-new-cluster` as the manual says: after a start without it.
+    private func armForce(of machine: Machine) throws(Violation) {
+        machine.flags.forceNewCluster = false
+        try bringBack(machine)
+        leaveOut([machine])
+        machine.flags.forceNewCluster = true
+    }
+
+    /// Removes the markers and the note, as the loss of the log's folder does.
+    private func deleteSideFiles(of machine: Machine) {
+        for marker in StartMarker.allCases { try? machine.markers.clear(marker) }
+        machine.note = nil
+    }
+
+    var newestRevision: Int64 { running.map { $0.1.core.store.currentRevision }.max() ?? 0 }
 
     private func recover(_ machine: Machine) throws(Violation) {
         machine.isForgetful = true
@@ -175,7 +231,7 @@ extension Simulation {
     }
 
     /// Checks that the members go on together, and that no leader lacks the revision.
-    private func expect(_ members: [Machine], keep revision: Int64) throws(Violation) {
+    func expect(_ members: [Machine], keep revision: Int64) throws(Violation) {
         try wait("a leader") { running.contains { $0.1.core.replica.isReadyLeader } }
         for (machine, driver) in running
         where driver.core.replica.isReadyLeader && driver.core.store.currentRevision < revision {

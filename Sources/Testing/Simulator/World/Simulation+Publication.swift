@@ -20,7 +20,8 @@ extension Simulation {
         let name = Self.member(machine.index).name
         // Every second process has a new URL to publish.
         let urls = ["http://\(name):\(3000 + (machine.life - 1) / 2)"]
-        let publication = Publication(stateMachine: core.stateMachine, name: name, clientURLs: urls)
+        let publication = Publication(
+            stateMachine: core.stateMachine, name: name, clientURLs: urls, key: machine.keys?.key ?? [])
         let checker = ReadinessChecker(member: machine.id, clientURLs: urls, floor: linearizability.floorIndex)
         machine.front?.startup = Startup(publication: publication, checker: checker)
         let first = options.bug == .serveEarly ? publication.afterRead(succeeded: true) : publication.begin()

@@ -112,6 +112,7 @@ extension Simulation {
         if options.bug == .vouchAlways, message.type == .vote || message.type == .preVote, message.context.isEmpty {
             message.context = Message.vouchContext
         }
+        if options.bug == .trustStalePartner, message.context == Message.vouchContext { message.commit = LogIndex(1) }
         guard options.bug == .countRecovering else { return message }
         // The leader hears of no recovery, and the member takes it for informed.
         let receiver = machine(message.to)

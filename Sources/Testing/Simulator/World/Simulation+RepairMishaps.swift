@@ -36,6 +36,29 @@ extension Simulation {
         for suspect in provedWrong where machine(suspect)?.driver?.core.store.stateHash != hash {
             throw Violation("mishap", "copies of a wrong state outvote member \(suspect.rawValue), which is right")
         }
+        try checkVerdicts(voters, wrongHash: hash)
+    }
+
+    /// Lets each copy compare itself with all voters, as `CopyCheck` does in production.
+    private func checkVerdicts(_ voters: [Machine], wrongHash: UInt32) throws(Violation) {
+        var hashes: [MemberID: MemberHashes] = [:]
+        for (machine, driver) in running {
+            let mark = StateHashMark(index: driver.core.store.appliedIndex, hash: driver.core.store.stateHash)
+            hashes[machine.id] = MemberHashes([mark], of: driver.core.stateMachine)
+        }
+        let right: [MemberID] = voters.map(\.id).filter { hashes[$0]?.marks.first?.hash != wrongHash }
+        for copy in hashes.copies {
+            let verdict = CopyVerdict(of: copy, among: hashes, voters: voters.map(\.id))
+            let isSound: Bool =
+                switch verdict {
+                case .confirmed: right.isEmpty
+                case .outvotes(let others): !others.contains(where: right.contains)
+                case .wrong: !right.contains(copy)
+                case .open, .contested: true
+                }
+            guard isSound else { throw Violation("mishap", "the copy of member \(copy.rawValue) is judged \(verdict)") }
+            counters.copiesJudged += 1
+        }
     }
 
     /// The members that any running member finds outvoted, while it hears from one after the other.

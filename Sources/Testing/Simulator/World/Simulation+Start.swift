@@ -19,9 +19,11 @@ extension Simulation {
     func open(_ machine: Machine) throws -> StartOutcome {
         try machine.fileSystem.createDirectory(Machine.dataDirectory)
         if options.bug == .forceAgain { try machine.markers.clear(.forced) }
+        if let outcome = prepareKeys(of: machine) { return outcome }
+        var flags: StartFindings.Flags = machine.flags.findings
+        flags.key = machine.keys?.key
         let start = MemberStart(
-            machine.options, flags: machine.flags.findings, after: machine.reasonToStart,
-            fileSystem: machine.fileSystem)
+            machine.options, flags: flags, after: machine.reasonToStart, fileSystem: machine.fileSystem)
         while true {
             let step: StartStep = start.next()
             switch step {
@@ -46,7 +48,7 @@ extension Simulation {
             try start.look(
                 at: .success(machine.openBackend(bug: options.bug)), verifiesAll: machine.needsRepair,
                 noted: machine.note, allowsRepair: true)
-        case .ask(let question): return ask(question, for: machine, &start.findings.peers)
+        case .ask(let question): ask(question, for: machine, &start.findings.peers)
         case .fetchStore: return try repair(machine)
         case .setAside:
             machine.logDamage = nil
@@ -60,13 +62,18 @@ extension Simulation {
         return true
     }
 
-    private func ask(_ question: StartQuestion, for machine: Machine, _ peers: inout StartFindings.Peers) -> Bool {
+    /// The running machines that this one can call, from a random one on.
+    func reachable(from machine: Machine) -> [Machine] {
         let first: Int = random.next(in: 0..<machines.count)
-        let reachable: [Machine] = machines.indices.map { machines[(first + $0) % machines.count] }.filter { other in
+        return machines.indices.map { machines[(first + $0) % machines.count] }.filter { other in
             other.index != machine.index && other.status == .running
                 && !network.isCut(from: machine.index, to: other.index)
                 && !network.isCut(from: other.index, to: machine.index)
         }
+    }
+
+    private func ask(_ question: StartQuestion, for machine: Machine, _ peers: inout StartFindings.Peers) {
+        let reachable: [Machine] = reachable(from: machine)
         switch question {
         case .namedPeers:
             let proposed: Membership = machine.flags.proposed
@@ -81,21 +88,18 @@ extension Simulation {
         case .ownAddress:
             let isTaken: Bool = machines[machine.index] !== machine && machines[machine.index].isUp
             peers.ownAddress = isTaken && options.bug != .trustClone ? .answered : .silent
-        case .otherMembers:
-            // Faults end within the minute that the member looks for the others.
-            guard !reachable.isEmpty || machine.areOthersLost else { return false }
-            peers.otherMembers = reachable.isEmpty ? .silent : .answered
         }
-        return true
     }
 
     /// Handles a message to a member of another cluster, as `IdentityWatch` does in production.
     func noteCall(of receiver: Machine, from sender: Machine) {
-        guard let driver = receiver.driver, let cluster = sender.membership(of: receiver.id), cluster.hasServed,
+        guard let driver = receiver.driver, var cluster = sender.membership(of: receiver.id),
             options.bug != .keepFounding,
-            driver.core.recovery.givesWay(
-                isAlone: driver.raft.servesReadsLocally, lastIndex: driver.raft.lastIndex, isOwnCluster: false)
+            let origin = driver.core.recovery.claimableOrigin(
+                isAlone: driver.raft.servesReadsLocally, lastIndex: driver.raft.lastIndex, isPeer: false)
         else { return }
+        if options.bug == .believeStranger { cluster.hasLeader = true }
+        guard origin.isClaimed(by: cluster) else { return }
         receiver.earlierLife = .met(cluster)
         kill(receiver, losesPower: false, delay: 0)
     }
@@ -106,10 +110,13 @@ extension Machine {
     func membership(of asker: MemberID) -> Membership? {
         guard let core = driver?.core else { return nil }
         let applied: [ClusterMember] = core.stateMachine.published.withLock { $0.members }
-        return Membership(
+        var cluster = Membership(
             clusterID: core.identity.clusterID, memberID: asker,
             founding: core.stateMachine.founding.load(ordering: .relaxed),
             members: applied.isEmpty ? core.recovery.firstMembers : applied)
+        cluster.hasData = core.replica.lastIndex > Founding.position.index
+        cluster.hasLeader = core.replica.leader != .none
+        return cluster
     }
 
     /// Keeps the note up to date, as `RepairWatch` does in production.

@@ -78,6 +78,7 @@ package final class Simulation {
         var members = (0..<options.memberCount).map { Self.member($0) }
         // As in production, founders do not know each other's client URLs.
         if members.count > 1 { for index in members.indices { members[index].clientURLs = [] } }
+        if options.hasTokens { for index in members.indices { members[index].key = MachineKeys.founder(index).key } }
         let voters = ConfigurationState(voters: members.map(\.id))
         configurations = [voters]
         for index in 0..<options.machineCount {
@@ -89,7 +90,6 @@ package final class Simulation {
             flags.repairs = options.repairs
             flags.forceNewCluster = options.leavesForceOn && index == 0
             var core = MemberOptions(dataDirectory: Machine.dataDirectory)
-            core.clusterIDOfFounders = { $0 == voters.voters ? Self.clusterID : 0 }
             core.preVote = options.preVote && options.bug != .ignorePreVote
             if options.bug == .voteWhileRecovering || options.bug == .acceptBlindly {
                 core.replica.listeningElections = 0
@@ -120,6 +120,7 @@ package final class Simulation {
                     index: index, options: core, flags: flags, clock: MachineClock(ratePermille: rate, start: start),
                     random: PRNG(seed: random.next())))
             if index < options.memberCount { machines[index].status = .down }
+            if options.hasTokens { machines[index].keys = index < members.count ? .founder(index) : MachineKeys() }
         }
     }
 

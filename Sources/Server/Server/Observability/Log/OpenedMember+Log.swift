@@ -30,7 +30,10 @@ extension OpenedMember {
         if !core.recovery.membersForcedOut.isEmpty {
             logger.warning(
                 "--force-new-cluster: removing all other members",
-                metadata: ["members": "\(core.recovery.membersForcedOut.map(\.description).joined(separator: ","))"])
+                metadata: [
+                    "members": "\(core.recovery.membersForcedOut.map(\.description).joined(separator: ","))",
+                    "advice": "switch their hosts off now: a member that is cut off cannot know that it was removed",
+                ])
         }
     }
 

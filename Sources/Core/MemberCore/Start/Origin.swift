@@ -1,0 +1,52 @@
+package import IOInterfaces
+import Primitives
+import StateMachine
+package import WriteAheadLog
+
+/// Where a member's data began empty. Such a founding may be a mistake, made on a disk that was wiped or not mounted.
+///
+/// File: `founded` beside the log, with the member's peer URLs at the founding, one on each line. Data without a readable
+/// file record no origin, and are never displaced: those of a restore, a conversion, a force or an earlier release.
+package struct Origin: Sendable, Equatable {
+    private static let fileName = "founded"
+
+    private let name: String
+    private let peerURLs: [String]
+    private let owner: WALMetadata
+
+    package init(name: String, peerURLs: [String], owner: WALMetadata) {
+        self.name = name
+        self.peerURLs = peerURLs
+        self.owner = owner
+    }
+
+    /// Returns whether the caller's cluster has evidence that the founding has taken the place of one of its members.
+    ///
+    /// A cluster without a leader and with other IDs may be what is left of one that the operator has given up.
+    package func isClaimed(by cluster: Membership) -> Bool {
+        guard cluster.hasServed, let listed = cluster.own, listed.name == name,
+            listed.peerURLs.contains(where: peerURLs.contains)
+        else { return false }
+        return cluster.hasLeader || cluster.owner == owner
+    }
+
+    // MARK: The file
+
+    /// Returns no URLs if the file is missing or cannot be read.
+    package static func peerURLs(in logDirectory: String, _ fileSystem: any FileSystem) -> [String] {
+        let bytes: [UInt8] = (try? fileSystem.contents("\(logDirectory)/\(fileName)").array) ?? []
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+    }
+
+    static func record(_ peerURLs: [String], in logDirectory: String, _ fileSystem: any FileSystem) throws {
+        try forget(in: logDirectory, fileSystem)
+        try fileSystem.createDirectory(logDirectory)
+        try fileSystem.create("\(logDirectory)/\(fileName)", Bytes(Array(peerURLs.joined(separator: "\n").utf8)))
+    }
+
+    static func forget(in logDirectory: String, _ fileSystem: any FileSystem) throws(IOError) {
+        guard try fileSystem.exists("\(logDirectory)/\(fileName)") else { return }
+        try fileSystem.remove("\(logDirectory)/\(fileName)")
+        try fileSystem.syncDirectory(logDirectory)
+    }
+}

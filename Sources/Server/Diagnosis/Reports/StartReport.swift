@@ -1,0 +1,17 @@
+/// What a member's start has decided, and who has dialled it without being its peer.
+package struct StartReport: Report {
+    /// Why `--force-new-cluster` was ignored; empty if it was not.
+    package var ignoredForce = ""
+    /// True if the member has begun its last recovery on an empty disk.
+    package var wasEmpty = false
+    /// A description of each member of another cluster that has dialled in the last minute.
+    package var strangers: [String] = []
+
+    package init() {}
+
+    package mutating func list(_ field: inout ReportFields) {
+        field("ignoredForce", &ignoredForce)
+        field("wasEmpty", &wasEmpty)
+        field("strangers", &strangers)
+    }
+}

@@ -1,0 +1,29 @@
+/// The rules for what is suspicious about a member's start, and no reason to stop it.
+extension Examination {
+    mutating func checkStart(_ member: ObservedMember, _ report: MemberReport) {
+        if !report.start.ignoredForce.isEmpty {
+            add(
+                .warning, "force-ignored",
+                "\(member.title) has ignored --force-new-cluster, because \(report.start.ignoredForce).",
+                why: "The flag is meant for one start, and counts again only after a start without it.",
+                remedy: "Remove the flag from the member's settings, and restart the member:",
+                command: "systemctl restart \(service)")
+        }
+        if report.start.wasEmpty, report.isRecovering, report.leader.isEmpty {
+            add(
+                .warning, "empty-disk", "The data directory of \(member.title) was empty at its start.",
+                why: "If its disk is only not mounted, that disk may have writes that no other member has.",
+                remedy: "Before you accept a loss, look for the disk on its host. Mount it, and restart the member:",
+                command: "lsblk --fs")
+        }
+        for stranger in report.start.strangers {
+            add(
+                .warning, "stranger-dials", "\(member.title) is dialled by \(stranger).",
+                why: "That cluster takes this address for one of its members. Its calls are refused.",
+                remedy:
+                    "If this member belongs to that cluster, its disk is probably not mounted. Otherwise remove this "
+                    + "address from that cluster, or run this on the caller's host:",
+                command: "systemctl disable --now \(service)")
+        }
+    }
+}

@@ -1,0 +1,83 @@
+import MemberCore
+import Primitives
+import StateMachine
+import Testing
+
+@Suite struct AuthorityPlanTests {
+    private static func cluster(_ count: UInt64) -> Membership {
+        let members = (1...count).map { number in
+            var member = ClusterMember(id: MemberID(number), name: "m\(number)", peerURLs: ["p\(number)"])
+            member.key = [UInt8(number)]
+            return member
+        }
+        return Membership(clusterID: 0, memberID: MemberID(1), members: members)
+    }
+
+    private static func cause(_ change: (inout AuthorityFindings) -> Void) -> StartRefusal.Cause? {
+        var findings = AuthorityFindings()
+        findings.name = "m1"
+        change(&findings)
+        return if case .refuse(let refusal) = StartPlan.next(findings) { refusal.cause } else { nil }
+    }
+
+    private static var allFindings: [AuthorityFindings] {
+        var all = [AuthorityFindings()]
+        func vary<Value>(_ path: WritableKeyPath<AuthorityFindings, Value>, _ values: [Value]) {
+            all = all.flatMap { findings in
+                values.map { value in
+                    var varied = findings
+                    varied[keyPath: path] = value
+                    return varied
+                }
+            }
+        }
+        vary(\.token, AuthorityFindings.Token.allCases)
+        vary(\.content, AuthorityFindings.Content.allCases)
+        vary(\.peers, AuthorityFindings.Peers.allCases)
+        vary(\.administratorFolder, AuthorityFindings.AdministratorFolder.allCases)
+        vary(\.keyFault, [nil, "damaged"])
+        vary(\.answer, [.notAsked, .admitted, .refused("no"), .unanswered("silence")])
+        vary(\.certificates, [.unchecked, .usable, .lost(file: "peer.crt")])
+        for path in [\AuthorityFindings.hasCertificate, \.hasAuthorityKey, \.isAddressCertified] {
+            vary(path, [false, true])
+        }
+        return all
+    }
+
+    @Test("No step replaces a key that others know, or hides a cluster behind a new CA")
+    func allCombinations() {
+        let unsafe = Self.allFindings.filter { findings in
+            switch StartPlan.next(findings) {
+            case .makeKey: findings.keyFault == nil || findings.hasCertificate && findings.peers != .none
+            case .makeAuthority:
+                findings.isEnrolled || findings.token != .absent || findings.administratorFolder == .foreign
+                    || findings.content == .nothing && findings.administratorFolder == .own
+            case .showToken(let isPatient):
+                findings.token != .given || findings.answer != .notAsked
+                    || isPatient && (findings.hasAuthorityKey || findings.content != .nothing)
+            case .proceed:
+                findings.keyFault != nil || findings.certificates != .usable || findings.token == .ofOtherAuthority
+                    || findings.content == .nothing && findings.peers == .unreadable
+            case .renewCertificates, .refuse: false
+            }
+        }
+        #expect(Array(unsafe.prefix(3)) == [])
+    }
+
+    @Test func aMemberWithItsFilesStartsWhateverElseIsWrong() {
+        let sound = Self.allFindings.filter {
+            $0.content == .martlet && $0.keyFault == nil && $0.hasAuthorityKey && $0.certificates == .usable
+                && $0.token != .ofOtherAuthority
+        }
+        #expect(!sound.isEmpty && sound.allSatisfy { StartPlan.next($0) == .proceed })
+    }
+
+    @Test func aLostFolderIsNotTakenForAnotherMembersDisk() {
+        func cause(_ token: AuthorityFindings.Token, members: UInt64, name: String = "m1") -> StartRefusal.Cause? {
+            Self.cause { ($0.token, $0.content, $0.stored, $0.name) = (token, .martlet, Self.cluster(members), name) }
+        }
+        #expect(cause(.given, members: 2) == .lostKey && cause(.absent, members: 2) == .lostKey)
+        #expect(cause(.given, members: 1) == .lostAuthority && cause(.absent, members: 1) == nil)
+        #expect(cause(.given, members: 2, name: "m3") == .joinOnData)
+    }
+}
