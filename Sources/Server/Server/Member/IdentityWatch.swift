@@ -43,7 +43,7 @@ final class IdentityWatch: Sendable {
         let known: Membership = context.stateMachine.membership
         guard let own = known.own else { return }
         ask(.ownAddress) { [self] in
-            guard await questions.isAddressTaken(in: known) else { return }
+            guard await questions.isAddressTaken(in: known, isPatient: true) else { return }
             context.failStop(StartRefusal(.clone, member: own).text(context.configuration.remedies))
         }
     }

@@ -141,9 +141,12 @@ final class PeerQuestions: Sendable {
 
     /// Returns whether another process answers as this member at its recorded peer URLs. IDs come from flags, so a
     /// process of another founding is another member.
-    func isAddressTaken(in known: Membership) async -> Bool {
+    ///
+    /// - Parameter isPatient: true if no start waits for the answer, so that a slow machine can give it too.
+    func isAddressTaken(in known: Membership, isPatient: Bool = false) async -> Bool {
+        let timeout: TimeAmount = isPatient ? Self.joinTimeout : Self.probeTimeout
         let urls: [ServerURL] = known.own?.peerURLs.compactMap { try? ServerURL($0) } ?? []
-        guard let (cluster, answer) = try? await fetch(urls, timeout: Self.probeTimeout) else { return false }
+        guard let (cluster, answer) = try? await fetch(urls, timeout: timeout) else { return false }
         return known.sharesHistory(with: cluster) && answer.memberID == known.memberID && !answer.isOfThisProcess
     }
 
