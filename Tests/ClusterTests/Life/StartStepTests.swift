@@ -62,7 +62,9 @@ extension ClusterTests {
                 await member.server.killHard()
                 try member.wipe()
                 try member.server.launch(anew)
-                try await member.waitUntilAnswering()
+                if member !== cluster[2] {
+                    try await member.server.waitForLog("waiting for a snapshot from the cluster")
+                }
             }
             try await cluster.waitUntilServing()
             #expect(try await surely { try await cluster[0].client.get("k") }.count == 0)
