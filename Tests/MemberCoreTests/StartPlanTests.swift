@@ -222,6 +222,15 @@ import Testing
         #expect(step(foundedAt: []) { _ in } == .serve)
     }
 
+    @Test func aFounderWithoutALeaderBelievesAPartnerThatHasNone() {
+        let partner = Self.cluster(2, id: 2)
+        let step = Self.step { findings, disk in
+            (disk.store, disk.log, disk.foundedAt) = (.sound, .untouched, ["p1"])
+            (disk.stored, findings.earlierLife) = (Self.cluster(2, served: false), .met(partner))
+        }
+        #expect(step == .setAside(partner, reason: "cluster 2 knows this member from before"))
+    }
+
     @Test func onlyAMemberWithDataSaysThatAnotherHasServed() {
         let founders = Self.cluster(3, id: 2, served: false)
         var empty = Self.cluster(3)

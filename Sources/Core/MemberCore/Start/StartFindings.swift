@@ -197,6 +197,6 @@ package struct StartFindings: Sendable, Equatable {
         guard let disk, let stored = disk.stored, !disk.foundedAt.isEmpty, !disk.hasRemovedMembers,
             stored.others.isEmpty || disk.log == .untouched
         else { return nil }
-        return Origin(name: flags.name, peerURLs: disk.foundedAt, owner: stored.owner)
+        return Origin(name: flags.name, peerURLs: disk.foundedAt, owner: stored.owner, serves: stored.others.isEmpty)
     }
 }
