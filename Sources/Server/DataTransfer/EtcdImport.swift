@@ -19,7 +19,8 @@ package struct EtcdImport {
     package init?(_ directory: DataDirectory, options: EtcdDirectory.Options) throws {
         let (layout, log) = (directory.layout, directory.log)
         guard let lock = try EtcdLock(store: layout.store, logDirectory: log) else { return nil }
-        guard try directory.holdsLog(log), !directory.holdsLogOfMartlet else {
+        // Only a whole header shows a log of Martlet. The log that `migrate to-etcd` writes can be shorter than one.
+        guard try directory.holdsLog(log), (try? WriteAheadLog.origin(in: log, directory.files)) == nil else {
             throw TransferError(
                 "\(layout.store) is a store of etcd, but \(log) holds no log of etcd: if etcd ran with --wal-dir, "
                     + "give that flag here too. To use the store alone, without the writes that only its log had: "

@@ -34,7 +34,7 @@ struct LayoutMove {
     static func marker(in member: String) -> String { member + "/moving" }
 
     static func isFileOfLog(_ name: String) -> Bool {
-        name.hasSuffix(".wal") || [spareName, "synced.mark", DataLayout.repairNoteName].contains(name)
+        name.hasSuffix(".wal") || [spareName, "synced.mark", DataLayout.repairNoteName, Origin.fileName].contains(name)
     }
 
     private var movesLog: Bool { directory.logFlag.isEmpty && !directory.hasLinkToLog }
