@@ -16,9 +16,6 @@ TESTED         := .build/tested
 # swift-protobuf, and all that imports it, again. Only the compiler gets it: servers and tests keep random hashing.
 SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
-# Targets whose speed no request feels are optimised for size: see Package.swift.
-export MARTLET_SMALL := 1
-
 # ARCH=arm64 on an x86 host is a cross build, with a toolchain and a folder of its own.
 HOST_ARCH := $(patsubst x86_64,amd64,$(patsubst aarch64,arm64,$(shell uname -m)))
 ARCH      := $(HOST_ARCH)
@@ -40,10 +37,10 @@ endif
 # Swift's runtime is linked in: the programs need only libraries that distributions have.
 # SMALL lets the linker drop unused functions and symbols, and merge equal functions. Line tables suffice for backtraces.
 SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables-only -function-sections -internalize-at-link)) \
-    $(addprefix -Xlinker ,--no-export-dynamic --icf=all -O2 --build-id=sha1 -T $(CURDIR)/scripts/link/unused.ld)
+    $(addprefix -Xlinker ,--no-export-dynamic --icf=all -O2 --build-id=sha1)
 # PORTABLE lets the programs start on a bare host with glibc 2.34. It has no -z pack-relative-relocs, which needs 2.36.
 LINK     := $(CURDIR)/$(SCRATCH)/link
-REPLACED := open hypot hypotf _ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE _swift_stdlib_getScalarName
+REPLACED := open hypot hypotf _ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE
 PORTABLE := $(addprefix -Xlinker ,-L $(LINK) $(LINK)/replacements.o $(addprefix --wrap=,$(REPLACED)))
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
 BUILD := $(RELEASE_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) $(PORTABLE) --product
@@ -64,7 +61,7 @@ libraries:
 
 # The linker finds three libraries in $(LINK) first, where a line of text leads it to the static one.
 # SwiftPM does not know these inputs, so the programs are removed for it to link them again.
-$(LINK)/replacements.o: scripts/link/replacements.c scripts/link/unused.ld | libraries
+$(LINK)/replacements.o: scripts/link/replacements.c | libraries
 	@$(if $(CROSS_CFLAGS),./scripts/arm64-swift --prepare)
 	@mkdir -p $(LINK)
 	@for name in lmdb nghttp2 yaml; do echo "INPUT(-l:lib$$name.a)" >$(LINK)/lib$$name.so; done

@@ -14,7 +14,6 @@ class Files(Case):
         self.run_here(f"tar --strip-components 1 -xf {PACKAGES}/*.tar.gz; ./martlet --version; ./martlet-bench --help")
         sections = re.findall(r"^\.eh_frame(?:_hdr)? +(\d+)", self.run_here("size -A martlet"), re.M)
         self.assertEqual(len(sections), 2, "the last line of a crash needs the unwind tables")
-        self.assertLess((self.folder / "martlet").stat().st_size - sum(map(int, sections)), 15_000_000)
         components = json.loads(run(f"cat {PACKAGES}/*.spdx.json"))["packages"]
         self.assertLessEqual({"swift", "swift-nio", "liblmdb0", "libjs-dygraphs"},
                              {component["name"] for component in components})

@@ -21,12 +21,6 @@ __asm__(".symver old_wait, " WAIT "@GLIBCXX_3.4.11");
 void wrapped_wait(void *variable, void *lock) __asm__("__wrap_" WAIT);
 void wrapped_wait(void *variable, void *lock) { old_wait(variable, lock); }
 
-// The names of all Unicode characters take 550 kB, and no program asks for one.
-intptr_t __wrap__swift_stdlib_getScalarName(uint32_t scalar, uint8_t *buffer, intptr_t capacity) {
-    fputs("the names of Unicode characters are not linked in: see scripts/link/replacements.c\n", stderr);
-    abort();
-}
-
 // While tasks wait for a thread, libdispatch opens /proc/TID/stat of its threads each second, and traps if that fails: without
 // /proc, or when the process has used up its file descriptors. It does accept a failed read, and then counts the thread as
 // blocked. So it gets a descriptor that no file can have.

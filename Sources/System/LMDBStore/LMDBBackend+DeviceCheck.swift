@@ -1,13 +1,8 @@
 import CLMDB
 import CPlatform
+import Glibc
 package import MVCC
 import Primitives
-
-#if canImport(Musl)
-import Musl
-#else
-import Glibc
-#endif
 
 /// Compares the file on its device with the page cache. The other checks see only the cache, which can hide a failing
 /// disk until the next boot.
