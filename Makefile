@@ -42,6 +42,10 @@ SMALL := $(addprefix -Xswiftc ,-use-ld=lld $(addprefix -Xfrontend ,-gline-tables
 LINK     := $(CURDIR)/$(SCRATCH)/link
 REPLACED := open hypot hypotf _ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE
 PORTABLE := $(addprefix -Xlinker ,-L $(LINK) $(LINK)/replacements.o $(addprefix --wrap=,$(REPLACED)))
+# The Cortex-A53 of a Raspberry Pi 3 can load from a wrong address after certain instructions (erratum 843419).
+ifeq ($(ARCH),arm64)
+PORTABLE += -Xlinker --fix-cortex-a53-843419
+endif
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
 BUILD := $(RELEASE_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) $(PORTABLE) --product
 
@@ -88,6 +92,20 @@ image: build
 	@./scripts/dependencies umoci skopeo libcurl4 ca-certificates $(CROSS_TOOLS)
 	@./scripts/image $(SCRATCH)/packages $(ARCH)
 
+# All files of a download, and their checksums, in .build/download. ARCHES=amd64 leaves the cross build out.
+ARCHES := amd64 arm64
+.PHONY: release
+release:
+	for arch in $(ARCHES); do $(MAKE) --no-print-directory package image ARCH=$$arch || exit; done
+	@$(MAKE) --no-print-directory package-conformance
+	./scripts/collect-release .build/download $(ARCHES)
+
+# Checks the files in .github/workflows.
+.PHONY: lint-workflows
+lint-workflows:
+	@./scripts/conda-install .build/actionlint actionlint
+	.build/actionlint/bin/actionlint .github/workflows/*.yml
+
 # Three members with TLS on loopback. CHECK=1 writes and reads once and stops.
 cluster: build
 	@./scripts/dependencies openssl $(if $(CHECK),etcd-client)
@@ -118,7 +136,7 @@ PROGRAMS = for product in $(PRODUCTS); do \
 TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
 
 # The core's random tests compute: see Package.swift.
-check test soak upgrade: export MARTLET_OPTIMISE := 1
+check quick test soak upgrade: export MARTLET_OPTIMISE := 1
 COMPUTING = computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
 
 # The format, and the tests that need no root, network or other program.
@@ -127,6 +145,15 @@ check: libraries format
 	$(PROGRAMS)
 	./scripts/test repository --filter '^$(REPOSITORY)'
 	./scripts/test $(COMPUTING)
+
+# Only the test targets in T, such as T=MVCCTests,WatchTests. The flags are those of `check`, so the two share their modules.
+.PHONY: quick
+quick: PRODUCTS = martletPackageTests
+quick: export MARTLET_TESTS := $(T)
+quick:
+	$(if $(T),,$(error name a test target, as in make quick T=MVCCTests))
+	$(PROGRAMS)
+	./scripts/test quick
 
 # The minute of new seeds lasts a minute however busy the machine is, so the conformance suite is built beside it.
 test: check lint reference

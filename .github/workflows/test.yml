@@ -1,0 +1,25 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    # The tests boot machines and mount disks.
+    container:
+      image: swift:6.3-bookworm
+      options: --privileged
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends make curl ca-certificates
+      - uses: actions/checkout@v4
+      - run: make lint-workflows
+      - run: make test
+      - run: make cluster CHECK=1
