@@ -1,13 +1,14 @@
 // Backups: what the server, which makes backups, shares with martletctl, which restores them.
 //
-// - `BackupPlace`: a folder or a bucket. `BackupName` describes the files there, and `BackupChain` groups them.
-// - `BackupUpload`, `BackupRetention`: write and verify a file; decide which files go.
-// - `ChainSuccession`, `ChainAudit`: decide whether a leader continues a chain.
+// - `BackupPlace`: a folder or a bucket. `BackupUpload` writes and verifies a file there.
 // - `ChangePiece`: the format of committed entries. `AgeWriter`, `AgeReader`: encryption.
 // - `BackupChoice`, `BackupArchive`: choose the files for a moment, and rebuild its store.
 //
+// The names of the files and all decisions are in BackupCore, which this module passes on to its users.
+//
 // Owner thread: none. Every call blocks, and each object is used by one thread at a time.
 
+@_exported public import BackupCore
 import DataTransfer
 import Glibc
 import IOInterfaces
@@ -18,8 +19,10 @@ import SystemIO
 package protocol BackupPlace {
     /// The names of the files, in any order.
     func names() throws -> [String]
-    /// The names that begin with `prefix` and sort after `start`. A bucket needs fewer requests for these.
-    func names(withPrefix prefix: String, after start: String) throws -> [String]
+    /// The files whose names begin with `prefix` and sort after `start`. A bucket needs fewer requests for these.
+    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry]
+    /// Those of these files that exist. The cost does not depend on the number of other files.
+    func entries(named names: [String]) throws -> [PlaceEntry]
     /// Stores the chunks that `next` returns. The name appears only when all of them are stored.
     func write(_ name: String, chunks next: () throws -> Bytes?) throws
     /// Returns fewer bytes at the end of the file.
@@ -30,14 +33,28 @@ package protocol BackupPlace {
     func remove(_ name: String) throws
 }
 
+/// A file of any kind at a place.
+package struct PlaceEntry: Sendable {
+    let text: String
+    /// Nil if the place does not tell.
+    let sizeBytes: Int?
+}
+
 /// A place has no room for a file.
 package struct PlaceFull: Error, CustomStringConvertible {
     package let description: String
 }
 
 extension BackupPlace {
-    package func names(withPrefix prefix: String, after start: String) throws -> [String] {
-        try names().filter { $0.utf8.starts(with: prefix.utf8) && $0 > start }
+    package func files(in scope: ListingScope) throws -> [BackupFile] {
+        let found: [PlaceEntry]
+        switch scope {
+        case .all: found = try entries(withPrefix: "", after: "")
+        case .chain(let chain, let first):
+            found = try entries(withPrefix: chain.prefix, after: chain.prefix(from: first))
+        case .files(let names): found = try entries(named: names.map(\.text))
+        }
+        return found.compactMap { BackupFile($0.text, sizeBytes: $0.sizeBytes) }
     }
 
     package func readStarts(of names: [String], bytes count: Int) -> [String: Bytes] { [:] }
@@ -125,6 +142,21 @@ struct BackupFolder: BackupPlace {
     func names() throws -> [String] {
         if isCreated { try explaining { try files.createDirectory(path) } }
         return try files.list(path)
+    }
+
+    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry] {
+        try names().filter { $0.utf8.starts(with: prefix.utf8) && $0 > start }.map {
+            PlaceEntry(text: $0, sizeBytes: try? files.size("\(path)/\($0)"))
+        }
+    }
+
+    func entries(named names: [String]) throws -> [PlaceEntry] {
+        try names.compactMap { name in
+            do throws(IOError) { return PlaceEntry(text: name, sizeBytes: try files.size("\(path)/\(name)")) } catch {
+                guard error.errno == ENOENT else { throw error }
+                return nil
+            }
+        }
     }
 
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {

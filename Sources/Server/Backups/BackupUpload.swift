@@ -1,3 +1,4 @@
+package import BackupCore
 import DataTransfer
 package import Primitives
 import TransportSecurity
@@ -10,10 +11,9 @@ package final class BackupUpload {
     }
 
     package let name: BackupName
-    package private(set) var sizeBytes = 0
     private let place: any BackupPlace
     /// Nil until the last chunk was handed to the place.
-    private var sha256: [UInt8]?
+    package private(set) var receipt: BackupReceipt?
 
     package init(_ name: BackupName, to place: any BackupPlace) {
         self.name = name
@@ -32,23 +32,29 @@ package final class BackupUpload {
     }
 
     /// After an error the file may exist all the same, because only the answer may have been lost.
-    package func write(for recipients: [AgeRecipient], chunks next: () throws -> Bytes?) throws {
+    package func write(for recipients: [AgeRecipient], chunks next: () throws -> Bytes?) throws -> BackupReceipt {
         let cipher = recipients.isEmpty ? nil : try AgeWriter(recipients, isLabelled: true)
         let digest = Digest(.sha256)
+        var sizeBytes = 0
         try place.write(name.text) {
-            if sha256 != nil { return nil }
+            if receipt != nil { return nil }
             let plain = try next()
             var chunk = plain ?? Bytes()
             if let cipher { chunk = plain == nil ? cipher.finish() : chunk.withUnsafeBytes { cipher.seal($0) } }
             chunk.withUnsafeBytes { digest.update($0) }
             sizeBytes += chunk.count
-            if plain == nil { sha256 = digest.finish() }
+            if plain == nil { receipt = BackupReceipt(name: name, sizeBytes: sizeBytes, sha256: digest.finish()) }
             return chunk
         }
+        guard let receipt else { invariantFailed("a place stores a file only at its end") }
+        return receipt
     }
 
     /// Reads the file back. Throws `Mismatch` if it differs, and tries to remove it then.
-    package func verify(eachChunk: () throws -> Void = {}) throws {
+    package static func verify(
+        _ receipt: BackupReceipt, at place: any BackupPlace, eachChunk: () throws -> Void = {}
+    ) throws {
+        let (name, sizeBytes) = (receipt.name, receipt.sizeBytes)
         let (next, digest) = (place.chunks(of: name.text), Digest(.sha256))
         var count = 0
         do {
@@ -58,7 +64,7 @@ package final class BackupUpload {
                 count += chunk.count
             }
         } catch { throw TransferError("reading \(name.text) back: \(error)") }
-        guard digest.finish() != sha256 else { return }
+        guard digest.finish() != receipt.sha256 else { return }
         try? place.remove(name.text)
         throw Mismatch(
             description: "\(name.text) was stored wrongly: \(sizeBytes) bytes were sent, \(count) others read")

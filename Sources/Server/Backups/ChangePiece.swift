@@ -9,40 +9,15 @@
 //            entries u32, plus 2^31 if the batch is late; the entries, whose indexes count up.
 //   entry    term u64; kind u8; length u32; the payload, as in the log.
 
+package import BackupCore
 import CZlib
 import DataTransfer
 package import Primitives
 
-/// Committed entries that a member applied together, and the state that they led to.
-package struct ChangeBatch: Equatable, Sendable {
-    /// Consecutive, and at least one.
-    package var entries: [Entry]
-    package let seconds: Int
-    package let revision: Int64
-    /// See `Store.stateHash`.
-    package let stateHash: UInt32
-    /// True if the member applied the entries while it caught up after a start, or right after its clock jumped. They
-    /// were then made at some time between the last batch that is not late and `seconds`.
-    package var isLate: Bool
-
-    package init(entries: [Entry], seconds: Int, revision: Int64, stateHash: UInt32, isLate: Bool = false) {
-        self.entries = entries
-        self.seconds = seconds
-        self.revision = revision
-        self.stateHash = stateHash
-        self.isLate = isLate
-    }
-
-    package var end: BackupMoment {
-        let last = entries[entries.count - 1]
-        return BackupMoment(entry: EntryID(term: last.term, index: last.index), revision: revision, seconds: seconds)
-    }
-}
-
 /// A part of a chain's entries, as one file.
 package struct ChangePiece: Equatable, Sendable {
     /// The largest piece that is written or read, as a file and as its content.
-    package static let bytesMax = 256 << 20
+    package static let bytesMax = ChangeBacklog.fileBytesMax
     private static let magic = Array("MRTLCHNG".utf8)
     private static let version: UInt32 = 1
     private static let lateBit: UInt32 = 1 << 31
@@ -59,9 +34,7 @@ package struct ChangePiece: Equatable, Sendable {
     }
 
     package func name(isEncrypted: Bool) -> BackupName {
-        BackupName(
-            .changes, of: chain, first: batches[0].entries[0].index, end: batches[batches.count - 1].end,
-            isEncrypted: isEncrypted)
+        BackupName(of: batches, in: chain, isEncrypted: isEncrypted)
     }
 
     package func encoded() -> Bytes {

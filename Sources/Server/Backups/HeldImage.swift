@@ -1,3 +1,4 @@
+package import BackupCore
 import DataTransfer
 import IOInterfaces
 package import MVCC

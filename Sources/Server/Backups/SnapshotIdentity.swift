@@ -1,18 +1,15 @@
-package import DataTransfer
+package import BackupCore
 import MVCC
 import Primitives
 package import Snapshots
-package import StateMachine
+import StateMachine
 
 /// The history of a snapshot, from its content. The names of earlier releases lack it.
 package struct SnapshotIdentity: Sendable {
     package let header: SnapshotHeader
     /// See `MetaKeys.founding`.
     package let founding: UInt64?
-    package let ancestors: [Ancestor]
-    /// See `Ancestor.termsKey`.
-    package let ancestorTerms: TermHistory
-    package let branch: Branch
+    package let lineage: BackupLineage
     /// True if the alarm CORRUPT applied to the member that made the snapshot.
     package let isCorrupt: Bool
 
@@ -34,14 +31,11 @@ package struct SnapshotIdentity: Sendable {
             let header = try reader.finish().header
             return SnapshotIdentity(
                 header: header, founding: value(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian),
-                ancestors: Ancestor.list(value(Ancestor.metaKey)), ancestorTerms: terms(Ancestor.termsKey),
-                branch: Branch(entry: header.moment(at: 0).entry, terms: terms(MetaKeys.terms)),
+                lineage: BackupLineage(at: header.moment(at: 0).entry, meta: value),
                 isCorrupt: isCorrupt(header.memberID))
         }
 
         private func value(_ key: Bytes) -> Bytes? { meta.first { $0.key == key }?.value }
-
-        private func terms(_ key: Bytes) -> TermHistory { value(key).flatMap(TermHistory.init) ?? TermHistory() }
 
         /// Like `PublishedState.isCorrupt`: an alarm applies unless it is for another known member.
         private func isCorrupt(_ id: MemberID) -> Bool {

@@ -1,3 +1,4 @@
+package import BackupCore
 package import IOInterfaces
 import LMDBStore
 package import MVCC
@@ -40,6 +41,8 @@ package enum DataDirectoryRestore {
         package var saltsClusterID = false
         /// False to leave out the final read of all records, which maps the whole store into memory.
         package var rereadsRecords = true
+        /// The histories that end with this restore.
+        package var ending = HistoryEnding()
 
         package init(
             dataDirectory: String, members: [ClusterMember], memberID: MemberID, revisionBump: Int64,
@@ -198,6 +201,7 @@ package enum DataDirectoryRestore {
         try orStop {
             try fill(backend) { meta in
                 let alarms = meta.compactMap { inheritedAlarm($0.key, plan, image) }
+                recordEnds(in: &meta, plan, image, result.clusterID)
                 Ancestor.record(in: &meta, index: image.appliedIndex)
                 replaceCluster(&meta, plan.members, result.clusterID)
                 meta += alarms.map { MetaChange(key: $0, value: Bytes()) }
@@ -212,6 +216,15 @@ package enum DataDirectoryRestore {
             throw StartError("\(path): the restored store is not at the revision it should be")
         }
         do { _ = try StateMachine.members(in: store) } catch { throw StartError("\(path): \(error)") }
+    }
+
+    private static func recordEnds(in meta: inout [MetaChange], _ plan: Plan, _ image: Image, _ clusterID: UInt64) {
+        let entry = EntryID(term: image.appliedTerm, index: image.appliedIndex)
+        let lineage = BackupLineage(at: entry) { key in meta.first { $0.key == key }?.value }
+        let ended = plan.ending.histories(restoring: lineage)
+        meta.removeAll { $0.key == EndedHistory.metaKey }
+        if ended.isEmpty { return }
+        meta.append(MetaChange(key: EndedHistory.metaKey, value: EndedHistory.encode(ended, clusterID: clusterID)))
     }
 
     /// The key that an alarm of the image gets in the new cluster; nil for other keys and for alarms that end.

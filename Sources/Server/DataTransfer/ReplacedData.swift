@@ -1,10 +1,11 @@
+package import BackupCore
 import EtcdFormats
 import IOInterfaces
 import LMDBStore
 import MVCC
 import MemberCore
-import Primitives
-import StateMachine
+package import Primitives
+package import StateMachine
 import SystemIO
 import WriteAheadLog
 
@@ -21,6 +22,14 @@ package struct ReplacedData {
     package var exists = true
     /// True for a store of Martlet without its log.
     package var lacksLog = false
+    /// True if the log has entries that the store lacks, so that `revision` may be too high.
+    package var isRevisionBound = false
+    /// Nil if the store does not tell.
+    package var lineage: BackupLineage?
+    /// The last entry in the log or the store.
+    package var lastIndex = LogIndex.zero
+    /// The other members of its cluster; nil if the files do not tell.
+    package var otherMembers: [ClusterMember]?
 
     package init(revision: Int64?, clusterID: UInt64?) {
         self.revision = revision
@@ -52,5 +61,12 @@ package struct ReplacedData {
         let later = Int64(clamping: last.rawValue - applied.rawValue)
         revision = min(store.summary.currentRevision, .max - later) + later
         isUnused = log != nil && last == Founding.position.index
+        isRevisionBound = later > 0
+        lastIndex = last
+        lineage = BackupLineage(at: EntryID(term: store.summary.appliedTerm, index: applied)) { store.meta[$0] }
+        let records = store.meta.filter { $0.key.array.starts(with: MetaKeys.memberPrefix.array) }.values
+        let members = records.compactMap { try? MemberCodec.decode($0) }.sorted { $0.id < $1.id }
+        guard !members.isEmpty else { return }
+        otherMembers = members.count == 1 ? [] : members.filter { $0.id != log?.metadata?.memberID }
     }
 }

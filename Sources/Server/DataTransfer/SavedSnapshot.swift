@@ -105,6 +105,10 @@ package struct SavedSnapshot {
         let layout = directory.layout
         var plan = plan
         if !directory.hasSeparateLog { plan.walDirectory = "" }
+        // A store is never smaller than its compressed snapshot.
+        var storeBytes = 0
+        if case .martlet(let file) = content { storeBytes = try file.size() }
+        try TargetDisk(layout.snap).checkRoom(for: storeBytes)
         let part = layout.restorePart
         let created = [directory.log, part + "-lock", part, layout.snap, layout.member, layout.directory].filter {
             do { return try files.kind(of: $0) == nil } catch { return false }

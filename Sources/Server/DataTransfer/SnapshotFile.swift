@@ -1,3 +1,4 @@
+import BackupCore
 import Glibc
 import IOInterfaces
 package import Primitives
@@ -40,7 +41,7 @@ package final class SnapshotPipe: SnapshotTarget {
 /// Saves a snapshot. The data go to `PATH.part`, which only its owner can read. The file is renamed to `PATH` when it
 /// is complete and synced, and its SHA-256 matches. An unfinished file is removed with this object.
 package final class SnapshotFile: SnapshotTarget {
-    package static let partSuffix = ".part"
+    package static let partSuffix = BackupFile.partSuffix
     /// The file is synced after this many bytes. One large sync would delay the log of a member on the same disk.
     private static let unsyncedBytesMax = 8 << 20
 

@@ -1,5 +1,4 @@
 import Backups
-import DataTransfer
 import Primitives
 import StateMachine
 import Testing
@@ -38,7 +37,7 @@ extension ServerTests {
         /// The last name is the snapshot that was just made.
         private func expired(
             _ names: [BackupName], counts: BackupRetention.Counts = .init(newest: 2), interval: Int = 10,
-            ancestor: Ancestor? = nil, terms: TermHistory = TermHistory()
+            ended: [EndedHistory] = [], terms: TermHistory = TermHistory()
         ) -> [BackupName] {
             let newest = names[names.count - 1]
             let maker: BackupRetention.Maker =
@@ -50,8 +49,7 @@ extension ServerTests {
             )
             retention.abandoned = [MemberID(9)]
             retention.intervalSeconds = interval
-            retention.ancestor = ancestor
-            retention.ancestorTerms = terms
+            retention.ended = ended
             return retention.expired(among: names, newest: newest)
         }
 
@@ -104,17 +102,32 @@ extension ServerTests {
             #expect(expired(names, interval: 100).isEmpty)
         }
 
-        @Test func onlyTheRecordedAncestorIsPruned() {
+        private func end(
+            _ history: UInt64, at last: UInt64, taken: UInt64, term: UInt64 = 2, terms: TermHistory = TermHistory()
+        ) -> EndedHistory {
+            let branch = Branch(entry: EntryID(term: Term(term), index: LogIndex(last)), terms: terms)
+            return EndedHistory(history: history, branch: branch, end: LogIndex(last), taken: LogIndex(taken))
+        }
+
+        @Test func onlyAnEndedHistoryIsPruned() {
             let old = [Names.file(3, history: 6), Names.file(5, history: 6), Names.file(4, 9, history: 6)]
             let new = [Names.file(20, chain: 2), Names.file(30, chain: 2)]
             #expect(expired(old + new).isEmpty)
-            #expect(expired(old + new, ancestor: Ancestor(history: 5, index: LogIndex(9))).isEmpty)
-            #expect(expired(old + new, ancestor: Ancestor(history: 6, index: LogIndex(9))) == old)
-            // The restore left out entry 9, so the ancestor keeps its newest state.
-            #expect(expired(old + new, ancestor: Ancestor(history: 6, index: LogIndex(8))) == [old[0]])
-            // The ancestor's clock was ahead.
+            #expect(expired(old + new, ended: [end(5, at: 9, taken: 9)]).isEmpty)
+            #expect(expired(old + new, ended: [end(6, at: 9, taken: 9)]) == old)
+            // Its snapshots count as the older ones.
+            #expect(expired(old + [new[0]], ended: [end(6, at: 9, taken: 9)]) == [old[0]])
+            // The restore left out entry 9, so the history keeps its newest state.
+            #expect(expired(old + new, ended: [end(6, at: 9, taken: 8)]) == [old[0]])
+            // It has written past its end.
+            #expect(expired(old + new, ended: [end(6, at: 8, taken: 8)]).isEmpty)
+            // Its clock was ahead.
             let late = [Names.file(3, at: Names.monday + 999_999, history: 6)]
-            #expect(expired(late + new, ancestor: Ancestor(history: 6, index: LogIndex(9))) == late)
+            #expect(expired(late + new, ended: [end(6, at: 9, taken: 9)]) == late)
+            // It was restored from an earlier one.
+            let first = Names.file(90, history: 5)
+            let both = [end(6, at: 9, taken: 9), end(5, at: 90, taken: 90)]
+            #expect(expired([first] + old + [new[0]], ended: both) == [first, old[0]])
         }
 
         /// Term 2 up to entry 10, and then term 9. Another branch went on in term 2, or in term 5.
@@ -141,8 +154,8 @@ extension ServerTests {
             let other = [Names.single(15, history: 6, term: 5), Names.single(90, history: 6, term: 5)]
             let old = [Names.single(10, history: 6), Names.single(20, history: 6, term: 9)]
             let new = [30, 40].map { Names.single($0, term: 9) }
-            let ancestor = Ancestor(history: 6, index: LogIndex(20))
-            #expect(expired(other + old + new, ancestor: ancestor, terms: forkedTerms) == old)
+            let ended = [end(6, at: 90, taken: 90, term: 9, terms: forkedTerms)]
+            #expect(expired(other + old + new, ended: ended, terms: forkedTerms) == old)
         }
 
         @Test func memberThatLagsSeesNoFork() {
@@ -150,23 +163,6 @@ extension ServerTests {
             let later = Names.single(30, term: 10)
             #expect(!branch.contradicts(later) && !branch.contradicts(Names.single(30, term: 9), isLatest: true))
             #expect(branch.contradicts(later, isLatest: true) && branch.contradicts(Names.single(30, term: 5)))
-        }
-
-        @Test func ancestorHasEndedOnlyIfItAddsNothing() {
-            let old = [Names.file(3), Names.file(5), Names.file(4, 9)]
-            func watch(_ listings: [[BackupName]], hasSavedSnapshot: Bool = true) -> AncestorWatch {
-                var watch = AncestorWatch()
-                for names in listings { watch.note(names, hasSavedSnapshot: hasSavedSnapshot) }
-                return watch
-            }
-            #expect(watch([[], old, old, [old[1]]]).hasEnded(keeping: 3))
-            #expect(!watch([[], old, old]).hasEnded(keeping: 1) && !watch([old, old, old]).hasEnded(keeping: 4))
-            #expect(!watch([old, old, old], hasSavedSnapshot: false).hasEnded(keeping: 1))
-            // A piece, and a snapshot of an idle cluster whose clock went back.
-            for added in [Names.file(10, 11), Names.file(5, at: 7)] {
-                let living = watch([old] + Array(repeating: old + [added], count: 9))
-                #expect(living.livesOn && !living.hasEnded(keeping: 1))
-            }
         }
 
         @Test func advisedSettingsReachBackAMonth() throws {

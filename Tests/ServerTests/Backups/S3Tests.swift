@@ -53,8 +53,7 @@ extension ServerTests {
                     let upload = BackupUpload(
                         BackupName(member: MemberID(12), seconds: 0, isEncrypted: false), to: place)
                     var rest: Bytes? = content
-                    try upload.write(for: []) { rest.take() }
-                    try upload.verify()
+                    try BackupUpload.verify(try upload.write(for: []) { rest.take() }, at: place)
                     try place.remove("martlet-absent")
                     return try place.names()
                 }

@@ -84,15 +84,17 @@ extension ServerTests {
             }
         }
 
-        /// The test writes for the living cluster, so that a busy machine cannot make that look silent.
-        @Test(arguments: [true, false])
-        func ancestorIsPrunedOnlyIfItHasEnded(livesOn: Bool) async throws {
+        enum Ending: CaseIterable { case replace, flag, rehearsal, clone }
+
+        /// The test writes for the original of the clone, so that a busy machine cannot make that look silent.
+        @Test(arguments: Ending.allCases)
+        func ancestorIsPrunedOnlyIfTheOperatorHasEndedIt(ending: Ending) async throws {
             try await FaultyPlace.run(["--backup-keep=1"]) { place in
                 let (server, timer) = (place.server, place.folder.path("timer"))
                 try FileManager.default.createDirectory(atPath: timer, withIntermediateDirectories: false)
+                let stays = ending == .rehearsal || ending == .clone
                 // A living cluster is a month behind, and one that has ended was a month ahead.
-                let month = 30 * 86_400
-                try place.set("clock", to: livesOn ? -month : month)
+                try place.set("clock", to: (stays ? -30 : 30) * 86_400)
                 try await server.start()
                 try await put(server)
                 try await eventually("a snapshot is saved") { server.savedBackups > 0 }
@@ -100,32 +102,37 @@ extension ServerTests {
                 await server.terminate()
                 let (old, oldOfTimer) = (backups(in: place.path)[0], backups(in: timer)[0])
                 let history = try #require(old.history)
-                try await Tool.succeed([
+                if ending == .flag || ending == .rehearsal { try server.loseData() }
+                let restore = [
                     "snapshot", "restore", "\(timer)/\(oldOfTimer.text)", "--replace", "--data-dir",
                     server.folder.path("data"),
-                ])
-                // Each start makes one snapshot, so the watch must outlast restarts.
-                for round in 0..<4 {
-                    try place.set("clock", to: round * 7200)
-                    let count = server.savedBackups
-                    try await server.start()
-                    try await put(server)
-                    try await eventually("a snapshot is saved") { server.savedBackups > count }
-                    #expect(try await save(server, to: timer).exitStatus == 0)
-                    await server.terminate()
-                    guard livesOn, round == 0 else { continue }
-                    var end = oldOfTimer.end
-                    end.entry = EntryID(term: end.entry.term, index: end.entry.index.advanced(by: 1))
-                    end.seconds -= month
-                    let own = BackupName(member: old.member ?? .none, history: history, end: end, isEncrypted: false)
-                    let ofTimer = BackupName(history: history, end: end, milliseconds: 0)
-                    for path in ["\(place.path)/\(own.text)", "\(timer)/\(ofTimer.text)"] {
-                        try Data().write(to: URL(fileURLWithPath: path))
-                    }
+                ]
+                try await Tool.succeed(restore + (ending == .flag ? ["--end-history"] : []))
+                var end = oldOfTimer.end
+                end.entry = EntryID(term: end.entry.term, index: end.entry.index.advanced(by: 9))
+                let own = BackupName(member: old.member ?? .none, history: history, end: end, isEncrypted: false)
+                let ofTimer = BackupName(history: history, end: end, milliseconds: 0)
+                for path in ["\(place.path)/\(own.text)", "\(timer)/\(ofTimer.text)"] where ending == .clone {
+                    try Data("later".utf8).write(to: URL(fileURLWithPath: path))
                 }
-                #expect(backups(in: place.path).contains(old) == livesOn)
-                #expect(backups(in: timer).contains(oldOfTimer) == livesOn)
-                #expect(server.logText.contains("has gone on writing backups") == livesOn)
+                try place.set("clock")
+                try server.launch(["--backup-interval=1s"])
+                try await server.waitForBackups(2)
+                #expect(try await save(server, to: timer).exitStatus == 0)
+                #expect(backups(in: place.path).contains(old) == stays)
+                #expect(backups(in: timer).contains(oldOfTimer) == stays)
+                #expect(server.logText.contains("has gone on writing backups") == (ending == .clone))
+                guard ending == .rehearsal else { return }
+
+                let remove = ["backup", "remove", place.path, "--history", history.hex(width: 16)]
+                try await server.waitForDiagnosis("martletctl backup remove PLACE --history \(history.hex(width: 16))")
+                await server.terminate()
+                let all = backups(in: place.path)
+                #expect(
+                    try await Tool.succeed(remove).contains("Would remove history") && backups(in: place.path) == all)
+                try await Tool.succeed(remove + ["--yes"])
+                #expect(backups(in: place.path) == all.filter { $0 != old })
+                #expect(try await Tool.run(remove).errors.contains("has no history"))
             }
         }
 

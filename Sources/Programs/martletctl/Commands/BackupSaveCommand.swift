@@ -14,8 +14,8 @@ struct BackupSaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "save", abstract: "Save a snapshot of Martlet into a folder, verify it, and remove old ones",
         discussion: """
-            The command removes only snapshots that it has saved itself, either of this cluster's history or of the \
-            history that the cluster was restored from. A failed backup removes nothing, except that a full folder is \
+            The command removes only snapshots that it has saved itself, either of this cluster's history or of one \
+            that its restore has ended. A failed backup removes nothing, except that a full folder is \
             pruned to the numbers of --keep, --keep-daily and --keep-weekly.
             """)
 
@@ -105,37 +105,36 @@ struct BackupSaveCommand: AsyncParsableCommand {
     /// Returns whether it has removed anything.
     @discardableResult
     private func prune(_ place: any BackupPlace, newest: BackupName?, _ identity: SnapshotIdentity) throws -> Bool {
-        let names = try place.names().compactMap { BackupName($0) }.filter(\.isOfTimer).map { name in
-            var name = name
-            // A snapshot from before the first request has no founding, and no keys either.
-            if name.history == identity.header.clusterID, name.end.revision == 1 { name.history = identity.history }
-            guard name.history == nil else { return name }
+        let files = try place.files(in: .all).filter(\.name.isOfTimer).map { file in
+            var file = file
+            // A snapshot from before the first request has no founding. It has no keys either, unless a restore has made
+            // the cluster, and has given it an ID of its own.
+            if file.name.history == identity.header.clusterID,
+                file.name.end.revision == 1 || !identity.lineage.ancestors.isEmpty
+            {
+                file.name.history = identity.history
+            }
+            guard file.name.history == nil else { return file }
             // Only the content of an earlier release's snapshot can prove its history.
-            return (try? SnapshotIdentity(of: name.text, at: place))?.proving(name) ?? name
+            file.name = (try? SnapshotIdentity(of: file.text, at: place))?.proving(file.name) ?? file.name
+            return file
         }
-        let related = [identity.history] + identity.ancestors.map(\.history)
-        for other in BackupHistory.group(BackupChain.group(names)) where !related.contains(where: { $0 == other.id }) {
-            Output.error("Warning: the folder has snapshots of another history, which stay: \(other)")
+        // Before its first request, a cluster has the same history's ID as one that version 0.1 or 0.2 founded with the
+        // same flags. That one's snapshots are then ahead of this cluster's few entries, so none of them expires.
+        let survey = BackupSurvey(files, for: .timer, history: identity.history, lineage: identity.lineage)
+        for other in survey.others {
+            Output.error("Warning: the folder has snapshots of another history, which stay: \(other.history)")
         }
-        let forked = names.filter { $0.history == identity.history && identity.branch.contradicts($0) }
+        let forked = files.map(\.name).filter {
+            $0.history == identity.history && identity.lineage.branch.contradicts($0)
+        }
         if let files = Branch.describe(forked) {
             Output.error(
                 "Warning: the folder has snapshots with changes that this member lacks, as after a start from a clone "
                     + "or an old copy of a disk. They stay: \(files)")
         }
-        // Before its first request, a cluster shares its history's name with one that version 0.1 or 0.2 founded with the
-        // same flags. Its entries are then too few to follow any of that one's.
-        var retention = BackupRetention(
-            .timer, history: identity.history, branch: identity.branch,
-            counts: BackupRetention.Counts(newest: keep, daily: keepDaily, weekly: keepWeekly))
-        if identity.founding != 0, let ancestor = identity.ancestors.first {
-            let watch = AncestorWatch.update(
-                at: "\(folder)/.ancestor-of-\(identity.history.hex(width: 16))", history: identity.history,
-                names.filter { $0.history == ancestor.history }, hasSavedSnapshot: newest != nil)
-            if watch.hasEnded(keeping: keep) { retention.ancestor = ancestor }
-            retention.ancestorTerms = identity.ancestorTerms
-        }
-        let expired = retention.expired(among: names, newest: newest)
+        let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
+        let expired = survey.expired(by: rule, newest: newest)
         for name in expired { try place.remove(name.text) }
         return !expired.isEmpty
     }

@@ -77,11 +77,14 @@ package final class AgeReader {
         defer { close(descriptor) }
         var copyPath = "/proc/self/fd/\(descriptor)"
         if access(copyPath, W_OK) == 0 { directory.remove() } else { copyPath = directory.path("snapshot") }
+        let disk = TargetDisk(parentDirectory(of: directory.path))
         try naming(path) {
             let copy = try files.open(copyPath, .readWrite)
             var sizeBytes = 0
             while let chunk = try reader.next() {
-                try chunk.withUnsafeBytes { try copy.write($0, at: sizeBytes) }
+                do { try chunk.withUnsafeBytes { try copy.write($0, at: sizeBytes) } } catch {
+                    throw disk.failure(error)
+                }
                 sizeBytes += chunk.count
             }
         }
@@ -152,5 +155,7 @@ package final class AgeReader {
 
 /// Adds the name of a file to the errors of `body`.
 func naming<Result>(_ name: String, _ body: () throws -> Result) throws -> Result {
-    do { return try body() } catch { throw TransferError("\(name): \(error)") }
+    do { return try body() } catch let error as TargetDiskFailure { throw error } catch {
+        throw TransferError("\(name): \(error)")
+    }
 }

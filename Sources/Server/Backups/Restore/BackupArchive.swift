@@ -1,8 +1,10 @@
+package import BackupCore
 package import DataTransfer
+import Glibc
 import IOInterfaces
 import MVCC
 import MemberCore
-import Primitives
+package import Primitives
 import Snapshots
 import StateMachine
 import SystemIO
@@ -20,6 +22,12 @@ package final class BackupArchive {
     /// The directory for scratch folders; nil for the system's directory for temporary files.
     package var scratchParent: String?
     package var progress: TransferProgress = { _, _, _ in }
+    /// The last entry of each history at the place.
+    package let ends: [UInt64: LogIndex]
+    /// See `BackupChoice.checkReplacing`. Leave it empty if the operator has chosen a moment or a history.
+    package var replacedHistories: [UInt64] = []
+    /// By the names of the files.
+    let sizes: [String: Int]
     private let place: any BackupPlace
     private let identities: [AgeIdentity]
     /// The first bytes of the pieces that are needed next.
@@ -34,7 +42,11 @@ package final class BackupArchive {
     ) throws {
         self.place = place
         self.identities = identities
-        let listed = try place.names().compactMap { BackupName($0) }
+        let files = try place.files(in: .all).filter { !$0.isPart }
+        sizes = Dictionary(files.map { ($0.text, $0.sizeBytes ?? 0) }, uniquingKeysWith: max)
+        let listed = files.map(\.name)
+        ends = Dictionary(
+            listed.compactMap { name in name.history.map { ($0, name.end.index) } }, uniquingKeysWith: max)
         let names = EarlierSnapshots(place: place, identities: identities).completing(listed)
         newestRevision = names.map(\.end.revision).max() ?? 0
         chains = BackupChain.group(names).filter { found in
@@ -67,17 +79,26 @@ package final class BackupArchive {
     package func withState<Result>(
         at target: BackupTarget, warn: (String) -> Void, _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
     ) throws -> Result {
+        try describingHistories { try withChosenState(at: target, warn: warn, body) }
+    }
+
+    private func withChosenState<Result>(
+        at target: BackupTarget, warn: (String) -> Void, _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
+    ) throws -> Result {
         // Without the key, the revisions of earlier releases' snapshots are unknown.
         if identities.isEmpty, chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) && !$0.snapshots.isEmpty }) {
             throw TransferError("the backups are encrypted: name the private key with --identity")
         }
         let choice = try BackupChoice(target, among: chains)
+        try choice.checkReplacing(replacedHistories)
         let chain = choice.chain
         var problem = "\(chain.title) has no snapshot"
         for (place, snapshot) in choice.snapshots.enumerated() {
             if place > 0 { warn("\(problem); trying the snapshot before it") }
             var replay: Replay?
-            do { replay = try open(snapshot) } catch { problem = "\(error)" }
+            do { replay = try open(snapshot) } catch let error as TargetDiskFailure { throw error } catch {
+                problem = "\(error)"
+            }
             guard let (saved, moment) = try replay.take().map({ try finish($0, choice, at: target, warn) }) else {
                 continue
             }
@@ -117,8 +138,17 @@ package final class BackupArchive {
     func open(_ snapshot: BackupName, in scratch: TemporaryDirectory? = nil) throws -> Replay {
         try naming(snapshot.text) {
             let reader = try AgeReader(identities: identities, source: place.chunks(of: snapshot.text))
-            let scratch = try scratch ?? TemporaryDirectory("replay", in: scratchParent)
-            return try Replay(snapshot, from: reader, in: scratch, progress: progress)
+            let scratch = try scratch ?? makeScratch()
+            let disk = TargetDisk(parentDirectory(of: scratch.path))
+            // A store is never smaller than its compressed snapshot.
+            try disk.checkRoom(for: sizes[snapshot.text] ?? 0)
+            return try Replay(snapshot, from: reader, in: scratch, on: disk, progress: progress)
+        }
+    }
+
+    private func makeScratch() throws -> TemporaryDirectory {
+        do throws(IOError) { return try TemporaryDirectory("replay", in: scratchParent) } catch {
+            throw TargetDisk(scratchParent ?? getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp").failure(error)
         }
     }
 
@@ -160,7 +190,9 @@ package final class BackupArchive {
                         try onEntry()
                         return isDone()
                     }
-                } catch { throw BackupTarget.gap("\(name.text): \(error)", last: before) }
+                } catch let error as TargetDiskFailure { throw error } catch {
+                    throw BackupTarget.gap("\(name.text): \(error)", last: before)
+                }
             }
             progress("applying changes", 0, nil)
         }

@@ -1,4 +1,4 @@
-package import DataTransfer
+package import BackupCore
 import Primitives
 
 /// The files from which a moment is restored, and the doubts about them. It rests on names alone.
@@ -104,6 +104,20 @@ package struct BackupChoice {
         return warnings
     }
 
+    /// Throws if the chosen history is not that of the data that it would replace. The latest backups at a location may be
+    /// those of another cluster, or of a rehearsal.
+    ///
+    /// - Parameter replaced: The history of those data and its ancestors, the nearest first.
+    package func checkReplacing(_ replaced: [UInt64]) throws {
+        let all = [history] + others
+        guard let own = replaced.lazy.compactMap({ id in all.first { $0.id == id } }).first, own.id != history.id else {
+            return
+        }
+        throw Self.refusal(
+            "the data to replace belong to \(own.title), but the latest backups are of \(history.title)",
+            [own] + all.filter { $0.id != own.id })
+    }
+
     /// Histories have no order but that of their times, so this never decides without a warning.
     private static func lastWritten(_ histories: [BackupHistory]) -> BackupHistory {
         func rank(_ history: BackupHistory) -> (Int, Int) {
@@ -112,8 +126,8 @@ package struct BackupChoice {
         return histories.reversed().max { rank($0) < rank($1) } ?? histories[0]
     }
 
-    private static func refusal(_ problem: String, _ histories: [BackupHistory]) -> TransferError {
-        TransferError("\(problem). Choose one with --history, or one of its chains with --chain:" + lines(histories))
+    private static func refusal(_ problem: String, _ histories: [BackupHistory]) -> HistoryAmbiguity {
+        HistoryAmbiguity(problem, histories)
     }
 
     private static func lines(_ histories: [BackupHistory]) -> String { histories.map { "\n  \($0)" }.joined() }

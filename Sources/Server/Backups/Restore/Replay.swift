@@ -1,3 +1,4 @@
+import BackupCore
 import DataTransfer
 import IOInterfaces
 import LMDBStore
@@ -19,28 +20,31 @@ final class Replay {
     private(set) var earliestSeconds: Int
     private let backend: LMDBBackend
     private let state: StateMachine
+    private let disk: TargetDisk
 
     var store: Store { state.store }
 
     /// - Parameter scratch: An empty directory, which is removed as soon as the store's file is open.
-    init(_ name: BackupName, from reader: AgeReader, in scratch: TemporaryDirectory, progress: TransferProgress) throws
-    {
+    init(
+        _ name: BackupName, from reader: AgeReader, in scratch: TemporaryDirectory, on disk: TargetDisk,
+        progress: TransferProgress
+    ) throws {
         var (file, options) = (LMDBOptions(), StoreOptions())
         file.isSyncOff = true
         options.tailBytesMax = Self.commitBytes
-        let backend = try LMDBBackend.open(path: scratch.path("store"), options: file)
+        let backend = try disk.blaming { try LMDBBackend.open(path: scratch.path("store"), options: file) }
         // The open file outlives its name, so no decrypted copy stays however the process ends.
         scratch.remove()
         let restore = try SnapshotRestore(into: backend)
         var doneBytes = 0
         while let chunk = try reader.next() {
-            try restore.append(chunk)
+            try disk.blaming { try restore.append(chunk) }
             doneBytes += chunk.count
             progress("reading the snapshot", doneBytes, nil)
         }
-        let header = try restore.finish().header
+        let header = try disk.blaming { try restore.finish().header }
         progress("opening the store", 0, nil)
-        let store = try Store.open(backend: backend, options: options)
+        let store = try disk.blaming { try Store.open(backend: backend, options: options) }
         let history = ChainID.history(clusterID: header.clusterID, founding: StateMachine.founding(in: store) ?? 0)
         let moment = header.moment(at: name.end.seconds)
         // A chain that began before the cluster's first request does not have the founding in its name.
@@ -54,6 +58,7 @@ final class Replay {
             identity: .init(clusterID: header.clusterID, memberID: header.memberID))
         (self.backend, self.header, self.moment) = (backend, header, moment)
         earliestSeconds = moment.seconds
+        self.disk = disk
     }
 
     /// Applies the entries of a batch that are new, and compares the state with the one that the member had.
@@ -89,7 +94,7 @@ final class Replay {
     private func persist() throws {
         while store.sweepStep(maxKeys: 4096) == .more {}
         while let batch = store.nextBatch(maxBytes: Self.commitBytes) {
-            try backend.commit(batch)
+            try disk.blaming { try backend.commit(batch) }
             store.persisted(batch)
         }
     }

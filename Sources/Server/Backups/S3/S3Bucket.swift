@@ -42,20 +42,31 @@ struct S3Bucket: BackupPlace {
         session = try HTTPSession(pause: pause)
     }
 
-    func names() throws -> [String] { try names(withPrefix: "martlet-", after: "") }
+    func names() throws -> [String] { try entries(withPrefix: "", after: "").map(\.text) }
 
-    func names(withPrefix prefix: String, after start: String) throws -> [String] {
+    func entries(named names: [String]) throws -> [PlaceEntry] {
+        try names.flatMap { name in try entries(withPrefix: name, after: "").filter { $0.text == name } }
+    }
+
+    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry] {
+        // A bucket may have much else, and only the server writes backups there.
+        let prefix = prefix.isEmpty ? "martlet-" : prefix
         let root = bucketURL + (settings.s3UsesVirtualHost ? "/" : "")
         let all = "list-type=2&prefix=" + HTTPSession.escaped(folder + prefix)
         func query(after key: String) -> String { "\(all)&start-after=\(HTTPSession.escaped(key))" }
-        var names: [String] = []
+        var found: [PlaceEntry] = []
         var asked = [start.isEmpty ? all : query(after: folder + start)]
         while true {
             let page = try send("GET", "\(root)?\(asked[asked.count - 1])").checked()
             let keys = page.texts(of: "Key")
-            names += keys.map { String($0.dropFirst(folder.count)) }.filter { $0.hasPrefix(prefix) && $0 > start }
+            let sizes = page.texts(of: "Size")
+            for (position, key) in keys.enumerated() {
+                let text = String(key.dropFirst(folder.count))
+                guard text.hasPrefix(prefix), text > start else { continue }
+                found.append(PlaceEntry(text: text, sizeBytes: sizes.count == keys.count ? Int(sizes[position]) : nil))
+            }
             let token = page.texts(of: "NextContinuationToken").first ?? ""
-            if token.isEmpty, page.texts(of: "IsTruncated") != ["true"] { return names }
+            if token.isEmpty, page.texts(of: "IsTruncated") != ["true"] { return found }
             // Amazon's tokens often have a plus, which libcurl 8.14.1 and 8.18.0 sign wrongly. So only a page without
             // keys needs its token.
             let next = keys.last.map(query(after:)) ?? "continuation-token=\(HTTPSession.escaped(token))&\(all)"

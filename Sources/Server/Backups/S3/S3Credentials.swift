@@ -1,3 +1,4 @@
+import BackupCore
 import DataTransfer
 import Glibc
 import IOInterfaces

@@ -10,6 +10,16 @@ extension Examination {
                 remedy: "Give it the same --backup-recipient as the other members, and run on its host:",
                 command: "systemctl restart \(service)")
         }
+        if backups.withheldFor.isEmpty, !backups.unknownRecipients.isEmpty {
+            add(
+                .critical, "backup-withheld",
+                "\(member.title) writes no backups: its file member/backup-peers cannot be read, and "
+                    + "\(backups.unknownRecipients) may have a --backup-recipient.",
+                why: "Its backups could have the cluster's Secrets in clear text.",
+                remedy: "Start that member. If no member encrypts, you can instead delete that file in the data "
+                    + "directory, and run on its host:",
+                command: "systemctl restart \(service)")
+        }
         if backups.isPlaceFull {
             let thinning = report.flags.filter { $0.name.hasPrefix("backup-keep-") && $0.value != "0" }
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
@@ -31,17 +41,29 @@ extension Examination {
                     + "This lists the backups, with the value of --backup-to as PLACE:",
                 command: "martletctl backup list PLACE")
         }
-        guard !backups.otherHistories.isEmpty else { return }
+        if !backups.otherHistories.isEmpty { checkOtherHistories(member, backups) }
+    }
+
+    private mutating func checkOtherHistories(_ member: ObservedMember, _ backups: BackupReport) {
+        let text = "The backup location of \(member.title) has backups of another history: \(backups.otherHistories)."
+        guard backups.mayHaveLostData else {
+            let id = backups.otherHistoryIDs.count == 1 ? backups.otherHistoryIDs[0] : "ID"
+            add(
+                .note, "backup-other-history", text,
+                why:
+                    "They stay until you remove them, and a restore may need --history to choose between the histories.",
+                remedy: "If they belong to a cluster that still runs, leave them. Otherwise this shows what a removal "
+                    + "would take, with the value of --backup-to as PLACE:",
+                command: "martletctl backup remove PLACE --history \(id)")
+            return
+        }
         add(
-            backups.mayHaveLostData ? .warning : .note, "backup-other-history",
-            "The backup location of \(member.title) has backups of another history: \(backups.otherHistories).",
-            why: backups.mayHaveLostData
-                ? "The member may have started empty after it lost its data, or its disk is not mounted."
-                : "They are not removed automatically, and a restore may need --history to choose between the "
-                    + "histories.",
-            remedy: "If those are the data that you want, restore them with snapshot restore --history. Otherwise "
-                + "move away the files that have that history's ID in their names. This lists the backups, with the "
-                + "value of --backup-to as PLACE:",
+            .warning, "backup-other-history", text,
+            why: "The member may have started empty after it lost its data, or its disk is not mounted.",
+            remedy:
+                "If those are the data that you want, restore them with snapshot restore --history. If nobody needs "
+                + "them, backup remove --history removes them. This lists the backups, with the value of --backup-to "
+                + "as PLACE:",
             command: "martletctl backup list PLACE")
     }
 }

@@ -54,6 +54,13 @@ package struct BackupSettings: Sendable {
     var isOn: Bool { !place.address.isEmpty }
     var isContinuous: Bool { changesIntervalSeconds > 0 }
 
+    var schedule: BackupSchedule {
+        BackupSchedule(
+            rule: RetentionRule(kept, intervalSeconds: Int(intervalSeconds)),
+            changesMilliseconds: Int((changesIntervalSeconds * 1000).rounded()), isEncrypted: !recipients.isEmpty,
+            isBucket: place.isBucket)
+    }
+
     /// The settings that should be equal on all members. The metrics port shows them, so places and keys are digests.
     var sharedFlags: [FlagReport] {
         func digest(_ kind: String, _ parts: [Substring]) -> String {

@@ -1,62 +1,21 @@
 import Backups
-import DequeModule
-import IOInterfaces
 import MVCC
 import MemberCore
 import Primitives
 import Synchronization
-import SystemIO
 
-/// The newest applied entries, for continuous backups. The apply thread adds them and never waits for the backups.
-///
-/// Every member keeps a journal, so that a new leader has the entries that the old one did not send.
+/// Passes the applied entries to the backlog of the continuous backups, if there are any.
 final class ChangeJournal: Sendable {
-    /// The limit of the backlog. The oldest entries give way, and the next backup then begins a new chain.
-    private static let bytesMax = 64 << 20
-    /// The size of a piece before compression. That much is sent without waiting for the interval.
-    static let pieceBytes = 4 << 20
-
-    /// The calendar has jumped if it moves by this much more or less than the monotonic clock.
-    private static let jumpSecondsMin = 10
-
-    private struct Content {
-        /// The entry before the first batch.
-        var base = EntryID.zero
-        var batches = Deque<ChangeBatch>()
-        /// The time of each batch on the monotonic clock.
-        var nanoseconds = Deque<UInt64>()
-        /// The calendar's lead over the monotonic clock at the last batch.
-        var leadSeconds: Int?
-        var bytes = 0
-        var bytesSinceSignal = 0
-        /// The time of the oldest entry that was not forgotten on purpose.
-        var oldestNanoseconds: UInt64?
-        /// The entries up to this one may be older than the member's start.
-        var caughtUp = LogIndex.zero
-
-        var last: EntryID { batches.last?.end.entry ?? base }
-
-        mutating func removeFirst() {
-            let batch = batches.removeFirst()
-            nanoseconds.removeFirst()
-            base = batch.end.entry
-            bytes -= batch.footprintBytes
-        }
-    }
-
-    /// Raised when there is a new leader or a full piece.
+    let backlog = ChangeBacklog()
+    /// Ends the wait of the lane that sends the changes.
     let signal = Signal()
     private let isOn = Atomic<Bool>(false)
-    private let content = Mutex(Content())
 
     /// Starts the recording. Call this before the apply thread runs.
     func begin(after store: Store) {
-        content.withLock { $0.base = EntryID(term: store.appliedTerm, index: store.appliedIndex) }
+        backlog.begin(after: EntryID(term: store.appliedTerm, index: store.appliedIndex))
         isOn.store(true, ordering: .releasing)
     }
-
-    /// Notes that the entries after `index` are applied when they are made. Call this before the first `piece`.
-    func noteCaughtUp(with index: LogIndex) { content.withLock { $0.caughtUp = index } }
 
     /// Records the entries that a turn has applied to the store. Apply thread.
     func record(_ items: [ApplyItem], appliedTo store: Store) {
@@ -64,93 +23,8 @@ final class ChangeJournal: Sendable {
         var entries: [Entry] = []
         for case .entries(let some) in items { entries += some }
         if entries.isEmpty { return }
-        var batch = ChangeBatch(
+        let batch = ChangeBatch(
             entries: entries, seconds: UTCTime.now, revision: store.currentRevision, stateHash: store.stateHash)
-        let bytes = batch.footprintBytes
-        let now = SystemClock().now()
-        let lead = batch.seconds - Int(now / 1_000_000_000)
-        let isUrgent = content.withLock { content in
-            batch.isLate = abs(lead - (content.leadSeconds ?? lead)) >= Self.jumpSecondsMin
-            content.leadSeconds = lead
-            content.nanoseconds.append(now)
-            let isNewTerm = content.last.term != batch.end.entry.term
-            content.batches.append(batch)
-            content.bytes += bytes
-            content.oldestNanoseconds = content.oldestNanoseconds ?? now
-            while content.bytes > Self.bytesMax, content.batches.count > 1 { content.removeFirst() }
-            content.bytesSinceSignal += bytes
-            guard isNewTerm || content.bytesSinceSignal >= Self.pieceBytes else { return false }
-            content.bytesSinceSignal = 0
-            return true
-        }
-        if isUrgent { signal.raise() }
+        if backlog.record(batch, at: BackupMetrics.nowMilliseconds) { signal.raise() }
     }
-
-    var last: EntryID { content.withLock { $0.last } }
-    var oldestNanoseconds: UInt64? { content.withLock { $0.oldestNanoseconds } }
-
-    /// True if the entry is a part of this member's history, and all later ones are still here.
-    func continues(_ entry: EntryID) -> Bool {
-        content.withLock { content in
-            guard entry.index > content.base.index else { return entry == content.base }
-            let batch = content.batches.first { $0.end.entry.index >= entry.index }
-            return batch?.entries.first { $0.index == entry.index }?.term == entry.term
-        }
-    }
-
-    /// Returns the next batches, for one piece. Returns nil if the entries right after `index` are gone, or are too
-    /// large for a piece.
-    ///
-    /// - Parameter term: Batches that begin in a later term are left to their leader.
-    func piece(after index: LogIndex, through term: Term) -> [ChangeBatch]? {
-        content.withLock { content in
-            guard content.base.index <= index else { return nil }
-            var (piece, bytes) = ([ChangeBatch](), 0)
-            for var batch in content.batches where batch.end.entry.index > index {
-                // The place has the earlier entries, with their true times. A restart gives them a later one.
-                if batch.entries[0].index <= index { batch.entries.removeAll { $0.index <= index } }
-                guard bytes < Self.pieceBytes, batch.entries[0].term <= term else { break }
-                // This member won `term` after its start. An empty entry changes nothing.
-                let isReplayed = batch.entries.contains {
-                    $0.index <= content.caughtUp && $0.term < term && !$0.payload.isEmpty
-                }
-                batch.isLate = batch.isLate || isReplayed
-                piece.append(batch)
-                bytes += batch.footprintBytes
-            }
-            // The margin is for data that do not compress, and for their encryption.
-            return bytes < ChangePiece.bytesMax * 9 / 10 ? piece : nil
-        }
-    }
-
-    /// Forgets the batches that end no later than an entry.
-    func forget(through index: LogIndex) { forget { last, _ in last <= index } }
-
-    func forget(olderThanSeconds seconds: Int) {
-        let now = SystemClock().now()
-        forget { _, nanoseconds in nanoseconds + UInt64(seconds) * 1_000_000_000 < now }
-    }
-
-    private func forget(while isNeedless: (_ last: LogIndex, _ nanoseconds: UInt64) -> Bool) {
-        // The apply thread must not wait while thousands of batches are freed.
-        var isDone = false
-        while !isDone {
-            isDone = content.withLock { content in
-                for _ in 0..<64 {
-                    guard let first = content.batches.first, isNeedless(first.end.entry.index, content.nanoseconds[0])
-                    else {
-                        content.oldestNanoseconds = content.nanoseconds.first
-                        return true
-                    }
-                    content.removeFirst()
-                }
-                return false
-            }
-        }
-    }
-}
-
-extension ChangeBatch {
-    /// The approximate memory of the batch.
-    fileprivate var footprintBytes: Int { entries.reduce(96) { $0 + $1.payload.count + 80 } }
 }

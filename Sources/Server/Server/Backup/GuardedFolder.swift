@@ -73,6 +73,14 @@ final class GuardedFolder: BackupPlace {
 
     func names() throws -> [String] { try perform { [folder] _ in try folder.names() } }
 
+    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry] {
+        try perform { [folder] _ in try folder.entries(withPrefix: prefix, after: start) }
+    }
+
+    func entries(named names: [String]) throws -> [PlaceEntry] {
+        try perform { [folder] _ in try folder.entries(named: names) }
+    }
+
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
         try perform(chunks: next) { [folder] in try folder.write(name, chunks: $0) }
     }

@@ -1,4 +1,3 @@
-import DataTransfer
 package import Primitives
 
 /// Identifies a chain: snapshots of one history, and the pieces with all entries since the first of them.
@@ -43,10 +42,12 @@ package struct BackupMoment: Equatable, Sendable, CustomStringConvertible {
         self.seconds = seconds
     }
 
-    var index: LogIndex { entry.index }
+    package var index: LogIndex { entry.index }
 
     /// The order inside a history. The time only tells copies of one state apart.
-    static func precedes(_ a: BackupMoment, _ b: BackupMoment) -> Bool { (a.index, a.seconds) < (b.index, b.seconds) }
+    package static func precedes(_ a: BackupMoment, _ b: BackupMoment) -> Bool {
+        (a.index, a.seconds) < (b.index, b.seconds)
+    }
 
     package var description: String { (revision > 0 ? "revision \(revision) of " : "") + UTCTime.text(seconds) }
 }
@@ -103,6 +104,13 @@ package struct BackupName: Equatable, Sendable {
             + ".\(kind.rawValue)" + (isEncrypted ? ".age" : "")
         (self.kind, self.chain, member, self.first, self.end) = (kind, chain, nil, first, end)
         history = chain.history
+    }
+
+    /// Names the incremental file with these batches, of which there is at least one.
+    package init(of batches: [ChangeBatch], in chain: ChainID, isEncrypted: Bool) {
+        self.init(
+            .changes, of: chain, first: batches[0].entries[0].index, end: batches[batches.count - 1].end,
+            isEncrypted: isEncrypted)
     }
 
     private init(single text: String, member: MemberID?, history: UInt64?, end: BackupMoment) {

@@ -5,10 +5,10 @@ package import StateMachine
 ///
 /// A history forks when a member starts from a clone or an old copy of a disk. Both branches then use the same indexes,
 /// but not the same terms, because each start raises the term by a random number.
-package struct Branch: Sendable {
+package struct Branch: Equatable, Sendable {
     /// An entry that no applied one comes after.
     package let entry: EntryID
-    private let terms: TermHistory
+    package let terms: TermHistory
 
     /// - Parameter terms: Must be read after `entry`, so that they cover it.
     package init(entry: EntryID, terms: TermHistory = TermHistory()) {
@@ -18,6 +18,11 @@ package struct Branch: Sendable {
 
     /// True if the file ends with an entry of this branch. Where the store has forgotten the terms, their order decides.
     package func contains(_ name: BackupName) -> Bool { name.precedes(entry) && !contradicts(name) }
+
+    /// True if the entry is one of this branch. In doubt it is not.
+    package func has(_ other: EntryID) -> Bool {
+        other == entry || other.index <= entry.index && terms.term(at: other.index) == other.term
+    }
 
     /// True if the file ends with an entry that this branch does not have, and will never get.
     ///

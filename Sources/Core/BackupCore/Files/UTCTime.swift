@@ -4,9 +4,7 @@ import Primitives
 /// Calendar times as seconds since 1970, and their texts.
 package enum UTCTime {
     /// The year 2000. An earlier time comes from a clock that was never set.
-    static let setClockMin = 946_684_800
-
-    package static var now: Int { time(nil) }
+    package static let setClockMin = 946_684_800
 
     /// A time such as `2026-01-31T12:00:00Z`.
     package static func text(_ seconds: Int) -> String {

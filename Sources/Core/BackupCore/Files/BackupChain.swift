@@ -84,14 +84,14 @@ package struct BackupChain: Sendable {
     }
 
     /// True if no pieces are kept up to the next snapshot, as after one that retention keeps for its day or week.
-    func standsAlone(_ snapshot: BackupName) -> Bool {
+    package func standsAlone(_ snapshot: BackupName) -> Bool {
         guard let next = snapshots.first(where: { $0.end.index > snapshot.end.index }) else { return false }
         return pieces.first.map { $0.first > snapshot.end.index.advanced(by: 1) && $0.end.index > next.end.index }
             ?? true
     }
 
     /// Describes the hole between a moment and the next file.
-    static func missing(after moment: BackupMoment, before name: BackupName) -> String {
+    package static func missing(after moment: BackupMoment, before name: BackupName) -> String {
         let last = name.kind == .snapshot ? name.first : name.first.advanced(by: -1)
         return "the incremental file with the entries \(moment.index.advanced(by: 1)) to \(last) is missing, "
             + "before \(name.text)"

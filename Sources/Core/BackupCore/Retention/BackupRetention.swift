@@ -1,6 +1,4 @@
-package import DataTransfer
 package import Primitives
-package import StateMachine
 
 /// Decides which files go. It lets go only of what provably precedes the state of its owner.
 package struct BackupRetention {
@@ -33,10 +31,10 @@ package struct BackupRetention {
     private let history: UInt64
     private let branch: Branch
     private let counts: Counts
-    /// The history from which the owner's was restored. Set it only if that has ended: see `AncestorWatch`.
-    package var ancestor: Ancestor?
-    /// See `Ancestor.termsKey`.
-    package var ancestorTerms = TermHistory()
+    /// The histories that the operator has ended for the owner's, the nearest first.
+    package var ended: [EndedHistory] = []
+    /// The names of files that are cut short or were never read back. Such a snapshot takes no other's place.
+    package var doubted: Set<String> = []
     /// The members that add no snapshots of their own any more. Theirs go when they precede the newest that are kept.
     package var abandoned: [MemberID] = []
     /// Snapshots that follow each other faster than this count as one. Each crash can add a snapshot, and a series of
@@ -53,30 +51,45 @@ package struct BackupRetention {
 
     /// Returns the files to remove. Snapshots come first: their pieces must stay as long as they do.
     ///
+    /// The snapshots form one line: those of the ended histories, and then the owner's. The counts apply to that line.
+    ///
     /// - Parameters:
-    ///   - names: The files at the place, without those that are bad or doubted.
+    ///   - names: The files at the location.
     ///   - newest: The snapshot that was just verified. It stays, also if others have the same entry.
     package func expired(among names: [BackupName], newest: BackupName? = nil) -> [BackupName] {
         let names = names.filter { $0.isOfTimer == (maker == .timer) }
-        let past = precedingState(names)
-        var own = past.filter { $0.kind == .snapshot && isOwn($0) && $0 != newest }.sorted(by: BackupName.precedes)
-        if let newest { own.append(newest) }
-        guard let start = startOfNewest(own) else { return [] }
-        let oldest = own[start]
-        let left = past.filter { name in
-            guard name.chain == nil, !isOwn(name), name.end.index <= oldest.end.index else { return false }
-            return maker == .leader || abandoned.contains { $0 == name.member }
+        let estates = ended.filter { $0.history != history }.reversed().map { $0.estate(among: names, doubted) }
+        let past = precedingState(names).filter { $0 != newest }
+        let snapshots = (estates.map(\.files) + [past]).flatMap { files in
+            files.filter { $0.kind == .snapshot }.sorted(by: BackupName.precedes)
         }
-        let inherited = superseded(names)
-        let older =
-            inherited.filter { $0.kind == .snapshot }.sorted(by: BackupName.precedes)
-            + (own[..<start] + left).sorted(by: BackupName.precedes)
-        let line = older + own[start...]
-        let kept =
-            Self.firstOfEach(line, periodDays: 1, count: counts.daily)
-            + Self.firstOfEach(line, periodDays: 7, count: counts.weekly)
-        let pieces = past.filter { maker == .leader && $0.kind == .changes && $0.end.index <= oldest.end.index }
-        return older.filter { !kept.contains($0) } + inherited.filter { $0.kind == .changes } + pieces
+        var line = snapshots.filter { !doubted.contains($0.text) && ($0.history != history || isOwn($0)) }
+        if let newest { line.append(newest) }
+        guard let start = startOfNewest(line) else { return [] }
+        let oldest = line[start]
+        let histories = estates.map(\.history) + [history]
+        func rank(_ name: BackupName) -> Int { histories.firstIndex { $0 == name.history } ?? histories.count }
+        func isSuperseded(_ name: BackupName) -> Bool {
+            (rank(name), name.end.index) <= (rank(oldest), oldest.end.index)
+        }
+
+        let youngest = Set(line[start...].map(\.text))
+        let older = snapshots.filter { !youngest.contains($0.text) && isSuperseded($0) && mayRemove($0) }
+        let thinned = older.filter { !doubted.contains($0.text) } + line[start...]
+        let firsts =
+            Self.firstOfEach(thinned, periodDays: 1, count: counts.daily)
+            + Self.firstOfEach(thinned, periodDays: 7, count: counts.weekly)
+        let kept = Set((firsts + estates.flatMap(\.leftOut)).map(\.text))
+        let pieces = (estates.flatMap(\.files) + past).filter {
+            $0.kind == .changes && isSuperseded($0) && mayRemove($0)
+        }
+        return (older + pieces).filter { !kept.contains($0.text) }
+    }
+
+    /// False for the files of the owner's history that another writer looks after.
+    private func mayRemove(_ name: BackupName) -> Bool {
+        if name.history != history || maker == .leader || isOwn(name) { return true }
+        return name.chain == nil && abandoned.contains { $0 == name.member }
     }
 
     private func isOwn(_ name: BackupName) -> Bool {
@@ -111,19 +124,6 @@ package struct BackupRetention {
             if count >= counts.newest { return position }
         }
         return nil
-    }
-
-    /// The ancestor's files that may go.
-    private func superseded(_ all: [BackupName]) -> [BackupName] {
-        guard let ancestor, ancestor.history != history else { return [] }
-        let restored = Branch(entry: EntryID(term: .zero, index: ancestor.index), terms: ancestorTerms)
-        let files = all.filter { $0.history == ancestor.history }
-        let forked = Set(files.filter { restored.contradicts($0) }.compactMap(\.chain))
-        let names = files.filter { name in name.chain.map { !forked.contains($0) } ?? !restored.contradicts(name) }
-        guard names.contains(where: { $0.end.index > ancestor.index }) else { return names }
-        // The restore left out the ancestor's last changes, so only these files have them.
-        guard let last = names.filter({ $0.kind == .snapshot }).max(by: BackupName.precedes) else { return [] }
-        return names.filter { $0 != last && $0.end.index <= last.end.index }
     }
 
     /// The first snapshot of each of the last periods that have one. Days are those of UTC, and weeks begin on Monday.

@@ -7,7 +7,7 @@ import StateMachine
 /// Format: for each ancestor, the nearest first, its history and its index as 8 bytes each, big-endian.
 package struct Ancestor: Equatable, Sendable {
     package static let metaKey: Bytes = "restored-from"
-    /// The `TermHistory` of the nearest ancestor. It tells which branch of that history was restored.
+    /// The `TermHistory` of the nearest ancestor. Release 0.4.0 reads it.
     package static let termsKey: Bytes = "restored-terms"
     private static let countMax = 16
 

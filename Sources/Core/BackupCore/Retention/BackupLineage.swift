@@ -1,0 +1,81 @@
+package import Primitives
+import StateMachine
+
+/// What a store or a snapshot says about its history, and about those before it.
+package struct BackupLineage: Equatable, Sendable {
+    /// Nil before the cluster's first request, and for the data of etcd.
+    package var history: UInt64?
+    package var branch: Branch
+    /// The nearest first.
+    package var ancestors: [Ancestor] = []
+    package var ended: [EndedHistory] = []
+
+    package init(history: UInt64?, branch: Branch, ancestors: [Ancestor] = [], ended: [EndedHistory] = []) {
+        self.history = history
+        self.branch = branch
+        self.ancestors = ancestors
+        self.ended = ended
+    }
+
+    /// Reads a meta table.
+    ///
+    /// - Parameter entry: The last entry in the store.
+    package init(at entry: EntryID, meta value: (Bytes) -> Bytes?) {
+        let terms = value(MetaKeys.terms).flatMap(TermHistory.init) ?? TermHistory()
+        self.init(history: nil, branch: Branch(entry: entry, terms: terms))
+        ancestors = Ancestor.list(value(Ancestor.metaKey))
+        guard let clusterID = value(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian) else { return }
+        ended = EndedHistory.list(value(EndedHistory.metaKey), clusterID: clusterID)
+        let founding = value(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian)
+        if founding != 0 { history = Ancestor.history(clusterID: clusterID, founding: founding ?? 0) }
+    }
+}
+
+/// The operator's word, at a restore, about the histories that end. Nothing else ends a history.
+package struct HistoryEnding: Sendable {
+    /// The data that `--replace` sets aside.
+    package var replaced: BackupLineage?
+    /// The last entry in their log.
+    package var replacedLogEnd = LogIndex.zero
+    /// True if the history of the restored backup ends too, although no store of it is replaced.
+    package var endsRestored = false
+    /// The last entry of each history at the location that is restored from. Another member than the replaced one may
+    /// have written it.
+    package var locationEnds: [UInt64: LogIndex] = [:]
+
+    package init() {}
+
+    /// The ended histories of the cluster that is restored from an image, the nearest first.
+    package func histories(restoring image: BackupLineage) -> [EndedHistory] {
+        var list: [EndedHistory] = []
+        func add(_ more: [EndedHistory]) {
+            for one in more where !list.contains(where: { $0.history == one.history }) { list.append(one) }
+        }
+        func ending(_ lineage: BackupLineage, logEnd: LogIndex) -> [EndedHistory] {
+            guard let history = lineage.history else { return [] }
+            let end = max(lineage.branch.entry.index, logEnd, locationEnds[history] ?? .zero)
+            return [EndedHistory(history: history, branch: lineage.branch, end: end)]
+        }
+        if let replaced { add(ending(replaced, logEnd: replacedLogEnd) + replaced.ended) }
+        if endsRestored { add(ending(image, logEnd: .zero)) }
+        // A rehearsal inherits nothing: the cluster that lives on still counts those backups as its own.
+        if endsRestored || list.contains(where: { $0.history == image.history }) { add(image.ended) }
+        return list.prefix(EndedHistory.countMax).map { Self.noting(image, in: $0) }
+    }
+
+    /// Notes how much of an ended history the image has.
+    private static func noting(_ image: BackupLineage, in ended: EndedHistory) -> EndedHistory {
+        var ended = ended
+        guard ended.history == image.history else {
+            let known = image.ended.first { $0.history == ended.history && $0.branch == ended.branch }
+            ended.taken = known?.taken ?? .zero
+            return ended
+        }
+        if image.branch.has(ended.branch.entry) {
+            ended.branch = image.branch
+            ended.end = max(ended.end, image.branch.entry.index)
+        }
+        ended.taken = ended.branch.has(image.branch.entry) ? image.branch.entry.index : .zero
+        return ended
+    }
+}

@@ -1,0 +1,87 @@
+package import Primitives
+
+/// The result of one step of a `BackupTurn`.
+package struct BackupStep: Sendable {
+    package let action: BackupAction
+    /// Carry these out in the order of the steps.
+    package let effects: BackupEffects
+    package let status: BackupStatus
+}
+
+package struct BackupEffects: Sendable {
+    package var notices: [BackupNotice] = []
+    /// True if the wait of the lane `snapshots` must end.
+    package var wakesSnapshots = false
+    /// The new content of a side file; nil if it stays as it is.
+    package var peersNote: BackupNote?
+    package var lagNote: BackupNote?
+}
+
+/// Something for the log and the counters.
+package enum BackupNotice: Sendable {
+    case saved(BackupReceipt, milliseconds: Int)
+    case snapshotFailed(String)
+    /// Such a failure can repeat in every interval, so not each one is logged.
+    case changesFailed(String, isLogged: Bool)
+    case beganChain(ChainID, LogIndex)
+    case resumedChain(ChainID, LogIndex)
+    case leftChain(reason: String)
+    case lostSnapshots
+    case removalRefused(String)
+    /// Old backups stay, because the settings of these members are unknown.
+    case awaitsSettings([String])
+    case forked(String)
+    case otherHistories([BackupSurvey.Other], mayHaveLostData: Bool, beganEmpty: Bool)
+    case endedHistoryLivesOn(UInt64)
+}
+
+/// What a member has noticed about its backups.
+package struct BackupFindings: Sendable {
+    package var others: [BackupSurvey.Other] = []
+    /// True if one of `others` may be the data that this member has lost.
+    package var mayHaveLostData = false
+    /// Describes the files of other branches of the member's history; empty if there are none.
+    package var otherBranch = ""
+    /// True if the location has no room, although nothing is left that the settings let go.
+    package var isFull = false
+    /// The members with a recipient, because of which this one writes nothing.
+    package var withheldFor = ""
+    /// Likewise, the members that may have one.
+    package var unknownRecipients = ""
+}
+
+/// What a member publishes. It stays true while a lane hangs, because it has times and no ages.
+package struct BackupStatus: Sendable {
+    package var findings = BackupFindings()
+    /// 0 unless this member makes the snapshots.
+    package var intervalSeconds = 0
+    /// 0 unless this member sends the changes.
+    package var changesMilliseconds = 0
+    /// The calendar time of the newest snapshot's state; 0 if none is known.
+    package var lastSuccessSeconds = 0
+    /// The time of the oldest change that a restore may lack, apart from the backlog.
+    var lossSince: Int?
+    /// True if the backlog has only unsent entries. That of a follower also has sent ones.
+    var countsBacklog = false
+    /// See `LagWatch.notedSince`.
+    var notedSince: Int?
+
+    func lagStart(_ backlog: ChangeBacklog) -> Int? {
+        [lossSince, countsBacklog ? backlog.oldestMilliseconds : nil].compactMap { $0 }.min()
+    }
+}
+
+extension BackupStatus {
+    package static var idle: BackupStatus { BackupStatus() }
+
+    /// The age of the oldest change that cannot be restored, rounded up. It is 0 on a follower, unless its leader makes
+    /// no continuous backups.
+    package func lagSeconds(_ backlog: ChangeBacklog, at milliseconds: Int) -> Int {
+        lagStart(backlog).map { max(0, milliseconds - $0) / 1000 + 1 } ?? 0
+    }
+
+    /// See `BackupStance.lagSeconds`.
+    package func notedLagSeconds(at milliseconds: Int) -> Int {
+        notedSince.map { max(0, milliseconds - $0) / 1000 + 1 } ?? 0
+    }
+}

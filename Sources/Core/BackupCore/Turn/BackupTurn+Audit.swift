@@ -1,0 +1,121 @@
+import Primitives
+
+/// What a leader has seen of its chain, and when. `AuditPace` explains probes and audits.
+struct AuditState: Sendable {
+    /// See `ChainAudit.sound`.
+    private(set) var start = LogIndex.zero
+    /// The number of names that an audit lists.
+    private(set) var nameCount = 0
+    /// The names at the whole location. A folder's listing passes them all.
+    var otherNames: Int
+    /// The chain's last file.
+    private(set) var newest: BackupName?
+    /// The last file at the time of the last check. If the location was swapped since, it lacks this one.
+    private(set) var anchor: BackupName?
+    private(set) var probedMilliseconds: Int
+    var auditedMilliseconds: Int
+
+    init(otherNames: Int, at milliseconds: Int) {
+        self.otherNames = otherNames
+        probedMilliseconds = milliseconds
+        auditedMilliseconds = milliseconds
+    }
+
+    /// The files that a probe must find.
+    var probed: [BackupName] { (anchor == newest ? [newest] : [anchor, newest]).compactMap { $0 } }
+
+    mutating func noteWritten(_ name: BackupName) {
+        nameCount += 1
+        if name.kind == .changes || newest == nil { newest = name }
+        anchor = anchor ?? name
+    }
+
+    mutating func noteProbed(at milliseconds: Int) {
+        probedMilliseconds = milliseconds
+        anchor = newest
+    }
+
+    /// Returns whether the files restore all that was sent.
+    mutating func pass(_ names: [BackupName], of chain: ChainID, sent: LogIndex) -> Bool {
+        let own = names.filter { $0.chain == chain }
+        guard case .sound(let from) = ChainAudit(own, sent: sent) else { return false }
+        let needed = own.filter { $0.first >= from }
+        start = from
+        nameCount = needed.count
+        newest = needed.max(by: BackupName.precedes)
+        anchor = newest
+        return true
+    }
+}
+
+extension BackupTurn {
+    /// Returns the listing of a probe or an audit; nil if none is due.
+    mutating func beginCheck() -> BackupAction? {
+        guard let link = activeLink else { return nil }
+        let pace = AuditPace(schedule)
+        let names = link.audit.nameCount + (schedule.isBucket && link.hasSnapshot ? 0 : link.audit.otherNames)
+        if member.milliseconds - link.audit.auditedMilliseconds >= pace.auditMilliseconds(names: names) {
+            if link.hasSnapshot { return beginAudit(link) }
+            // Until the chain has a snapshot, a restore rests on older files, and the lag grows if those are lost.
+            changes.listing = .review
+            return .list(.all)
+        }
+        guard link.hasSnapshot else { return nil }
+        let pause = pace.probeMilliseconds(hasChanges: link.sent < changes.roundEnd)
+        guard member.milliseconds - link.audit.probedMilliseconds >= pause else { return nil }
+        guard let from = link.audit.probed.map(\.first).min() else { return beginAudit(link) }
+        changes.listing = .probe
+        // One request to a bucket shows both files, and those of a clone too.
+        return .list(schedule.isBucket ? .chain(link.chain, from: from) : .files(link.audit.probed))
+    }
+
+    private mutating func beginAudit(_ link: ChainLink) -> BackupAction {
+        changes.listing = .audit
+        return .list(.chain(link.chain, from: link.audit.start))
+    }
+
+    /// Gives the chain up if the location no longer has what was sent, or if a clone has resumed the chain too. Returns
+    /// an audit if a probe has left a doubt.
+    mutating func finishCheck(_ event: BackupEvent) -> BackupAction? {
+        guard var link = changes.link else { invariantFailed("a check belongs to a chain") }
+        guard case .listed(let files) = event else {
+            changes.link?.unseenSince = link.audit.probedMilliseconds
+            if case .failed(let failure) = event { reportFailure(failure.text) }
+            return nil
+        }
+        if case .review = changes.listing {
+            ledger.learn(files, member)
+            if !link.hasSnapshot, let since = lossStart(among: files.filter(ledger.isSound).map(\.name)) {
+                lag.beginLoss(since: since)
+            }
+            // A snapshot that was verified during the listing is audited at once.
+            if !link.hasSnapshot { changes.link?.audit.auditedMilliseconds = member.milliseconds }
+            changes.link?.unseenSince = nil
+            return nil
+        }
+        let present = files.filter { !$0.isPart && $0.name.chain == link.chain }
+        if let other = forked(among: present.map(\.name)).max(by: BackupName.precedes) {
+            giveUp("a clone of this cluster writes to the same chain")
+            // Both may leave at the same moment, and must not meet again in the next chain.
+            if link.term > other.end.entry.term {
+                changes.broken = ChainID(number: link.chain.number + 1, history: link.chain.history)
+            }
+            return nil
+        }
+        ledger.learn(present, member)
+        let sound = present.filter(ledger.isSound).map(\.name)
+        if case .probe = changes.listing {
+            // Retention may have removed such a file, so only an audit can tell.
+            guard link.audit.probed.allSatisfy(sound.contains) else { return beginAudit(link) }
+        } else if link.audit.pass(sound, of: link.chain, sent: link.sent) {
+            link.audit.auditedMilliseconds = member.milliseconds
+        } else {
+            giveUp("the backup location has lost backups", since: link.audit.auditedMilliseconds)
+            return nil
+        }
+        link.audit.noteProbed(at: member.milliseconds)
+        link.unseenSince = nil
+        changes.link = link
+        return nil
+    }
+}

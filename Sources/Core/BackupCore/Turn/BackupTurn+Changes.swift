@@ -1,0 +1,259 @@
+import Primitives
+
+/// A leader's work on a chain.
+struct ChainLink: Sendable {
+    let chain: ChainID
+    /// The term in which this member took the chain over.
+    let term: Term
+    /// The last entry at the location.
+    var sent: LogIndex
+    /// True once the chain is known to have a snapshot that its pieces continue.
+    var hasSnapshot: Bool
+    /// A piece that the location may have or lack. It is repeated under its name.
+    var pending: [ChangeBatch]?
+    var refusal: Refusal?
+    /// The pieces that were written and could not be read back yet. They are not sent again.
+    var unread: [BackupReceipt] = []
+    /// The time of the oldest change that is not known to be at the location, if the backlog does not show it.
+    var unreadSince: Int?
+    /// Set while the location cannot be listed.
+    var unseenSince: Int?
+    var audit: AuditState
+}
+
+/// The state of the lane that sends the changes. Each wake-up begins a round: ask the other members, check the location,
+/// send, take a chain over if there is none, and read back what could not be read before.
+struct ChangeLane: Sendable {
+    enum Listing { case takeover(Term), probe, audit, review }
+
+    var action = BackupAction.end
+    /// The purpose of the listing that is under way.
+    var listing = Listing.probe
+    var link: ChainLink?
+    /// The chain that this member has given up, until it begins the next.
+    var broken: ChainID?
+    /// The round sends no entry after this one, so that it ends under a steady load.
+    var roundEnd = LogIndex.zero
+    var isLastRound = false
+    var loggedMilliseconds: Int?
+}
+
+extension BackupTurn {
+    /// A follower keeps its entries for this many intervals, and for at least `keptMillisecondsMin`.
+    private static let keptIntervals = 6
+    private static let keptMillisecondsMin = 60_000
+    private static let logMillisecondsMin = 60_000
+    private static let unreadCountMax = 10_000
+
+    mutating func runChanges(after event: BackupEvent) -> BackupAction {
+        switch (changes.action, event) {
+        case (_, .woke):
+            changes.isLastRound = member.isStopping
+            changes.roundEnd = backlog.last.index
+            if leadingTerm == nil || !schedule.isEncrypted, let others = peers.question(member) { return .ask(others) }
+            return beginRound()
+        case (.ask, _): return beginRound()
+        case (.list, _):
+            guard case .takeover(let term) = changes.listing else { return finishCheck(event) ?? sendNext() }
+            if case .failed(let failure) = event { return failRound(failure.text) }
+            // A later leader may have added to the chain during the listing.
+            guard case .listed(let files) = event, term == leadingTerm else { return endRound() }
+            takeOver(among: files, term: term)
+            return sendNext()
+        case (.send, .written(let receipt)):
+            changes.link?.refusal = nil
+            if snapshots.refusal == nil { snapshots.hasTriedRoom = false }
+            ledger.note(receipt, member)
+            guard changes.link?.unread.isEmpty == false else { return .verify(receipt) }
+            return noteSent(receipt, isRead: false)
+        case (.send, .failed(let failure)):
+            let refusal = (changes.link?.refusal ?? Refusal()).repeated(by: failure)
+            changes.link?.refusal = refusal
+            // From then on the other lane repeats its attempts by itself.
+            effects.wakesSnapshots = refusal.count <= 2
+            return failRound(failure.text)
+        case (.verify(let receipt), _):
+            return changes.link?.pending == nil ? finishReadBack(event) : finishVerifying(receipt, event)
+        default: invariantFailed("a backup's result does not fit its action")
+        }
+    }
+
+    // MARK: The round
+
+    private mutating func beginRound() -> BackupAction {
+        guard !changes.isLastRound, let check = beginCheck() else { return sendNext() }
+        return check
+    }
+
+    private mutating func sendNext() -> BackupAction {
+        guard let link = changes.link, link.sent < changes.roundEnd else { return finishSending() }
+        if let obstacle = obstacle() { return wait(for: obstacle) }
+        guard let batches = link.pending ?? backlog.piece(after: link.sent, through: link.term) else {
+            giveUp("the backlog of changes has overflowed")
+            return finishSending()
+        }
+        if batches.isEmpty { return finishSending() }
+        changes.link?.pending = batches
+        return .send(batches, as: BackupName(of: batches, in: link.chain, isEncrypted: schedule.isEncrypted))
+    }
+
+    private mutating func finishSending() -> BackupAction {
+        // A former leader has sent its last entries, because the next one may have started too recently to have them.
+        changes.link = activeLink
+        if changes.isLastRound { return .end }
+        guard let leadingTerm else { return follow() }
+        guard changes.link == nil else { return readBackNext() }
+        if let obstacle = obstacle() { return wait(for: obstacle) }
+        changes.listing = .takeover(leadingTerm)
+        return .list(.all)
+    }
+
+    private mutating func follow() -> BackupAction {
+        changes.broken = nil
+        _ = judgeClearText()
+        // Without another leader, nobody has sent the entries.
+        guard member.leader != .none, member.leader != member.id else { return endRound() }
+        if let answer = peers.answer(of: member.leader) { lag.follow(answer) }
+        guard lag.abandonedSince == nil else {
+            return failRound(
+                "the leader \(member.leader) has no --backup-changes-interval: give all members the same backup flags")
+        }
+        let keptMilliseconds = max(Self.keptMillisecondsMin, Self.keptIntervals * schedule.changesMilliseconds)
+        backlog.forget(before: member.milliseconds - keptMilliseconds)
+        return endRound()
+    }
+
+    private mutating func endRound(within milliseconds: Int = .max) -> BackupAction {
+        // A former leader makes one attempt only.
+        if changes.link != nil, activeLink == nil, leadingTerm != nil, !changes.isLastRound {
+            changes.link = nil
+            return .wait(milliseconds: 0)
+        }
+        changes.link = activeLink
+        return changes.isLastRound ? .end : .wait(milliseconds: min(schedule.changesMilliseconds, milliseconds))
+    }
+
+    private mutating func failRound(_ text: String) -> BackupAction {
+        reportFailure(text)
+        return endRound(within: Self.retryMillisecondsMax)
+    }
+
+    private mutating func wait(for obstacle: Obstacle) -> BackupAction {
+        guard case .forbidden(let text) = obstacle else { return endRound(within: Self.readinessMilliseconds) }
+        return failRound(text)
+    }
+
+    mutating func reportFailure(_ text: String) {
+        let isLogged = changes.loggedMilliseconds.map { member.milliseconds - $0 >= Self.logMillisecondsMin } ?? true
+        if isLogged { changes.loggedMilliseconds = member.milliseconds }
+        effects.notices.append(.changesFailed(text, isLogged: isLogged))
+    }
+
+    // MARK: Chains
+
+    private mutating func takeOver(among files: [BackupFile], term: Term) {
+        guard let history = member.lineage.history else { invariantFailed("a chain needs a history") }
+        ledger.learn(files, member)
+        let names = files.filter(ledger.isSound).map(\.name)
+        let chains = BackupChain.group(names)
+        let succession = ChainSuccession(
+            among: chains, history: history, broken: changes.broken, continues: backlog.continues)
+        var link: ChainLink
+        let audit = AuditState(otherNames: files.count, at: member.milliseconds)
+        switch succession {
+        case .resume(let id, let sent, let hasSnapshot):
+            link = ChainLink(chain: id, term: term, sent: sent, hasSnapshot: hasSnapshot, audit: audit)
+            link.hasSnapshot = hasSnapshot && !lag.isInherited && link.audit.pass(names, of: id, sent: sent)
+            effects.notices.append(.resumedChain(id, sent))
+        case .begin(let id):
+            link = ChainLink(chain: id, term: term, sent: backlog.last.index, hasSnapshot: false, audit: audit)
+            effects.notices.append(.beganChain(id, link.sent))
+        }
+        backlog.forget(through: link.sent)
+        if link.hasSnapshot {
+            lag.endLoss()
+            // The backlog has the times at which this member applied the entries, which may be long after they were made.
+            link.unreadSince = lossStart(among: names)
+        } else if let since = lossStart(among: names) {
+            lag.beginLoss(since: since)
+        }
+        changes.link = link
+        changes.broken = nil
+        changes.roundEnd = backlog.last.index
+        snapshots.inventory = nil
+        effects.wakesSnapshots = true
+    }
+
+    /// The time of the newest state of this member's branch that the files restore; nil if that lacks no revision.
+    func lossStart(among names: [BackupName]) -> Int? {
+        let own = names.filter { $0.history == member.lineage.history && member.lineage.branch.contains($0) }
+        let index = BackupChain.group(own).flatMap(\.spans).map(\.end.index).max()
+        // A member that is cut off goes on saving an old state, so a later time says nothing.
+        guard let last = own.map(\.end).filter({ $0.index == index }).min(by: BackupMoment.precedes) else {
+            return first.milliseconds
+        }
+        return last.revision < member.revision ? member.milliseconds(at: last.seconds) : nil
+    }
+
+    mutating func giveUp(_ reason: String, since: Int? = nil) {
+        effects.notices.append(.leftChain(reason: reason))
+        if leadingTerm != nil {
+            lag.beginLoss(since: min(since ?? member.milliseconds, status.lagStart(backlog) ?? member.milliseconds))
+        }
+        changes.broken = changes.link?.chain
+        changes.link = nil
+    }
+
+    // MARK: Reading back
+
+    private mutating func finishVerifying(_ receipt: BackupReceipt, _ event: BackupEvent) -> BackupAction {
+        guard case .failed(let failure) = event else { return noteSent(receipt, isRead: true) }
+        guard failure.kind == .mismatch else {
+            reportFailure(failure.text)
+            return noteSent(receipt, isRead: false)
+        }
+        ledger.noteBad(receipt.name, member)
+        return failRound(failure.text)
+    }
+
+    private mutating func noteSent(_ receipt: BackupReceipt, isRead: Bool) -> BackupAction {
+        guard var link = changes.link.take() else { invariantFailed("a piece belongs to a chain") }
+        if isRead {
+            link.unreadSince = nil
+        } else {
+            link.unreadSince = link.unreadSince ?? backlog.oldestMilliseconds ?? member.milliseconds
+            link.unread.append(receipt)
+        }
+        link.pending = nil
+        link.sent = receipt.name.end.index
+        link.audit.noteWritten(receipt.name)
+        backlog.forget(through: link.sent)
+        changes.link = link
+        if link.unread.count > Self.unreadCountMax { giveUp("too many incremental files cannot be read back") }
+        return sendNext()
+    }
+
+    /// Verifies the pieces that could not be read at first.
+    private mutating func readBackNext() -> BackupAction {
+        guard var link = changes.link, !link.unread.isEmpty, !member.isStopping else { return endRound() }
+        // Retention may remove the pieces that a verified snapshot supersedes.
+        if let snapshot = snapshots.verified?.receipt.name, snapshot.chain == link.chain {
+            link.unread.removeAll { $0.name.end.index <= snapshot.end.index }
+        }
+        if link.unread.isEmpty { link.unreadSince = nil }
+        changes.link = link
+        return link.unread.first.map(BackupAction.verify) ?? endRound()
+    }
+
+    private mutating func finishReadBack(_ event: BackupEvent) -> BackupAction {
+        if case .failed(let failure) = event {
+            guard failure.kind == .mismatch else { return failRound(failure.text) }
+            if let name = changes.link?.unread.first?.name { ledger.noteBad(name, member) }
+            giveUp("the backup location has stored a file wrongly")
+            return finishSending()
+        }
+        changes.link?.unread.removeFirst()
+        if changes.link?.unread.isEmpty == true { changes.link?.unreadSince = nil }
+        return readBackNext()
+    }
+}

@@ -1,0 +1,6 @@
+package import BackupCore
+import Glibc
+
+extension UTCTime {
+    package static var now: Int { time(nil) }
+}

@@ -1,0 +1,61 @@
+import Glibc
+import IOInterfaces
+import MVCC
+import Snapshots
+import SystemIO
+import WriteAheadLog
+
+/// A failure of the disk to which a restore writes. It says nothing about the backup, so no older one is tried.
+package struct TargetDiskFailure: Error, CustomStringConvertible {
+    package let description: String
+}
+
+/// The disk of a folder to which a restore writes.
+package struct TargetDisk {
+    /// The smallest log that a restore makes.
+    package static let logBytesMin = WALOptions().segmentBytes / 16
+    /// With less than this, a write may have been cut short, which LMDB reports as an input/output error.
+    private static let roomBytesMin: UInt64 = 1 << 20
+
+    private let folder: String
+
+    /// - Parameter path: It need not exist yet.
+    package init(_ path: String) {
+        var folder = path
+        while access(folder, F_OK) != 0, folder != ".", folder != "/" { folder = parentDirectory(of: folder) }
+        self.folder = folder
+    }
+
+    /// Throws unless the disk has that much room.
+    package func checkRoom(for bytes: Int) throws {
+        guard let free = try? SystemFileSystem().freeBytes(folder), free < bytes else { return }
+        throw full("it has \(free / 1000) kB free, and needs at least \(bytes / 1000) kB")
+    }
+
+    /// Tells the disk's failures in `body` from damage of the backup.
+    package func blaming<Result>(_ body: () throws -> Result) throws -> Result {
+        do { return try body() } catch {
+            var cause = error as? StoreError
+            if case .store(let inner)? = error as? SnapshotError { cause = inner }
+            switch cause {
+            case .noSpace?, .system?, .poisoned?, .mapFull?: break
+            default: throw error
+            }
+            let free = (try? SystemFileSystem().freeBytes(folder)) ?? .max
+            if cause == .noSpace || free < Self.roomBytesMin { throw full("it became full") }
+            throw failure(error)
+        }
+    }
+
+    package func failure(_ error: any Error) -> TargetDiskFailure {
+        TargetDiskFailure(description: "the disk of \(folder) cannot be written: \(error). The backup is not at fault")
+    }
+
+    private func full(_ detail: String) -> TargetDiskFailure {
+        TargetDiskFailure(
+            description:
+                "the disk of \(folder) has no room for the restore: \(detail). Make room there. A restore from "
+                + "a backup location or an encrypted file also needs a temporary copy of the store, which TMPDIR can "
+                + "put on another disk")
+    }
+}

@@ -1,0 +1,60 @@
+import Backups
+import Logging
+import Primitives
+import Synchronization
+
+/// Turns the notices of a `BackupTurn` into log lines and counts.
+struct BackupLog {
+    let logger: Logger
+    let metrics: BackupMetrics
+    let place: String
+
+    func tell(_ notice: BackupNotice) {
+        switch notice {
+        case .saved(let receipt, let milliseconds):
+            metrics.duration.observe(nanoseconds: UInt64(milliseconds) * 1_000_000)
+            metrics.lastSizeBytes.store(receipt.sizeBytes, ordering: .relaxed)
+            logger.info(
+                "saved a backup",
+                metadata: [
+                    "name": "\(receipt.name.text)", "revision": "\(receipt.name.end.revision)",
+                    "bytes": "\(receipt.sizeBytes)",
+                ])
+        case .snapshotFailed(let error):
+            metrics.failures.add()
+            logger.error("a backup failed", metadata: ["to": "\(place)", "error": "\(error)"])
+        case .changesFailed(let error, let isLogged):
+            metrics.failures.add()
+            if isLogged {
+                logger.error("a backup of changes failed", metadata: ["to": "\(place)", "error": "\(error)"])
+            }
+        case .beganChain(let chain, let index):
+            logger.info("beginning a chain of backups", metadata: ["chain": "\(chain)", "index": "\(index)"])
+        case .resumedChain(let chain, let index):
+            logger.info("continuing a chain of backups", metadata: ["chain": "\(chain)", "index": "\(index)"])
+        case .leftChain(let reason):
+            logger.warning("\(reason): the next backup begins with a snapshot", metadata: ["to": "\(place)"])
+        case .lostSnapshots: logger.warning("the backup location has lost backups", metadata: ["to": "\(place)"])
+        case .removalRefused(let error):
+            logger.warning("old backups cannot be removed", metadata: ["error": "\(error)"])
+        case .awaitsSettings(let members):
+            logger.warning(
+                "old backups stay until every member has told its --backup-keep, or the location is full",
+                metadata: ["members": "\(members.joined(separator: ", "))"])
+        case .forked(let files):
+            logger.warning(
+                "the backup location has backups with changes that this member lacks, as after a start from a clone or an old copy of a disk; they stay",
+                metadata: ["to": "\(place)", "others": "\(files)"])
+        case .otherHistories(let others, let mayHaveLostData, let beganEmpty):
+            let cause = beganEmpty ? "this member has started empty beside" : "the backup location has"
+            logger.log(
+                level: mayHaveLostData ? .warning : .info,
+                "\(cause) the backups of another history; they stay, and `martletctl snapshot restore --history` restores them",
+                metadata: ["to": "\(place)", "others": "\(BackupMetrics.describe(others))"])
+        case .endedHistoryLivesOn(let history):
+            logger.warning(
+                "the cluster from which this one was restored has gone on writing backups to the same location; they stay",
+                metadata: ["to": "\(place)", "history": "\(history.hex(width: 16))"])
+        }
+    }
+}

@@ -1,0 +1,117 @@
+import Backups
+import Glibc
+import IOInterfaces
+import Logging
+import MVCC
+import MemberCore
+import Primitives
+import StateMachine
+import Synchronization
+import SystemIO
+
+/// Holds a member's `BackupTurn`: shows it the member, and carries out the effects of its steps. The threads of both lanes
+/// use it, and steps never overlap.
+final class BackupSteps: Sendable {
+    /// What the store said about its history when it was opened.
+    struct Origin: Sendable {
+        var lineage = BackupLineage(history: nil, branch: Branch(entry: .zero))
+        /// True if the cluster had applied no request, so that its history had no name yet.
+        var awaitsFounding = false
+
+        init() {}
+
+        init(_ store: Store) {
+            lineage = BackupLineage(at: .zero) { store.meta($0) }
+            awaitsFounding = StateMachine.founding(in: store) == 0
+        }
+    }
+
+    let context: MemberContext
+    private let settings: BackupSettings
+    private let origin: Origin
+    private let isStopped: Latch
+    private let snapshotSignal = Signal()
+    /// Nil until the first step, because the side files are read on a lane's thread.
+    private let turn = Mutex<BackupTurn?>(nil)
+
+    private var peersPath: String { context.configuration.layout.member + "/backup-peers" }
+    private var lagPath: String { context.configuration.layout.member + "/backup-lag" }
+
+    init(_ context: MemberContext, _ settings: BackupSettings, origin: Origin, isStopped: Latch) {
+        self.context = context
+        self.settings = settings
+        self.origin = origin
+        self.isStopped = isStopped
+    }
+
+    /// Ends the wait of a lane.
+    func signal(of lane: BackupLane) -> Signal { lane == .changes ? context.inboxes.changes.signal : snapshotSignal }
+
+    func step(_ lane: BackupLane, after event: BackupEvent) -> BackupAction {
+        turn.withLock { slot in
+            let member = member()
+            let backlog = context.inboxes.changes.backlog
+            var turn =
+                slot.take()
+                ?? BackupTurn(
+                    settings.schedule, member, backlog: backlog, peersNote: Self.read(peersPath),
+                    lagNote: Self.read(lagPath))
+            let step = turn.run(lane, after: event, member)
+            slot = turn
+            context.metrics.backups.publish(step.status, backlog)
+            if let note = step.effects.peersNote { write(note, to: peersPath) }
+            if let note = step.effects.lagNote { write(note, to: lagPath) }
+            let log = BackupLog(logger: context.logger, metrics: context.metrics.backups, place: settings.place.address)
+            for notice in step.effects.notices { log.tell(notice) }
+            if step.effects.wakesSnapshots { snapshotSignal.raise() }
+            return step.action
+        }
+    }
+
+    private func member() -> BackupMember {
+        let (state, raft) = (context.stateMachine, context.status.raft)
+        let id = state.identity.memberID
+        let term = Term(raft.term.load(ordering: .relaxed))
+        let numbers = state.store.numbers()
+        var lineage = origin.lineage
+        lineage.branch = Branch(
+            entry: EntryID(term: term, index: numbers.appliedIndex), terms: state.publishedTerms.withLock { $0 })
+        let founding = state.founding.load(ordering: .acquiring)
+        let hasHistory = founding != 0 || !origin.awaitsFounding
+        lineage.history = hasHistory ? ChainID.history(clusterID: state.identity.clusterID, founding: founding) : nil
+        var member = BackupMember(
+            id: id, lineage: lineage, milliseconds: BackupMetrics.nowMilliseconds, seconds: UTCTime.now)
+        member.revision = numbers.currentRevision
+        member.beganEmpty = origin.awaitsFounding && lineage.ancestors.isEmpty
+        member.leader = MemberID(raft.leader.load(ordering: .relaxed))
+        if member.leader == id, context.inboxes.changes.backlog.last.term == term { member.leadingTerm = term }
+        let published = state.published.withLock { ($0.members, $0.removed, $0.isCorrupt(id)) }
+        member.others = published.0.filter { $0.id != id }.map { BackupMember.Other(id: $0.id, name: $0.name) }
+        member.removed = published.1
+        member.isCorrupt = published.2
+        member.isStopping = isStopped.wait(milliseconds: 0)
+        return member
+    }
+
+    private static func read(_ path: String) -> BackupNote {
+        do throws(IOError) {
+            return .text(String(decoding: try SystemFileSystem().contents(path).array, as: UTF8.self))
+        } catch { return error.errno == ENOENT ? .missing : .unreadable }
+    }
+
+    private func write(_ note: BackupNote, to path: String) {
+        let files = SystemFileSystem()
+        do {
+            guard case .text(let text) = note else { return try files.remove(path) }
+            try? files.remove(path + ".part")
+            try files.create(path + ".part", Bytes(utf8: text))
+            try files.rename(path + ".part", to: path)
+            try files.syncDirectory(parentDirectory(of: path))
+        } catch {
+            if (error as? IOError)?.errno == ENOENT { return }
+            context.logger.warning("a note about the backups cannot be saved", metadata: ["error": "\(error)"])
+            // An older content would pass for the present one. An empty file counts as unreadable, which is safe.
+            try? files.open(path, .create).truncate(0)
+        }
+    }
+}

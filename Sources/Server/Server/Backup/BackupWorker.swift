@@ -1,0 +1,148 @@
+import Backups
+import DataTransfer
+import MVCC
+import MemberCore
+import NIOCore
+import Peers
+import Primitives
+import Snapshots
+import StateMachine
+import Synchronization
+import Transport
+
+/// Carries out the actions of one lane of a `BackupTurn`. It decides nothing.
+final class BackupWorker: @unchecked Sendable {
+    // Only the lane's thread uses `place` and `held`.
+    private static let persistPollMilliseconds = 10
+    private static let persistPollsMax = 3000
+    /// An upload may keep the store's image open for one interval, or for this time if that is more.
+    private static let uploadSecondsMin = 3600
+
+    /// The image that is being uploaded.
+    private final class Held {
+        var image: HeldImage?
+    }
+
+    /// The answers to one question, which arrive on an event loop.
+    private final class Answers: Sendable {
+        let list = Mutex<[StanceAnswer]>([])
+    }
+
+    /// Cancels the action that is under way.
+    let isStopped: Latch
+    private let place: any BackupPlace
+    private let recipients: [AgeRecipient]
+    private let uploadSecondsMax: Int
+    private let held: Held
+
+    init(_ settings: BackupSettings, recipients: [AgeRecipient]) throws(ConfigurationError) {
+        let (isStopped, held) = (Latch(), Held())
+        place = try settings.openPlace { milliseconds in
+            held.image?.checkLimits()
+            return isStopped.wait(milliseconds: milliseconds)
+        }
+        uploadSecondsMax = max(Int(settings.intervalSeconds), Self.uploadSecondsMin)
+        self.recipients = recipients
+        self.isStopped = isStopped
+        self.held = held
+    }
+
+    func run(_ lane: BackupLane, _ steps: BackupSteps, peers: PeerNetwork) {
+        var event = BackupEvent.woke
+        while true {
+            let action = steps.step(lane, after: event)
+            if case .writeImage = action {} else { held.image = nil }
+            if case .end = action { return }
+            do { event = try perform(action, lane, steps, peers) } catch { event = .failed(Self.failure(error)) }
+        }
+    }
+
+    private func perform(
+        _ action: BackupAction, _ lane: BackupLane, _ steps: BackupSteps, _ peers: PeerNetwork
+    ) throws -> BackupEvent {
+        switch action {
+        case .wait(let milliseconds):
+            steps.signal(of: lane).wait(milliseconds: milliseconds)
+            return .woke
+        case .end: return .done
+        case .ask(let members): return .answered(Self.ask(members, peers))
+        case .list(let scope): return .listed(try place.files(in: scope))
+        case .send(let batches, let name):
+            guard let chain = name.chain else { invariantFailed("a piece belongs to a chain") }
+            var file: Bytes? = ChangePiece(chain: chain, batches: batches).encoded()
+            return write(name) { file.take() }
+        case .openImage: return .opened(try openImage(steps.context))
+        case .writeImage(let name):
+            return write(name) {
+                try checkRunning()
+                return try held.image?.nextChunk()
+            }
+        case .verify(let receipt):
+            // The last changes are read back also while the member stops.
+            try BackupUpload.verify(receipt, at: place) { if lane == .snapshots { try checkRunning() } }
+        case .checkRecipients(let name):
+            guard try BackupUpload.isWritten(name, at: place, for: recipients) else {
+                throw TransferError("\(name.text) is for other recipients")
+            }
+        case .identify(let name):
+            return .identified(try SnapshotIdentity(of: name.text, at: place) { try checkRunning() }.proving(name))
+        case .remove(let text): try place.remove(text)
+        }
+        return .done
+    }
+
+    private static func failure(_ error: any Error, receipt: BackupReceipt? = nil) -> BackupFailure {
+        let kind: BackupFailure.Kind = error is PlaceFull ? .full : error is BackupUpload.Mismatch ? .mismatch : .other
+        return BackupFailure(kind, "\(error)", receipt: receipt)
+    }
+
+    private func write(_ name: BackupName, chunks next: () throws -> Bytes?) -> BackupEvent {
+        let upload = BackupUpload(name, to: place)
+        do { return .written(try upload.write(for: recipients, chunks: next)) } catch {
+            return .failed(Self.failure(error, receipt: upload.receipt))
+        }
+    }
+
+    private static func ask(_ members: [MemberID], _ peers: PeerNetwork) -> [StanceAnswer] {
+        let answers = Answers()
+        let calls = members.map { id in
+            let isOver = Latch()
+            peers.call(to: id, method: PeerCallKind.backupStance.number, body: Bytes(), timeout: .seconds(1)) {
+                result in
+                defer { isOver.open() }
+                if case .failure(let failure) = result, failure.status.code != .unimplemented { return }
+                let stance = (try? result.get()).flatMap(BackupStance.init(decoding:))
+                answers.list.withLock { $0.append(StanceAnswer(id: id, stance: stance)) }
+            }
+            return isOver
+        }
+        for isOver in calls { isOver.wait(milliseconds: 1500) }
+        return answers.list.withLock { $0 }
+    }
+
+    private func openImage(_ context: MemberContext) throws -> BackupMoment {
+        let state = context.stateMachine
+        try waitForPersistence(state.store, context.inboxes)
+        let image = try HeldImage(
+            of: state.store, clusterID: state.identity.clusterID, memberID: state.identity.memberID,
+            secondsMax: uploadSecondsMax)
+        held.image = image
+        return image.header.moment(at: UTCTime.now)
+    }
+
+    /// Waits until all applied entries are persisted, because an image of the store contains only persisted data.
+    private func waitForPersistence(_ store: Store, _ inboxes: Inboxes) throws {
+        let applied = store.numbers().appliedIndex
+        for _ in 0..<Self.persistPollsMax {
+            if store.numbers().persistedIndex >= applied { return }
+            inboxes.wantsCommit.store(true, ordering: .releasing)
+            inboxes.backendSignal.raise()
+            try checkRunning(waiting: Self.persistPollMilliseconds)
+        }
+        throw TransferError("the store has not persisted entry \(applied) in time")
+    }
+
+    private func checkRunning(waiting milliseconds: Int = 0) throws {
+        if isStopped.wait(milliseconds: milliseconds) { throw CancellationError() }
+    }
+}

@@ -1,0 +1,132 @@
+import BackupCore
+import Primitives
+
+/// One leader's turn and a location that answers at once, in simulated time. It counts what a bucket would charge.
+final class Rig {
+    /// A name in a listing of Amazon S3, with its date, tag, size and storage class.
+    static let listedBytes = 330
+    /// The headers of a request, and those of its answer.
+    static let headerBytes = 400
+    static let monday = 1_769_385_600
+
+    let schedule: BackupSchedule
+    var member: BackupMember
+    var files: [BackupFile] = []
+    var answers: [StanceAnswer] = []
+    var isDown = false
+    var peersNote = BackupNote.missing
+    var lagNote = BackupNote.missing
+    private(set) var status = BackupStatus.idle
+    private(set) var notices: [BackupNotice] = []
+    var requests = 0
+    var uploadedBytes = 0
+    var downloadedBytes = 0
+    private var backlog = ChangeBacklog()
+    private var turn: BackupTurn?
+    private var due: [BackupLane: Int] = [:]
+    private var last = EntryID(term: Term(2), index: LogIndex(2))
+
+    init(snapshotSeconds: Int = 3600, keep: Int = 24, isBucket: Bool = true, isEncrypted: Bool = false) {
+        schedule = BackupSchedule(
+            rule: RetentionRule(.init(newest: keep), intervalSeconds: snapshotSeconds), changesMilliseconds: 10_000,
+            isEncrypted: isEncrypted, isBucket: isBucket)
+        let lineage = BackupLineage(history: 7, branch: Branch(entry: last))
+        member = BackupMember(id: MemberID(1), lineage: lineage, milliseconds: 0, seconds: Self.monday)
+        member.leader = member.id
+        member.leadingTerm = last.term
+    }
+
+    var lagSeconds: Int { status.lagSeconds(backlog, at: member.milliseconds) }
+    var snapshotCount: Int { files.count { $0.name.kind == .snapshot } }
+
+    /// Begins a process, with the side files of the one before.
+    func start() {
+        backlog = ChangeBacklog()
+        backlog.begin(after: last)
+        turn = BackupTurn(schedule, member, backlog: backlog, peersNote: peersNote, lagNote: lagNote)
+        due = [:]
+    }
+
+    /// Lets time pass in steps of one interval.
+    func run(seconds: Int, isWriting: Bool = true) {
+        for _ in 0..<seconds / 10 {
+            if isWriting { write() }
+            for lane in BackupLane.allCases {
+                while due[lane] ?? 0 <= member.milliseconds { runRound(lane) }
+            }
+            member.milliseconds += 10_000
+            member.seconds += 10
+        }
+    }
+
+    private func write() {
+        last = EntryID(term: last.term, index: last.index.advanced(by: 1))
+        member.revision += 1
+        member.lineage.branch = Branch(entry: last)
+        let batch = ChangeBatch(
+            entries: [Entry(term: last.term, index: last.index)], seconds: member.seconds, revision: member.revision,
+            stateHash: 0)
+        _ = backlog.record(batch, at: member.milliseconds)
+    }
+
+    private func runRound(_ lane: BackupLane) {
+        var event = BackupEvent.woke
+        while let step = turn?.run(lane, after: event, member) {
+            status = step.status
+            notices += step.effects.notices
+            peersNote = step.effects.peersNote ?? peersNote
+            lagNote = step.effects.lagNote ?? lagNote
+            if step.effects.wakesSnapshots { due[.snapshots] = 0 }
+            if case .wait(let milliseconds) = step.action {
+                due[lane] = member.milliseconds + milliseconds
+                return
+            }
+            event = perform(step.action)
+        }
+    }
+
+    private func perform(_ action: BackupAction) -> BackupEvent {
+        if case .ask = action { return .answered(answers) }
+        if case .openImage = action {
+            return .opened(BackupMoment(entry: last, revision: member.revision, seconds: member.seconds))
+        }
+        if isDown { return .failed(BackupFailure(.other, "down")) }
+        charge()
+        switch action {
+        case .list(let scope):
+            let listed = list(scope)
+            for _ in 0..<listed.count / 1000 { charge() }
+            downloadedBytes += Self.headerBytes + Self.listedBytes * listed.count
+            return .listed(listed)
+        case .send(_, let name): return put(name, bytes: 600)
+        case .writeImage(let name): return put(name, bytes: 50_000)
+        case .verify(let receipt): downloadedBytes += receipt.sizeBytes
+        case .remove(let text):
+            if let position = files.firstIndex(where: { $0.text == text }) { files.remove(at: position) }
+        default: break
+        }
+        return .done
+    }
+
+    private func charge() {
+        requests += 1
+        downloadedBytes += Self.headerBytes
+    }
+
+    private func list(_ scope: ListingScope) -> [BackupFile] {
+        switch scope {
+        case .all: return files
+        case .files(let names): return files.filter { names.contains($0.name) }
+        case .chain(let chain, let first):
+            // The files are nearly in the order of their entries.
+            let recent = files.reversed().prefix { $0.name.first.advanced(by: 2) >= first }
+            return recent.filter { $0.name.chain == chain && $0.name.first >= first }
+        }
+    }
+
+    private func put(_ name: BackupName, bytes: Int) -> BackupEvent {
+        uploadedBytes += bytes
+        files.append(BackupFile(name, sizeBytes: bytes))
+        return .written(BackupReceipt(name: name, sizeBytes: bytes, sha256: []))
+    }
+}

@@ -1,0 +1,142 @@
+import BackupCore
+import Primitives
+import Testing
+
+@Suite struct TurnTests {
+    private static let day = 86_400
+
+    private func stance(keep: Int, isEncrypted: Bool = false, lagSeconds: Int = 0) -> StanceAnswer {
+        let schedule = Rig(snapshotSeconds: 60, keep: keep, isEncrypted: isEncrypted).schedule
+        return StanceAnswer(id: MemberID(2), stance: BackupStance(schedule, lagSeconds: lagSeconds))
+    }
+
+    private func pair(keep: Int = 2) -> Rig {
+        let rig = Rig(snapshotSeconds: 60, keep: keep)
+        rig.member.others = [BackupMember.Other(id: MemberID(2), name: "m2")]
+        return rig
+    }
+
+    /// The location keeps a day of files. The second day is counted, and then a day without writes.
+    @Test(arguments: [3600, day]) func bucketIsCheap(snapshotSeconds: Int) {
+        let rig = Rig(snapshotSeconds: snapshotSeconds, keep: Self.day / snapshotSeconds)
+        rig.start()
+        rig.run(seconds: Self.day)
+        (rig.uploadedBytes, rig.downloadedBytes) = (0, 0)
+        rig.run(seconds: Self.day - 600)
+        #expect(rig.downloadedBytes <= 10 * rig.uploadedBytes)
+        #expect(rig.snapshotCount == Self.day / snapshotSeconds && rig.lagSeconds == 0)
+        rig.run(seconds: 3600, isWriting: false)
+        rig.requests = 0
+        rig.run(seconds: Self.day, isWriting: false)
+        #expect(rig.requests <= 1500)
+    }
+
+    @Test(arguments: [true, false]) func lossIsNoticedInTheManualsTime(isWriting: Bool) {
+        let rig = Rig()
+        func chains() -> Int { Set(rig.files.map(\.name.chain)).count }
+        rig.start()
+        rig.run(seconds: 3000)
+        rig.files[100].sizeBytes = 599
+        rig.run(seconds: 900, isWriting: isWriting)
+        // The hourly snapshot may have healed the chain before the audit.
+        #expect(chains() == 2 || rig.snapshotCount == 2)
+        rig.files = []
+        rig.run(seconds: isWriting ? 10 : 120, isWriting: isWriting)
+        #expect(rig.snapshotCount == 1)
+    }
+
+    @Test func lagOutlivesARestartAndItsNoteIsWrittenOnce() {
+        let rig = Rig()
+        rig.start()
+        rig.run(seconds: 100)
+        #expect(rig.lagNote == .missing)
+        rig.isDown = true
+        rig.run(seconds: 100)
+        let note = rig.lagNote
+        rig.run(seconds: 900)
+        #expect(note != .missing && rig.lagNote == note)
+        rig.start()
+        rig.run(seconds: 10)
+        #expect(rig.lagSeconds >= 1000)
+        rig.isDown = false
+        rig.run(seconds: 20)
+        #expect(rig.lagSeconds == 0 && rig.lagNote == .missing && rig.snapshotCount == 2)
+    }
+
+    @Test func nextLeaderGoesOnFromItsLeadersLag() {
+        let rig = pair()
+        let term = rig.member.leadingTerm.take()
+        rig.member.leader = MemberID(2)
+        rig.answers = [stance(keep: 2, lagSeconds: 5000)]
+        rig.isDown = true
+        rig.start()
+        rig.run(seconds: 10)
+        #expect(rig.lagSeconds == 0)
+        rig.member.leader = rig.member.id
+        rig.member.leadingTerm = term
+        rig.run(seconds: 10)
+        #expect(rig.lagSeconds >= 5000)
+    }
+
+    @Test func leaderKeepsWhatAMemberKeepsAlsoWhileThatIsDown() {
+        let rig = pair()
+        rig.start()
+        rig.run(seconds: 600)
+        #expect(rig.snapshotCount == 10, "nothing goes before the member has answered")
+        rig.answers = [stance(keep: 5)]
+        rig.run(seconds: 600)
+        rig.answers = []
+        rig.start()
+        rig.run(seconds: 600)
+        #expect(rig.snapshotCount == 5)
+        // A member of release 0.4.0 does not tell its numbers.
+        rig.answers = [StanceAnswer(id: MemberID(2), stance: BackupStance(decoding: Bytes([1, 0] as [UInt8])))]
+        rig.run(seconds: 120)
+        #expect(rig.snapshotCount == 2)
+    }
+
+    @Test func unreadableListOfPeersMeansThatTheyMayEncrypt() throws {
+        let writer = pair()
+        writer.answers = [stance(keep: 2)]
+        writer.start()
+        writer.run(seconds: 10)
+        guard case .text(let sound) = writer.peersNote else { throw CancellationError() }
+        let damaged = [String(sound.dropLast(2)) + "1\n", String(sound.prefix(13)), "", "\u{0}\u{0}", "2\nx\n"]
+        for note in damaged.map(BackupNote.text) + [.unreadable] {
+            let rig = pair()
+            rig.peersNote = note
+            rig.start()
+            rig.run(seconds: 100)
+            #expect(rig.files.isEmpty && rig.status.findings.unknownRecipients == "m2" && rig.peersNote == note)
+            rig.answers = [stance(keep: 2)]
+            rig.run(seconds: 20)
+            #expect(rig.snapshotCount == 1 && rig.peersNote == .text(sound))
+        }
+        // The last is a file of release 0.4.0.
+        for (note, isWritten) in [(BackupNote.missing, true), (.text(sound), true), (.text("2\n"), false)] {
+            let rig = pair()
+            rig.peersNote = note
+            rig.start()
+            rig.run(seconds: 100)
+            #expect(rig.files.isEmpty != isWritten && rig.status.findings.unknownRecipients.isEmpty)
+        }
+    }
+
+    @Test(arguments: [true, false]) func onlyASilentHistoryMayBeLostData(isWriting: Bool) {
+        let rig = Rig(snapshotSeconds: 60)
+        func addOther(_ index: UInt64, at seconds: Int) {
+            let entry = EntryID(term: Term(2), index: LogIndex(index))
+            let end = BackupMoment(entry: entry, revision: 9000, seconds: seconds)
+            rig.files.append(
+                BackupFile(BackupName(member: MemberID(5), history: 8, end: end, isEncrypted: false), sizeBytes: 700))
+        }
+        addOther(9000, at: Rig.monday - 100)
+        rig.start()
+        rig.run(seconds: 200)
+        if isWriting { addOther(9001, at: rig.member.seconds) }
+        rig.start()
+        rig.run(seconds: 10)
+        #expect(rig.status.findings.mayHaveLostData != isWriting)
+        #expect(rig.status.findings.others.map(\.sizeBytes) == [isWriting ? 1400 : 700])
+    }
+}
