@@ -115,6 +115,8 @@ let package = Package(
             "EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"],
             in: "Sources/Server"),
         small(core("Diagnosis", ["Primitives", "Wire", "MVCC", collections], in: "Sources/Server")),
+        // The names of backups, and all decisions about them.
+        small(core("BackupCore", ["Primitives", "MVCC", "StateMachine", collections])),
         // The decisions of a member: run by the server's threads and by the simulator alike.
         core(
             "MemberCore",
@@ -137,6 +139,7 @@ let package = Package(
                 "Snapshots",
                 "Leasing", "Auth", "StateMachine", "MemberCore", collections, heap,
             ], in: "Sources/Testing"),
+        core("BackupSimulator", ["BackupCore", "Primitives", "StateMachine", heap], in: "Sources/Testing"),
         core(
             "FileFuzzing",
             [
@@ -144,7 +147,8 @@ let package = Package(
                 "EtcdFormats",
             ],
             in: "Sources/Testing"),
-        executable("martlet-simulate", ["SystemIO", "Simulator", "IOInterfaces", "Primitives", arguments]),
+        executable(
+            "martlet-simulate", ["SystemIO", "Simulator", "BackupSimulator", "IOInterfaces", "Primitives", arguments]),
 
         // The shell: sockets, threads, configuration.
         library("YAML", ["CLibYAML", "Primitives"], in: "Sources/System"),
@@ -164,7 +168,7 @@ let package = Package(
                     "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots",
                     "Leasing",
                     "StateMachine",
-                    "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire",
+                    "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire", "BackupCore",
                 ], in: "Sources/Server")),
         small(
             library(
@@ -172,7 +176,7 @@ let package = Package(
                 [
                     "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing",
                     "StateMachine", "MemberCore",
-                    "DataTransfer", "TransportSecurity", "CCurl", "COpenSSL", "CZlib",
+                    "DataTransfer", "TransportSecurity", "CCurl", "COpenSSL", "CZlib", "BackupCore",
                 ], in: "Sources/Server")),
         // The messages of the API as swift-protobuf types. The server does not link them.
         library("EtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),
@@ -291,6 +295,7 @@ let package = Package(
         tests("FileFuzzingTests", ["FileFuzzing", "Primitives"]),
         tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
         tests("HostPlansTests", ["HostPlans", "HostRecords"]),
+        tests("BackupCoreTests", ["BackupCore", "BackupSimulator", "Primitives", "StateMachine"]),
         tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),
         tests(

@@ -85,12 +85,12 @@ final class ConsoleSource: MonitoredMember {
         report.disk.isFull = status.disks.isFull
         let busySince = status.disks.logBusySince.load(ordering: .relaxed)
         if busySince > 0 { report.disk.busySeconds = (Double(SystemClock().now()) - Double(busySince)) / 1e9 }
-        report.backupIntervalSeconds = metrics.backups.intervalSeconds.load(ordering: .relaxed)
-        report.backupTime = Double(metrics.backups.lastSuccessSeconds.load(ordering: .relaxed))
+        report.backupIntervalSeconds = metrics.backups.intervalSeconds
+        report.backupTime = Double(metrics.backups.lastSuccessSeconds)
         report.backupFailures = metrics.backups.failures.current
         report.backupChangesIntervalSeconds = metrics.backups.changesIntervalSeconds
         report.backupLagSeconds = metrics.backups.lagSeconds
-        report.backups = metrics.backups.report.withLock { $0 }
+        report.backups = metrics.backups.report
         (report.certificates, report.disk.freeBytes) = files.latest
         report.access = AccessReport(configuration, peers, metrics.clientCertificates, now: report.time)
         report.access.openURLs = configuration.openURLs(hasUsers: stateMachine.auth.isEnabled.load(ordering: .relaxed))

@@ -25,6 +25,7 @@ final class PeerSide: PeerDelegate {
     private let stateMachine: StateMachine
     private let backend: any Backend
     private let raft: RaftStatus
+    private let backups: BackupMetrics
     /// This process's nonce. A leader proves that it is genuine by echoing the nonce.
     private let nonce: UInt64
     private let inboxes: Inboxes
@@ -52,6 +53,7 @@ final class PeerSide: PeerDelegate {
         (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
         (raft, logger, endLife) = (context.status.raft, context.logger, context.endLife)
         backend = opened.backend
+        backups = context.metrics.backups
         consistency = ConsistencyCheck(context, repair: repair)
         founders = opened.core.recovery.firstMembers
         ancestors = opened.ancestors
@@ -281,7 +283,7 @@ final class PeerSide: PeerDelegate {
             return StoredHashCheck.answer(subject, body, stateMachine, inboxes) { reply(.success($0)) }
         }
         if kind == .repair { return reply(repair.offerStore(to: member, body)) }
-        if kind == .backupStance { return reply(.success(BackupStance(configuration.backup).encoded)) }
+        if kind == .backupStance { return reply(.success(backups.stance(configuration.backup))) }
         if kind == .members { return reply(.success(membersBytes())) }
         if kind == .dialBack, let pki = configuration.pki {
             let caller = stateMachine.published.withLock { $0.table[member] }
