@@ -8,7 +8,10 @@ struct BackupCommand: ParsableCommand {
         commandName: "backup", abstract: "Inspect the backups in a folder or a bucket",
         discussion: "PLACE is the backup location: the folder or s3://BUCKET/PREFIX that the server has as "
             + "--backup-to. `snapshot restore PLACE` restores the backups.",
-        subcommands: [BackupListCommand.self, BackupVerifyCommand.self, BackupLogCommand.self, BackupSaveCommand.self])
+        subcommands: [
+            BackupListCommand.self, BackupVerifyCommand.self, BackupLogCommand.self, BackupSaveCommand.self,
+            BackupRemoveCommand.self,
+        ])
 }
 
 struct BackupListCommand: ParsableCommand {
@@ -19,12 +22,20 @@ struct BackupListCommand: ParsableCommand {
     @Argument(help: "The backup location: a folder, or s3://BUCKET/PREFIX.")
     var place: String
 
+    @Flag(
+        name: .customLong("histories"),
+        help: "List the histories, with the members and the number of keys in the newest state of each.")
+    var listsHistories = false
+
     @OptionGroup var options: PlaceOptions
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
         let printer = try global.printer()
-        let histories = try options.open(place).histories
+        guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported }
+        let archive = try options.open(place)
+        if listsHistories { return Self.list(archive.histories.map(archive.summary), isJSON: printer.format == .json) }
+        let histories = archive.histories
         // Indexes give the order of a history's snapshots. Its chains are in order already.
         let chains = histories.flatMap { history in
             history.chains.filter { $0.id == nil }.sorted { BackupName.precedes($0.snapshots[0], $1.snapshots[0]) }
@@ -58,13 +69,38 @@ struct BackupListCommand: ParsableCommand {
                 }
             }
         }
-        guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported }
         Output.write(Array((printer.format == .json ? json.text + "\n" : table.render()).utf8))
         let holes = chains.compactMap(\.missingStart) + spans.compactMap { $0.span.gap }
         for gap in holes + histories.flatMap(\.gaps).map(\.description) {
             Output.error("Warning: \(gap)")
         }
         for chain in chains where chain.snapshots.isEmpty { Output.error("Warning: \(chain.title) has no snapshot") }
+    }
+
+    private static func list(_ summaries: [HistorySummary], isJSON: Bool) {
+        var table = TableWriter(headings: ["HISTORY", "MEMBERS", "FROM", "TO", "TO REVISION", "KEYS", "SIZE"])
+        var json = JSONText()
+        json.array { json in
+            for summary in summaries {
+                let history = summary.history
+                let members = summary.memberNames.joined(separator: ",")
+                table.append([
+                    history.id?.hex(width: 16) ?? "-", members.isEmpty ? "-" : members,
+                    UTCTime.text(history.start.seconds), UTCTime.text(history.end.seconds), "\(history.end.revision)",
+                    summary.keyCount.map { "\($0)" } ?? "-", HistorySummary.text(bytes: summary.sizeBytes),
+                ])
+                json.object { json in
+                    json.field("history", unlessEmpty: history.id?.hex(width: 16) ?? "")
+                    json.field("members", unlessEmpty: members)
+                    json.field("from", UTCTime.text(history.start.seconds))
+                    json.field("to", UTCTime.text(history.end.seconds))
+                    json.field("toRevision", unlessZero: history.end.revision)
+                    if let count = summary.keyCount { json.field("keys", count) }
+                    json.field("bytes", summary.sizeBytes)
+                }
+            }
+        }
+        Output.write(Array((isJSON ? json.text + "\n" : table.render()).utf8))
     }
 }
 

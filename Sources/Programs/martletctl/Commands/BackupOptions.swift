@@ -86,15 +86,21 @@ struct PlaceOptions: ParsableArguments {
         return settings
     }
 
-    func open(_ address: String) throws(CommandError) -> BackupArchive {
-        let identities = try keys.read()
+    func openPlace(_ address: String) throws(CommandError) -> any BackupPlace {
         for warning in settings(address).warnings { Output.error("Warning: \(warning)") }
         return try failingCommand {
-            let place = try settings(address).open(createsFolder: false) { milliseconds in
+            try settings(address).open(createsFolder: false) { milliseconds in
                 usleep(UInt32(milliseconds) * 1000)
                 return false
             }
-            return try BackupArchive(place, address: address, identities: identities, chain: chain, history: history)
+        }
+    }
+
+    func open(_ address: String) throws(CommandError) -> BackupArchive {
+        let identities = try keys.read()
+        let place = try openPlace(address)
+        return try failingCommand {
+            try BackupArchive(place, address: address, identities: identities, chain: chain, history: history)
         }
     }
 

@@ -10,10 +10,6 @@ import ToolSupport
 
 /// `snapshot restore --replace`: a restore into the directory of a stopped member.
 extension SnapshotRestoreCommand {
-    private static let signals = [SIGINT, SIGTERM, SIGHUP, SIGQUIT]
-    /// What a signal removes, in this order. It is set before the handler, and not changed afterwards.
-    nonisolated(unsafe) private static var unfinished: [UnsafeMutablePointer<CChar>] = []
-
     /// - Parameter plan: Its members are replaced, unless the flags name them.
     func replaceData(
         from source: String, _ plan: DataDirectoryRestore.Plan, _ progress: ProgressDisplay
@@ -40,11 +36,16 @@ extension SnapshotRestoreCommand {
         var staged = plan
         staged.dataDirectory = replacement.newData
         staged.walDirectory = replacement.newLog
-        Self.removeOnSignal(replacement)
+        staged.ending.replaced = old.lineage
+        staged.ending.replacedLogEnd = old.lastIndex
+        UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData))
+        if let others = old.otherMembers { try checkStopped(others, plan) }
+        var backupRevision: Int64 = 0
         // Without --initial-cluster the member is alone, whatever name and URLs it gets below.
         let succession = Succession(old: old, isAlone: plan.members.count == 1, bump: plan.revisionBump)
         staged.saltsClusterID = succession.isAlone
         var outcome = try restore(source, staged, progress) { saved, staged in
+            backupRevision = saved.image.currentRevision
             // The plan's bump already includes the later revisions of a backup location.
             let newest = saved.image.currentRevision.addingReportingOverflow(staged.revisionBump - succession.bump)
             let skipped = try succession.skippedRevisions(after: newest.overflow ? .max : newest.partialValue)
@@ -56,9 +57,13 @@ extension SnapshotRestoreCommand {
             staged.memberID = plan.memberID
         }
         try succession.check(clusterID: outcome.result.clusterID)
-        for number in Self.signals { signal(number, SIG_IGN) }
+        if old.otherMembers == nil, let stored, stored.all.count > 1 { try checkStopped(stored.all, plan) }
+        UnfinishedStore.ignoreSignals()
         let stamp = UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
         try failingCommand { try replacement.commit(stamp: stamp) }
+        for line in succession.account(of: backupRevision, isNewestOfLocation: outcome.isNewestOfLocation) {
+            Output.error(line)
+        }
         if old.lacksLog, plan.walDirectory.isEmpty { warnOfMissingLog(keptIn: replacement.keptFolders.first) }
         if let warning = succession.warning(restoredRevision: outcome.result.currentRevision) {
             Output.error("Warning: \(warning)")
@@ -66,6 +71,18 @@ extension SnapshotRestoreCommand {
         outcome.memberID = plan.memberID
         outcome.notes = notes(plan, stored, replacement)
         return outcome
+    }
+
+    /// Throws if the member would be a cluster of its own beside the old one, whose clients could then write to both.
+    private func checkStopped(_ members: [ClusterMember], _ plan: DataDirectoryRestore.Plan) throws(CommandError) {
+        guard plan.members.count == 1, !ignoreRunningMembers else { return }
+        let running = RunningMembers.find(among: members.filter { $0.peerURLs != plan.members[0].peerURLs })
+        guard !running.isEmpty else { return }
+        throw .failure(
+            "other members of the old cluster still answer: \(running.joined(separator: ", ")). Clients could write to "
+                + "both clusters, and lose those writes. Nothing was changed. Stop the service on those hosts, and run "
+                + "this command again. If only this member is broken, let it join them again instead. For a rehearsal "
+                + "that no client reaches, add --ignore-running-members")
     }
 
     private func warnOfMissingLog(keptIn kept: String?) {
@@ -127,21 +144,5 @@ extension SnapshotRestoreCommand {
             notes.append("The member is now alone: start it without --join, and add the others with new tokens")
         }
         return notes
-    }
-
-    /// Makes an interruption remove the unfinished store, which is in clear text.
-    private static func removeOnSignal(_ replacement: DirectoryReplacement) {
-        let layout = DataLayout(replacement.newData)
-        let paths = [layout.restorePart, layout.store, layout.snap, layout.member, layout.directory]
-        unfinished = paths.compactMap { strdup($0) }
-        for number in signals {
-            let earlier = signal(number) { number in
-                for path in SnapshotRestoreCommand.unfinished where unlink(path) != 0 { rmdir(path) }
-                signal(number, SIG_DFL)
-                raise(number)
-            }
-            // Under nohup, the restore goes on.
-            if unsafeBitCast(earlier, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) { signal(number, SIG_IGN) }
-        }
     }
 }

@@ -23,6 +23,8 @@ struct SnapshotRestoreCommand: ParsableCommand {
         var report = ""
         /// The lines that say what is left to do.
         var notes: [String] = []
+        /// True if the source is the newest state of a backup location, and the operator has named no moment.
+        var isNewestOfLocation = false
     }
 
     static let defaultName = "default"
@@ -37,7 +39,8 @@ struct SnapshotRestoreCommand: ParsableCommand {
             marked as compacted, so that clients that watch or cache start again; --bump-revision 0 leaves both out.
 
             With --replace, the data directory may be that of a stopped member. The member keeps its name, its URLs \
-            and its own CA, and the files keep their owner. The old data are set aside, and a failure changes nothing.
+            and its own CA, and the files keep their owner. The old data are set aside, and a failure changes nothing. \
+            Their history ends, so its backups age out as the older ones of the restored cluster.
 
             PLACE is a backup location: the folder or s3://BUCKET/PREFIX that the server has as --backup-to. Its \
             newest state is restored, or that of --to-revision or --to-time. That needs room for a second copy of the \
@@ -100,6 +103,16 @@ struct SnapshotRestoreCommand: ParsableCommand {
         help: "From a backup location, restore the state at this time: RFC 3339, or a duration such as \"10m ago\".")
     var toTime: String?
 
+    @Flag(
+        help: """
+            The cluster that made the backup will not run again, and no store of it is left to --replace. Its backups then \
+            age out as the older ones of the restored cluster.
+            """)
+    var endHistory = false
+
+    @Flag(help: "With --replace: go on although other members of the old cluster still answer.")
+    var ignoreRunningMembers = false
+
     @Flag(help: "Rescue what is intact in the damaged data directory of a stopped member.")
     var salvage = false
 
@@ -131,7 +144,13 @@ struct SnapshotRestoreCommand: ParsableCommand {
             dataDirectory: Self.withoutSlashes(dataDir), members: [], memberID: .none, revisionBump: bump,
             marksCompacted: marks, salt: random.next())
         plan.walDirectory = Self.withoutSlashes(walDir)
+        plan.ending.endsRestored = endHistory
+        guard replace || !ignoreRunningMembers else {
+            throw CommandError.badArguments("--ignore-running-members needs --replace")
+        }
         if !replace {
+            let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
+            UnfinishedStore.removeOnSignal(DataLayout(plan.dataDirectory), logDirectory: directory.log)
             (plan.members, plan.memberID) = try members(
                 initialCluster.isEmpty ? "\(name)=\(Self.defaultPeerURL)" : initialCluster, own: name,
                 advertised: initialAdvertisePeerURLs ?? Self.defaultPeerURL)
@@ -173,6 +192,8 @@ struct SnapshotRestoreCommand: ParsableCommand {
         // The system's folder for temporary files may be small, or in memory.
         let parent = parentDirectory(of: plan.dataDirectory)
         let scratch = Environment.value("TMPDIR") == nil && access(parent, W_OK) == 0 ? parent : nil
+        let log = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory).log
+        try failingCommand { try TargetDisk(log).checkRoom(for: TargetDisk.logBytesMin) }
         if salvage { return try rescue(source, plan, scratch: scratch, progress, complete: complete) }
         guard salvageWalDir.isEmpty else { throw CommandError.badArguments("--salvage-wal-dir needs --salvage") }
         guard place.settings(source).isURL || (try? SystemFileSystem().isDirectory(source)) == true else {
@@ -201,16 +222,20 @@ struct SnapshotRestoreCommand: ParsableCommand {
         let archive = try place.open(source)
         try PlaceOptions.checkClock(for: toTime, against: archive)
         (archive.scratchParent, archive.progress) = (scratch, progress.transfer)
+        if target == .newest, place.chain == nil, place.history == nil, let old = plan.ending.replaced {
+            archive.replacedHistories = (old.history.map { [$0] } ?? []) + old.ancestors.map(\.history)
+        }
         return try failingCommand {
             try archive.withState(at: target, warn: { Output.error("Warning: \($0)") }) { saved, moment, title in
                 var plan = plan
+                plan.ending.locationEnds = archive.ends
                 // Clients may have seen the revisions after the restored one.
                 let later = plan.revisionBump > 0 ? max(0, archive.newestRevision - moment.revision) : 0
                 plan.revisionBump = min(plan.revisionBump, .max - later) + later
                 try complete(saved, &plan)
                 return Outcome(
                     memberID: plan.memberID, result: try saved.restore(plan),
-                    report: "Restored \(moment) from \(title)\n")
+                    report: "Restored \(moment) from \(title)\n", isNewestOfLocation: target == .newest)
             }
         }
     }

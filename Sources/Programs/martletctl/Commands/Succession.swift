@@ -39,6 +39,24 @@ struct Succession {
                 + "every member with a new --initial-cluster-token, also those that are already restored")
     }
 
+    /// Says what the restore has given up.
+    ///
+    /// - Parameter isNewestOfLocation: True if the operator has named no moment, and so expects to lose nothing.
+    func account(of backupRevision: Int64, isNewestOfLocation: Bool) -> [String] {
+        guard let revision = old.revision else {
+            return old.exists ? ["Replaced an unknown revision by revision \(backupRevision) of the backup"] : []
+        }
+        let replaced = (old.isRevisionBound ? "at most " : "") + "revision \(revision)"
+        let line = "Replaced \(replaced) by revision \(backupRevision) of the backup"
+        guard isNewestOfLocation, revision > backupRevision, !old.isUnused else { return [line] }
+        return [
+            line,
+            "Warning: the newest backup, of revision \(backupRevision), \(old.isRevisionBound ? "may be" : "is") behind "
+                + "the replaced data, which had \(replaced). If you expected more, check that the location is mounted "
+                + "and is the right one, and restore again. The replaced data are kept",
+        ]
+    }
+
     /// Says what may be repeated all the same; nil if nothing is.
     func warning(restoredRevision: Int64) -> String? {
         guard let revision = old.revision else {

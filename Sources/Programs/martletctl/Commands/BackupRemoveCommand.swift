@@ -1,0 +1,60 @@
+import ArgumentParser
+import Backups
+import Primitives
+import ToolSupport
+
+struct BackupRemoveCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove", abstract: "Remove all backups of one history",
+        discussion: """
+            Name the history with --history; `backup list --histories` shows the IDs. Without --yes, the command only \
+            prints what it would remove. A cluster that still runs begins its backups anew, with a snapshot.
+            """)
+
+    @Argument(help: "The backup location: a folder, or s3://BUCKET/PREFIX.")
+    var place: String
+
+    @Flag(help: "Remove the files.")
+    var yes = false
+
+    @OptionGroup var options: PlaceOptions
+    @OptionGroup var global: GlobalOptions
+
+    func run() throws {
+        guard let text = options.history, let id = UInt64(text, radix: 16) else {
+            throw CommandError.badArguments("backup remove needs --history with an ID that `backup list` shows")
+        }
+        guard options.chain == nil else {
+            throw CommandError.badArguments("backup remove takes a whole history: leave out --chain")
+        }
+        let location = try options.openPlace(place)
+        let identities = try options.keys.read()
+        let all = try failingCommand { try location.files(in: .all) }.map { file in
+            // Only the content of an earlier release's snapshot can prove its history.
+            guard file.name.history == nil, !file.isPart,
+                let identity = try? SnapshotIdentity(of: file.text, at: location, identities: identities)
+            else { return file }
+            return BackupFile(identity.proving(file.name), sizeBytes: file.sizeBytes)
+        }
+        // The oldest files go first, so that an interruption leaves the newest state whole for as long as possible.
+        let files = all.filter { $0.name.history == id }.sorted { BackupName.precedes($0.name, $1.name) }
+        guard let history = BackupHistory.group(BackupChain.group(files.map(\.name))).first else {
+            throw CommandError.failure("\(place) has no history \(text)")
+        }
+        if !all.contains(where: { $0.name.history != id && $0.name.end.seconds >= history.end.seconds }) {
+            Output.error("Warning: \(history.title) has the latest backups at this location, so it may be in use")
+        }
+        let snapshotCount = files.count { $0.name.kind == .snapshot }
+        let size = HistorySummary.text(bytes: files.reduce(0) { $0 + ($1.sizeBytes ?? 0) })
+        let what = "\(history); snapshots: \(snapshotCount), incremental files: \(files.count - snapshotCount), \(size)"
+        guard yes else {
+            return Output.write(text: "Would remove \(what)\nNothing was removed. Add --yes to remove these files.\n")
+        }
+        for (count, file) in files.enumerated() {
+            do { try location.remove(file.text) } catch {
+                throw CommandError.failure("\(error). \(count) of \(files.count) files were removed")
+            }
+        }
+        Output.write(text: "Removed \(what)\n")
+    }
+}

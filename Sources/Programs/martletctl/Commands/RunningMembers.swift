@@ -1,0 +1,31 @@
+import NIOCore
+import NIOPosix
+import StateMachine
+import Transport
+
+/// Finds the members of a cluster that still run. It only opens a TCP connection to each peer URL, because a restore may
+/// have no certificate that the port would accept. Silence proves nothing, so this catches only a host that was forgotten.
+enum RunningMembers {
+    private static let timeout = TimeAmount.seconds(2)
+
+    /// Describes each member that answers.
+    static func find(among members: [ClusterMember]) -> [String] {
+        var dials: [(title: String, channel: EventLoopFuture<any Channel>)] = []
+        for member in members {
+            for text in member.peerURLs {
+                guard let url = try? ServerURL(text) else { continue }
+                let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).connectTimeout(timeout)
+                let title = member.name.isEmpty ? text : "\(member.name) at \(text)"
+                switch url.address {
+                case .tcp(let host, let port): dials.append((title, bootstrap.connect(host: host, port: port)))
+                case .unix(let path): dials.append((title, bootstrap.connect(unixDomainSocketPath: path)))
+                }
+            }
+        }
+        return dials.compactMap { dial in
+            guard let channel = try? dial.channel.wait() else { return nil }
+            channel.close(promise: nil)
+            return dial.title
+        }
+    }
+}

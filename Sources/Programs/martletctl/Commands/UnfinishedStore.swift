@@ -1,0 +1,51 @@
+import Glibc
+import MemberCore
+
+/// Makes an interruption of a restore remove the unfinished store, which is in clear text.
+enum UnfinishedStore {
+    private static let signals = [SIGINT, SIGTERM, SIGHUP, SIGQUIT]
+    // These are set before the handler, and not changed afterwards.
+    /// What a signal removes, in this order.
+    nonisolated(unsafe) private static var paths: [UnsafeMutablePointer<CChar>] = []
+    /// The folder of the new log. Once that exists, the first path is only emptied: a member would take a log without a
+    /// store for its own, but refuses to start beside that file.
+    nonisolated(unsafe) private static var log: UnsafeMutablePointer<CChar>?
+
+    /// For a directory that the restore has made beside the old data.
+    static func removeOnSignal(staged layout: DataLayout) {
+        install([
+            layout.restorePart, layout.restorePart + "-lock", layout.store, layout.snap, layout.member,
+            layout.directory,
+        ])
+    }
+
+    /// For the member's own directory. What is there already stays.
+    static func removeOnSignal(_ layout: DataLayout, logDirectory: String) {
+        func isNew(_ path: String) -> Bool { access(path, F_OK) != 0 }
+        guard isNew(layout.restorePart) else { return }
+        if isNew(logDirectory) { log = strdup(logDirectory) }
+        install(
+            [layout.restorePart, layout.restorePart + "-lock", layout.snap, layout.member, layout.directory].filter(
+                isNew))
+    }
+
+    /// Lets the last steps of a restore run to their end.
+    static func ignoreSignals() { for number in signals { signal(number, SIG_IGN) } }
+
+    private static func install(_ list: [String]) {
+        paths = list.compactMap { strdup($0) }
+        for number in signals {
+            let earlier = signal(number) { number in
+                if let log = UnfinishedStore.log, access(log, F_OK) == 0 {
+                    _ = truncate(UnfinishedStore.paths[0], 0)
+                } else {
+                    for path in UnfinishedStore.paths where unlink(path) != 0 { rmdir(path) }
+                }
+                signal(number, SIG_DFL)
+                raise(number)
+            }
+            // Under nohup, the restore goes on.
+            if unsafeBitCast(earlier, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) { signal(number, SIG_IGN) }
+        }
+    }
+}
