@@ -1,0 +1,32 @@
+/// A planted bug, to prove that `BackupChecker` finds it. Production's code knows none of them: the simulator changes what
+/// goes into a turn.
+package enum BackupBug: String, CaseIterable, Sendable {
+    case trustSizes = "backup-trust-sizes"
+    case forgetLag = "backup-forget-lag"
+    case endAncestors = "backup-end-ancestors"
+    case ignoreSettings = "backup-ignore-settings"
+    case keepEnded = "backup-keep-ended"
+
+    /// The tests require that one of the seeds from 1 to this number finds each bug.
+    package static let seedsMax: UInt64 = 150
+
+    /// A description in one line.
+    package var summary: String {
+        switch self {
+        case .trustSizes: "does not notice a backup's file that was cut short"
+        case .forgetLag: "forgets the lag of the backups at a restart"
+        case .endAncestors: "takes every restore for the end of a history, also a rehearsal"
+        case .ignoreSettings: "removes backups that another member's settings keep"
+        case .keepEnded: "keeps all backups of an ended history, until the location is full"
+        }
+    }
+
+    /// The checker that must find the bug.
+    package var checker: String {
+        switch self {
+        case .trustSizes, .forgetLag: "lag"
+        case .endAncestors, .ignoreSettings: "removal"
+        case .keepEnded: "room"
+        }
+    }
+}

@@ -1,0 +1,108 @@
+import BackupCore
+import Primitives
+
+/// The demands on removals, and on room.
+extension BackupChecker {
+    /// The order of a cluster's backups: those of its ended histories come first.
+    private struct Position: Comparable {
+        let rank: Int
+        let index: LogIndex
+
+        static func < (a: Position, b: Position) -> Bool { (a.rank, a.index) < (b.rank, b.index) }
+    }
+
+    /// The time that a member may take to make room: three attempts, and a new listing of a bucket.
+    static func roomPatience(_ world: BackupSimulation) -> Int { world.options.isBucket ? 400_000 : 200_000 }
+
+    /// Nil for a file that is none of the cluster's business.
+    private func position(of name: BackupName, in cluster: SimulatedCluster) -> Position? {
+        if name.history == cluster.history {
+            return cluster.log.has(name.end.entry) ? Position(rank: 0, index: name.end.index) : nil
+        }
+        guard let rank = cluster.past.ends.firstIndex(where: { $0.history == name.history }) else { return nil }
+        let log = cluster.past.ends[rank].log
+        guard name.end.index > log.lastIndex || log.has(name.end.entry) else { return nil }
+        return Position(rank: -1 - rank, index: name.end.index)
+    }
+
+    private func day(of name: BackupName) -> Int { name.end.seconds / 86_400 }
+
+    func checkRemoval(
+        of stored: SimulatedLocation.Stored, by member: SimulatedMember, _ process: SimulatedProcess
+    ) throws(BackupViolation) {
+        let (name, cluster) = (stored.name, member.cluster)
+        func violation(_ reason: String) -> BackupViolation {
+            BackupViolation(checker: "removal", message: "\(member.title) removes \(name.text), \(reason)")
+        }
+        guard let own = position(of: name, in: cluster) else {
+            throw violation("which is of another branch, or of a history that nobody has ended")
+        }
+        let others: [(name: BackupName, position: Position)] = process.seen.compactMap { other in
+            guard other.kind == .snapshot, other != name, let place = position(of: other, in: cluster) else {
+                return nil
+            }
+            return (other, place)
+        }
+        let later = others.filter { $0.position >= own }
+        if let end = cluster.past.ends.first(where: { $0.history == name.history }) {
+            if process.seen.contains(where: { $0.history == end.history && $0.end.index > end.last }) {
+                throw violation("although that history has gone on")
+            }
+            let isContained = cluster.past.contained[end.history]?.has(name.end.entry) ?? false
+            if !isContained, !stored.isBad, !later.contains(where: { $0.name.history == end.history }) {
+                throw violation("which has the newest state that a restore left out")
+            }
+        }
+        let isOwn = name.history == cluster.history && name.member == member.id
+        let told = isOwn ? [] : cluster.members.compactMap { member.told[$0.id] }
+        for rule in [process.schedule.rule] + told {
+            guard later.count >= rule.counts.newest else { throw violation("which a member's --backup-keep keeps") }
+            guard name.kind == .snapshot, !world.options.hasWrongClocks, !stored.isBad,
+                !process.unverified.contains(name.text),
+                !others.contains(where: { $0.position <= own && day(of: $0.name) == day(of: name) })
+            else { continue }
+            let days = Set(later.map { day(of: $0.name) }).subtracting([day(of: name)])
+            guard days.count >= rule.counts.daily else { throw violation("which a member's --backup-keep-daily keeps") }
+        }
+    }
+
+    func checkRoom(for member: SimulatedMember, refusedSince: Int) throws(BackupViolation) {
+        guard location.faults.isEmpty, member.cluster.connected.count == member.cluster.members.count,
+            world.now - max(refusedSince, world.disturbedAt) > Self.roomPatience(world)
+        else { return }
+        let needless = needlessBytes(for: member)
+        guard location.usedBytes - needless + SimulatedLocation.snapshotBytes <= location.capacityBytes else { return }
+        throw BackupViolation(
+            checker: "room",
+            message: "\(member.title) has found no room for \(world.now - refusedSince) ms, although \(needless) bytes "
+                + "are needless, and \(location.usedBytes) of \(location.capacityBytes) are used")
+    }
+
+    /// The size of the files that the member must be able to remove. Where a history has forked or gone on, it counts none.
+    private func needlessBytes(for member: SimulatedMember) -> Int {
+        let cluster = member.cluster
+        let rules = cluster.members.compactMap { $0.process?.schedule.rule }
+        var files: [SimulatedLocation.Stored] = []
+        var pinned: [BackupName] = []
+        for end in cluster.past.ends.reversed() + [.init(history: cluster.history, log: cluster.log, last: .zero)] {
+            let all = location.files.filter { $0.name.history == end.history && !$0.file.isPart }
+            guard all.allSatisfy({ end.log.has($0.name.end.entry) }) else { continue }
+            let isOwn = end.history == cluster.history
+            let own = all.filter { !isOwn || $0.name.member == nil || $0.name.member == member.id }
+            files += own.sorted { BackupName.precedes($0.name, $1.name) }
+            guard !isOwn else { continue }
+            let newest = own.filter { $0.name.kind == .snapshot && !$0.isBad }.map(\.name.end.index).max() ?? .zero
+            pinned += own.map(\.name).filter { $0.end.index >= newest }
+        }
+        let line = files.filter { $0.name.kind == .snapshot && !$0.isBad }.map(\.name)
+        guard let count = rules.map(\.counts.newest).max(), line.count > count,
+            let oldest = position(of: line[line.count - count], in: cluster)
+        else { return 0 }
+        if rules.contains(where: { $0.counts.daily > 0 }) {
+            pinned += line.filter { name in line.first { day(of: $0) == day(of: name) } == name }
+        }
+        return files.filter { stored in
+            !stored.isBad && !pinned.contains(stored.name) && position(of: stored.name, in: cluster) ?? oldest < oldest
+        }.reduce(0) { $0 + $1.sizeBytes }
+    }
+}

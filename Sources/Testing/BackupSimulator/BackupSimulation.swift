@@ -1,0 +1,167 @@
+// Simulates the backups of several clusters at one location, in one thread, from one seed. Every member runs production's
+// `BackupTurn`. Raft and the store are reduced to what that turn sees: a committed log, terms, and a leader.
+//
+// Owner: one thread. How it works: time is a number, and all events are in one queue. An action takes effect when it ends,
+// so other members act in between. `BackupChecker` judges after every step.
+//
+// Phases: mishaps (`BackupSimulation+Mishaps.swift`), a calm in which the location may be tight, and a calm with room, after
+// which no leader may lag.
+//
+// Invariants: this code reads no clock and no random generator without a seed, and no event depends on the order of a
+// dictionary or a set.
+
+import BackupCore
+import HeapModule
+import Primitives
+
+package struct BackupViolation: Error, CustomStringConvertible, Sendable {
+    /// `lag`, `removal`, `room`, `contents` or `liveness`.
+    package let checker: String
+    let message: String
+
+    package var description: String { "\(checker): \(message)" }
+}
+
+/// The result of a run.
+package struct BackupSimulationReport: Sendable {
+    package let seed: UInt64
+    package let violation: BackupViolation?
+    package let steps: Int
+    /// The number of events of each kind.
+    package let counters: [String: Int]
+    let options: String
+    let lastLines: [String]
+
+    /// Everything needed to repeat and understand a failure.
+    package var failureText: String? {
+        violation.map { violation in
+            (["seed \(seed) FAILED in the backups at step \(steps): \(violation)", "options: \(options)"] + lastLines)
+                .joined(separator: "\n")
+        }
+    }
+}
+
+package final class BackupSimulation {
+    struct Options {
+        /// 0 for snapshots alone.
+        let changesMilliseconds: Int
+        let isBucket: Bool
+        /// True if a full location only says that access is denied.
+        let hidesFullness: Bool
+        let hasWrongClocks: Bool
+        let hasEqualSettings: Bool
+    }
+
+    private struct Job: Comparable {
+        let time: Int
+        let number: Int
+        let body: () -> Void
+
+        static func < (a: Job, b: Job) -> Bool { (a.time, a.number) < (b.time, b.number) }
+        static func == (a: Job, b: Job) -> Bool { a.number == b.number }
+    }
+
+    private static let linesMax = 40
+
+    let options: Options
+    let bug: BackupBug?
+    let location: SimulatedLocation
+    var random: PRNG
+    /// The true time, in milliseconds since 1970. A run begins a little before a midnight.
+    var now: Int
+    /// Those that run, and those that have run.
+    var clusters: [SimulatedCluster] = []
+    var usedTerms: Set<UInt64> = []
+    var processCount = 0
+    var violation: BackupViolation?
+    /// The time of the last mishap, or of its end.
+    var disturbedAt = 0
+    var steps = 0
+
+    private let seed: UInt64
+    private let print: ((String) -> Void)?
+    private var jobs = Heap<Job>()
+    private var jobCount = 0
+    private var counters: [String: Int] = [:]
+    private var lines: [() -> String] = []
+
+    /// - Parameter print: Hears of every event.
+    package static func run(
+        seed: UInt64, bug: BackupBug? = nil, print: ((String) -> Void)? = nil
+    ) -> BackupSimulationReport {
+        BackupSimulation(seed: seed, bug: bug, print: print).run()
+    }
+
+    private init(seed: UInt64, bug: BackupBug?, print: ((String) -> Void)?) {
+        var random = PRNG(seed: seed)
+        let isBucket = random.chance(oneIn: 2)
+        options = Options(
+            changesMilliseconds: random.chance(oneIn: 5) ? 0 : 4000, isBucket: isBucket,
+            hidesFullness: isBucket && random.chance(oneIn: 2), hasWrongClocks: random.chance(oneIn: 6),
+            hasEqualSettings: random.chance(oneIn: 2))
+        // An audit is due after 30 intervals in a bucket, and here after two in a folder. Three more are for its round.
+        location = SimulatedLocation(noticeMilliseconds: (isBucket ? 33 : 5) * 4000)
+        now = (1_769_385_600 - random.next(in: 0..<600)) * 1000
+        self.random = random
+        self.seed = seed
+        self.bug = bug
+        self.print = print
+    }
+
+    private func run() -> BackupSimulationReport {
+        found(memberCount: [1, 1, 2, 3][random.next(in: 0..<4)])
+        for _ in 0..<24 {
+            pass(milliseconds: random.next(in: 1000..<60_000))
+            if violation == nil { causeMishap() }
+        }
+        endMishaps()
+        if random.chance(oneIn: 2) { tighten() }
+        pass(milliseconds: BackupChecker.roomPatience(self) + 150_000)
+        location.capacityBytes = .max
+        pass(milliseconds: 150_000)
+        check { () throws(BackupViolation) in try BackupChecker(self).checkLiveness() }
+        let report = BackupSimulationReport(
+            seed: seed, violation: violation, steps: steps, counters: counters, options: "\(options)",
+            lastLines: violation == nil ? [] : lines.suffix(Self.linesMax).map { $0() })
+        // The closures hold this object.
+        jobs = Heap()
+        lines = []
+        return report
+    }
+
+    private func pass(milliseconds: Int) {
+        let end = now + milliseconds
+        while violation == nil, let job = jobs.min, job.time <= end {
+            _ = jobs.popMin()
+            now = max(now, job.time)
+            job.body()
+        }
+        now = end
+    }
+
+    func after(_ milliseconds: Int, _ body: @escaping () -> Void) {
+        jobCount += 1
+        jobs.insert(Job(time: now + milliseconds, number: jobCount, body: body))
+    }
+
+    func check(_ body: () throws(BackupViolation) -> Void) {
+        guard violation == nil else { return }
+        do { try body() } catch { violation = error }
+    }
+
+    func count(_ kind: String) { counters[kind, default: 0] += 1 }
+
+    /// The text is made only if somebody reads it.
+    func trace(_ text: @escaping @autoclosure () -> String) {
+        guard violation == nil else { return }
+        let time = now
+        func line() -> String { "\(UTCTime.text(time / 1000)) +\(time % 1000) ms  \(text())" }
+        print?(line())
+        if lines.count == 2 * Self.linesMax { lines.removeFirst(Self.linesMax) }
+        lines.append(line)
+    }
+
+    func pick<Element>(_ elements: [Element]) -> Element? {
+        elements.isEmpty ? nil : elements[random.next(in: 0..<elements.count)]
+    }
+}

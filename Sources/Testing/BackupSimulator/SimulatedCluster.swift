@@ -1,0 +1,166 @@
+import BackupCore
+import Primitives
+import StateMachine
+
+/// The committed entries of one branch of a history. The first has index 1.
+struct SimulatedLog {
+    struct Record {
+        let term: Term
+        let revision: Int64
+        /// The true time.
+        let time: Int
+    }
+
+    var records: [Record]
+
+    var lastIndex: LogIndex { LogIndex(UInt64(records.count)) }
+
+    subscript(index: LogIndex) -> Record { records[Int(index.rawValue) - 1] }
+
+    func entry(at index: LogIndex) -> EntryID { EntryID(term: self[index].term, index: index) }
+
+    /// No two branches have the same term, so one entry stands for all before it.
+    func has(_ entry: EntryID) -> Bool { entry.index <= lastIndex && self[entry.index].term == entry.term }
+
+    func prefix(through index: LogIndex) -> SimulatedLog {
+        SimulatedLog(records: Array(records[..<Int(index.rawValue)]))
+    }
+
+    var branch: Branch {
+        var terms = TermHistory()
+        for position in records.indices.dropFirst() where records[position].term != records[position - 1].term {
+            terms.append(EntryID(term: records[position].term, index: LogIndex(UInt64(position + 1))))
+        }
+        return Branch(entry: entry(at: lastIndex), terms: terms)
+    }
+}
+
+/// What a cluster has from before its history.
+struct SimulatedPast {
+    /// A history that the operator has ended.
+    struct End {
+        let history: UInt64
+        /// As far as the restore knew it.
+        var log: SimulatedLog
+        var last: LogIndex
+    }
+
+    /// These two are what production's code has made of the restores.
+    var ancestors: [Ancestor] = []
+    var ended: [EndedHistory] = []
+    /// The truth, for the checker. The nearest comes first.
+    var ends: [End] = []
+    /// The entries of earlier histories that have led to the cluster's data.
+    var contained: [UInt64: SimulatedLog] = [:]
+}
+
+final class SimulatedCluster {
+    let number: Int
+    let history: UInt64
+    let past: SimulatedPast
+    var log: SimulatedLog
+    var members: [SimulatedMember] = []
+    var leader: SimulatedMember?
+    var isRunning = true
+    /// An idle cluster has no writes.
+    var isIdle = false
+
+    init(number: Int, history: UInt64, log: SimulatedLog, past: SimulatedPast) {
+        self.number = number
+        self.history = history
+        self.log = log
+        self.past = past
+    }
+
+    var connected: [SimulatedMember] { members.filter(\.isConnected) }
+
+    /// What a store says that ends with this entry.
+    func lineage(at index: LogIndex) -> BackupLineage {
+        BackupLineage(
+            history: history, branch: log.prefix(through: index).branch, ancestors: past.ancestors, ended: past.ended)
+    }
+}
+
+/// A machine and its disk.
+final class SimulatedMember {
+    /// A lag that a process has reported at its end, and the write that the location lacked.
+    struct Debt {
+        let since: Int
+        let index: LogIndex
+    }
+
+    unowned let cluster: SimulatedCluster
+    let id: MemberID
+    var rule: RetentionRule
+    var process: SimulatedProcess?
+    var isIsolated = false
+    var applied = LogIndex(1)
+    /// The store's last commit. A crash applies the later entries again.
+    var persisted = LogIndex(1)
+    var peersNote = BackupNote.missing
+    var lagNote = BackupNote.missing
+    /// The rules that the others have told it, for the checker.
+    var told: [MemberID: RetentionRule] = [:]
+    var debt: Debt?
+
+    init(_ cluster: SimulatedCluster, id: MemberID, rule: RetentionRule) {
+        self.cluster = cluster
+        self.id = id
+        self.rule = rule
+    }
+
+    var title: String { "cluster \(cluster.number) member \(id)" }
+    var isConnected: Bool { process?.isStopping == false && !isIsolated }
+}
+
+/// One life of a member.
+final class SimulatedProcess {
+    struct Lane {
+        /// Counts the actions, so that a wait that has ended early does not end again.
+        var count = 0
+        var isWaiting = false
+        var isRaised = false
+        /// The file that is being written.
+        var writing: BackupName?
+        /// The time since which the location has had no room for this lane's files.
+        var refusedSince: Int?
+    }
+
+    let number: Int
+    let schedule: BackupSchedule
+    let backlog: ChangeBacklog
+    /// The true time of the start.
+    let startTime: Int
+    let clockErrorSeconds: Int
+    var turn: BackupTurn?
+    var status = BackupStatus.idle
+    var lanes: [BackupLane: Lane] = [:]
+    var isStopping = false
+    var terms = TermHistory()
+    var leader = MemberID.none
+    var term = Term.zero
+
+    // For the checker.
+    /// The term in which the turn has last been shown that it leads.
+    var shownTerm: Term?
+    /// The term in which it has taken over the chain that it has.
+    var chainTerm: Term?
+    /// The files that it has reason to believe in.
+    var seen: [BackupName] = []
+    var unverified: Set<String> = []
+    var debt: SimulatedMember.Debt?
+    /// What the location restores, with the location's version.
+    var restorable: (version: Int, state: BackupChecker.Restorable)?
+
+    init(number: Int, schedule: BackupSchedule, backlog: ChangeBacklog, startTime: Int, clockErrorSeconds: Int) {
+        self.number = number
+        self.schedule = schedule
+        self.backlog = backlog
+        self.startTime = startTime
+        self.clockErrorSeconds = clockErrorSeconds
+    }
+
+    /// The monotonic clock, which begins anew with each boot.
+    func milliseconds(at time: Int) -> Int { time - startTime + 5000 }
+    func seconds(at time: Int) -> Int { time / 1000 + clockErrorSeconds }
+}

@@ -1,0 +1,81 @@
+import BackupCore
+import Primitives
+
+/// A backup location in memory. A file contains what its name says, which is checked when it is written, unless it is bad.
+final class SimulatedLocation {
+    enum Fault: CaseIterable {
+        case isDown, hangs, refusesReads, refusesRemovals, garbles, losesAnswers
+    }
+
+    struct Stored {
+        var file: BackupFile
+        /// True if it was cut short or garbled.
+        var isBad = false
+        /// The processes that can tell if it is bad: they know its size from before, or have read it back.
+        var witnesses: Set<Int> = []
+
+        var name: BackupName { file.name }
+        var sizeBytes: Int { file.sizeBytes ?? 0 }
+    }
+
+    static let snapshotBytes = 10_000
+
+    var capacityBytes = Int.max
+    var faults: Set<Fault> = []
+    /// The time that the manual allows a member to notice damage.
+    private let noticeMilliseconds: Int
+    /// The time by which every leader must have noticed the last damage.
+    private var noticeDeadline = 0
+    private var hiddenUntil = 0
+    /// The files of a disk that is not mounted.
+    var away: [Stored] = []
+    /// Changes with the files.
+    private(set) var version = 0
+    private(set) var files: [Stored] = []
+
+    init(noticeMilliseconds: Int) { self.noticeMilliseconds = noticeMilliseconds }
+
+    var usedBytes: Int { files.reduce(0) { $0 + $1.sizeBytes } }
+
+    /// Notes that files were lost or spoiled without their writer's knowledge.
+    func noteDamage(at time: Int) { noticeDeadline = max(noticeDeadline, max(time, hiddenUntil) + noticeMilliseconds) }
+
+    /// Notes that a member cannot see the files up to a time. Damage that it has not noticed yet stays unnoticed.
+    func noteHidden(at time: Int, until end: Int) {
+        hiddenUntil = max(hiddenUntil, end)
+        if mayHideDamage(at: time) { noteDamage(at: time) }
+    }
+
+    func mayHideDamage(at time: Int) -> Bool { time <= noticeDeadline }
+
+    func stored(_ name: BackupName) -> Stored? { files.first { !$0.file.isPart && $0.name.text == name.text } }
+
+    func change(_ body: (inout [Stored]) -> Void) {
+        body(&files)
+        version += 1
+    }
+
+    func put(_ stored: Stored) {
+        change { files in
+            files.removeAll { $0.name.text == stored.name.text && ($0.file.isPart || !stored.file.isPart) }
+            files.append(stored)
+        }
+    }
+
+    func list(_ scope: ListingScope, by process: Int) -> [BackupFile] {
+        var listed: [BackupFile] = []
+        for position in files.indices where Self.isIn(scope, files[position].file) {
+            if !files[position].isBad { files[position].witnesses.insert(process) }
+            listed.append(files[position].file)
+        }
+        return listed
+    }
+
+    private static func isIn(_ scope: ListingScope, _ file: BackupFile) -> Bool {
+        switch scope {
+        case .all: true
+        case .chain(let chain, let first): file.name.first >= first && file.name.chain == chain
+        case .files(let names): !file.isPart && names.contains { $0.first == file.name.first && $0 == file.name }
+        }
+    }
+}

@@ -1,0 +1,31 @@
+import BackupSimulator
+import Testing
+
+/// Runs the simulation of backups with fixed seeds, and proves that its checker finds planted bugs.
+@Suite struct SimulationTests {
+    @Test func fixedSeedsPassAndCauseWhatTheyAreFor() {
+        var counters: [String: Int] = [:]
+        for seed in 1...24 as ClosedRange<UInt64> {
+            let report = BackupSimulation.run(seed: seed)
+            #expect(report.violation == nil, "\(report.failureText ?? "")")
+            counters.merge(report.counters, uniquingKeysWith: +)
+        }
+        let kinds = [
+            "chains resumed", "files removed", "files of ended histories removed", "ended histories that live on",
+            "writes without room", "forks noticed", "the backup location has lost backups", "mishap rehearsal",
+        ]
+        for kind in kinds { #expect(counters[kind] ?? 0 > 0, "\(kind) never happened") }
+    }
+
+    @Test func sameSeedSameRun() {
+        let runs = (0..<2).map { _ in BackupSimulation.run(seed: 7) }
+        #expect(runs[0].steps == runs[1].steps && runs[0].counters == runs[1].counters)
+    }
+
+    @Test(arguments: BackupBug.allCases) func findsPlantedBug(_ bug: BackupBug) {
+        let isFound = (1...BackupBug.seedsMax).contains {
+            BackupSimulation.run(seed: $0, bug: bug).violation?.checker == bug.checker
+        }
+        #expect(isFound)
+    }
+}
