@@ -19,15 +19,17 @@ final class SeedPool: Sendable {
     private let deadline: ContinuousClock.Instant?
     private let started = ContinuousClock.now
     private let options: @Sendable (UInt64) -> SimulationOptions
+    private let backups: BackupSeeds
     private let state: Mutex<State>
 
     init(
-        _ range: ClosedRange<UInt64>, jobs: Int, seconds: Int?,
+        _ range: ClosedRange<UInt64>, jobs: Int, seconds: Int?, backups: BackupSeeds,
         options: @escaping @Sendable (UInt64) -> SimulationOptions
     ) {
         self.range = range
         self.jobs = jobs
         self.options = options
+        self.backups = backups
         deadline = seconds.map { ContinuousClock.now.advanced(by: .seconds($0)) }
         state = Mutex(State(next: range.lowerBound, lastLine: ContinuousClock.now))
     }
@@ -56,13 +58,14 @@ final class SeedPool: Sendable {
 
     private func work() {
         while let seed = takeSeed() {
-            let report = SimulationThread.run(options(seed))
-            if let text = report.failureText { print(text) }
+            let report = backups.isAlone ? nil : SimulationThread.run(options(seed))
+            if let text = report?.failureText { print(text) }
+            let hasBackupFailed = backups.run(seed)
             state.withLock { state in
                 state.done += 1
-                state.steps += report.steps
-                state.counters += report.counters
-                if report.violation != nil { state.failures += 1 }
+                state.steps += report?.steps ?? 0
+                state.counters += report?.counters ?? SimulationCounters()
+                if report?.violation != nil || hasBackupFailed { state.failures += 1 }
             }
             tell(isLast: false)
         }

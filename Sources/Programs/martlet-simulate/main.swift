@@ -1,6 +1,7 @@
 // martlet-simulate: runs the simulator from the command line. See docs/internals/simulator.md.
 
 import ArgumentParser
+import BackupSimulator
 import Glibc
 import IOInterfaces
 import Primitives
@@ -20,6 +21,8 @@ struct MartletSimulate: ParsableCommand {
     @Option(help: "Members at the start, 1 to 5. By default the seed decides.") var members: Int?
     @Flag(help: "Print every event.") var trace = false
     @Option(help: "Plant this bug, which a checker must find.") var bug: String?
+    @Flag(help: "Simulate only the backups. Otherwise each seed runs a cluster, and then the backups.")
+    var backups = false
     @Flag(help: "List the bugs that can be planted.") var listBugs = false
     @Flag(help: "Print the number of events of each kind.") var counters = false
     @Option(help: "Number of seeds that run at the same time.") var jobs = 1
@@ -27,7 +30,7 @@ struct MartletSimulate: ParsableCommand {
 
     func validate() throws {
         if let members, !(1...5).contains(members) { throw ValidationError("--members takes 1 to 5") }
-        if let bug, PlantedBug(rawValue: bug) == nil {
+        if let bug, PlantedBug(rawValue: bug) == nil, BackupBug(rawValue: bug) == nil {
             throw ValidationError("no planted bug is called \(bug); see --list-bugs")
         }
         if seed != nil, seeds != nil { throw ValidationError("--seed or --seeds, not both") }
@@ -50,14 +53,17 @@ struct MartletSimulate: ParsableCommand {
     func run() throws {
         if listBugs {
             for bug in PlantedBug.allCases { print("\(bug.rawValue)  \(bug.summary)") }
+            for bug in BackupBug.allCases { print("\(bug.rawValue)  \(bug.summary)") }
             return
         }
+        let backups = BackupSeeds(isAlone: backups, bug: bug)
         let hasFailed: Bool
         if let seeds, let range = Self.range(seeds) {
-            hasFailed = runMany(range)
+            hasFailed = runMany(range, backups)
         } else {
-            hasFailed = runOne(seed ?? 1)
+            hasFailed = !backups.isAlone && runOne(seed ?? 1) || backups.runOne(seed ?? 1, isTraced: trace)
         }
+        if counters { backups.showCounters() }
         if hasFailed { throw ExitCode(1) }
     }
 
@@ -78,10 +84,10 @@ struct MartletSimulate: ParsableCommand {
         for (name, value) in counters.listing { print("  \(name) \(value)") }
     }
 
-    private func runMany(_ range: ClosedRange<UInt64>) -> Bool {
-        let pool = SeedPool(range, jobs: jobs, seconds: seconds) { options($0) }
+    private func runMany(_ range: ClosedRange<UInt64>, _ backups: BackupSeeds) -> Bool {
+        let pool = SeedPool(range, jobs: jobs, seconds: seconds, backups: backups) { options($0) }
         pool.run()
-        if counters { show(pool.counters) }
+        if counters, !backups.isAlone { show(pool.counters) }
         return pool.failures > 0
     }
 }

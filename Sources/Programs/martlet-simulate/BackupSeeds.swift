@@ -1,0 +1,36 @@
+import BackupSimulator
+import Synchronization
+
+/// Runs the simulation of backups for each seed, and adds up its counters. Any thread.
+final class BackupSeeds: Sendable {
+    /// True if no cluster is simulated besides.
+    let isAlone: Bool
+    private let bug: BackupBug?
+    private let counters = Mutex<[String: Int]>([:])
+
+    init(isAlone: Bool, bug name: String?) {
+        bug = name.flatMap(BackupBug.init(rawValue:))
+        self.isAlone = isAlone || bug != nil
+    }
+
+    /// Returns whether the seed has failed.
+    func run(_ seed: UInt64, isTraced: Bool = false) -> Bool {
+        let report = BackupSimulation.run(seed: seed, bug: bug, print: isTraced ? { print($0) } : nil)
+        if let text = report.failureText { print(text) }
+        counters.withLock { $0.merge(report.counters, uniquingKeysWith: +) }
+        return report.violation != nil
+    }
+
+    /// The events are printed only if no cluster's were.
+    func runOne(_ seed: UInt64, isTraced: Bool) -> Bool {
+        let hasFailed = run(seed, isTraced: isTraced && isAlone)
+        print("seed \(seed) \(hasFailed ? "FAILED" : "passed") in the backups")
+        return hasFailed
+    }
+
+    func showCounters() {
+        for (name, value) in counters.withLock({ $0 }).sorted(by: { $0.key < $1.key }) {
+            print("  backups: \(name) \(value)")
+        }
+    }
+}
