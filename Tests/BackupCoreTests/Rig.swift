@@ -51,8 +51,8 @@ final class Rig {
     func run(seconds: Int, isWriting: Bool = true) {
         for _ in 0..<seconds / 10 {
             if isWriting { write() }
-            for lane in BackupLane.allCases {
-                while due[lane] ?? 0 <= member.milliseconds { runRound(lane) }
+            while let lane = BackupLane.allCases.first(where: { due[$0] ?? 0 <= member.milliseconds }) {
+                runRound(lane)
             }
             member.milliseconds += 10_000
             member.seconds += 10
@@ -76,7 +76,7 @@ final class Rig {
             notices += step.effects.notices
             peersNote = step.effects.peersNote ?? peersNote
             lagNote = step.effects.lagNote ?? lagNote
-            if step.effects.wakesSnapshots { due[.snapshots] = 0 }
+            if step.effects.wakesOtherLane { due[lane.other] = 0 }
             if case .wait(let milliseconds) = step.action {
                 due[lane] = member.milliseconds + milliseconds
                 return

@@ -65,7 +65,7 @@ extension BackupSimulation {
         member.peersNote = step.effects.peersNote ?? member.peersNote
         member.lagNote = step.effects.lagNote ?? member.lagNote
         for notice in step.effects.notices { note(notice, member, process) }
-        if step.effects.wakesSnapshots { raise(.snapshots, of: member) }
+        if step.effects.wakesOtherLane { raise(lane.other, of: member) }
         check { () throws(BackupViolation) in try BackupChecker(self).checkStep(of: member, process) }
         perform(step.action, lane, member, process)
     }

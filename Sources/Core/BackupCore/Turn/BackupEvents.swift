@@ -66,6 +66,8 @@ package struct BackupMember: Sendable {
 
 package enum BackupLane: CaseIterable, Sendable {
     case changes, snapshots
+
+    package var other: BackupLane { self == .changes ? .snapshots : .changes }
 }
 
 /// The files that a listing must show. It may show more.

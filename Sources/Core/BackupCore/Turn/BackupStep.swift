@@ -10,8 +10,8 @@ package struct BackupStep: Sendable {
 
 package struct BackupEffects: Sendable {
     package var notices: [BackupNotice] = []
-    /// True if the wait of the lane `snapshots` must end.
-    package var wakesSnapshots = false
+    /// True if the wait of the other lane must end.
+    package var wakesOtherLane = false
     /// The new content of a side file; nil if it stays as it is.
     package var peersNote: BackupNote?
     package var lagNote: BackupNote?

@@ -14,6 +14,8 @@ struct AuditState: Sendable {
     private(set) var anchor: BackupName?
     private(set) var probedMilliseconds: Int
     var auditedMilliseconds: Int
+    /// True if the next round must audit, whatever the pace.
+    var isDue = false
 
     init(otherNames: Int, at milliseconds: Int) {
         self.otherNames = otherNames
@@ -52,6 +54,7 @@ extension BackupTurn {
     /// Returns the listing of a probe or an audit; nil if none is due.
     mutating func beginCheck() -> BackupAction? {
         guard let link = activeLink else { return nil }
+        if link.audit.isDue { return beginAudit(link) }
         let pace = AuditPace(schedule)
         let names = link.audit.nameCount + (schedule.isBucket && link.hasSnapshot ? 0 : link.audit.otherNames)
         if member.milliseconds - link.audit.auditedMilliseconds >= pace.auditMilliseconds(names: names) {
@@ -88,8 +91,7 @@ extension BackupTurn {
             if !link.hasSnapshot, let since = lossStart(among: files.filter(ledger.isSound).map(\.name)) {
                 lag.beginLoss(since: since)
             }
-            // A snapshot that was verified during the listing is audited at once.
-            if !link.hasSnapshot { changes.link?.audit.auditedMilliseconds = member.milliseconds }
+            changes.link?.audit.auditedMilliseconds = member.milliseconds
             changes.link?.unseenSince = nil
             return nil
         }
@@ -103,12 +105,15 @@ extension BackupTurn {
             return nil
         }
         ledger.learn(present, member)
-        let sound = present.filter(ledger.isSound).map(\.name)
+        // A file that is ahead of this member may be a clone's, which does not restore this member's state.
+        let sound = present.filter(ledger.isSound).map(\.name).filter(member.lineage.branch.contains)
         if case .probe = changes.listing {
             // Retention may have removed such a file, so only an audit can tell.
             guard link.audit.probed.allSatisfy(sound.contains) else { return beginAudit(link) }
         } else if link.audit.pass(sound, of: link.chain, sent: link.sent) {
             link.audit.auditedMilliseconds = member.milliseconds
+            link.audit.isDue = false
+            lag.endLoss()
         } else {
             giveUp("the backup location has lost backups", since: link.audit.auditedMilliseconds)
             return nil

@@ -70,7 +70,7 @@ extension BackupTurn {
             let refusal = (changes.link?.refusal ?? Refusal()).repeated(by: failure)
             changes.link?.refusal = refusal
             // From then on the other lane repeats its attempts by itself.
-            effects.wakesSnapshots = refusal.count <= 2
+            effects.wakesOtherLane = refusal.count <= 2
             return failRound(failure.text)
         case (.verify(let receipt), _):
             return changes.link?.pending == nil ? finishReadBack(event) : finishVerifying(receipt, event)
@@ -181,7 +181,7 @@ extension BackupTurn {
         changes.broken = nil
         changes.roundEnd = backlog.last.index
         snapshots.inventory = nil
-        effects.wakesSnapshots = true
+        effects.wakesOtherLane = true
     }
 
     /// The time of the newest state of this member's branch that the files restore; nil if that lacks no revision.

@@ -219,7 +219,11 @@ extension BackupTurn {
         guard link.hasSnapshot || name.end.entry.term >= link.term else { return }
         changes.link?.hasSnapshot = true
         changes.link?.audit.noteWritten(name)
-        lag.endLoss()
+        // The pieces since the snapshot may have been lost meanwhile, so only an audit ends the lag.
+        if !link.hasSnapshot {
+            changes.link?.audit.isDue = true
+            effects.wakesOtherLane = true
+        }
     }
 
     /// Returns nil if the round goes on to a new snapshot: a key that cannot read must not end the backups.

@@ -63,7 +63,7 @@ final class BackupSteps: Sendable {
             if let note = step.effects.lagNote { write(note, to: lagPath) }
             let log = BackupLog(logger: context.logger, metrics: context.metrics.backups, place: settings.place.address)
             for notice in step.effects.notices { log.tell(notice) }
-            if step.effects.wakesSnapshots { snapshotSignal.raise() }
+            if step.effects.wakesOtherLane { signal(of: lane.other).raise() }
             return step.action
         }
     }
