@@ -83,8 +83,8 @@ struct BackupChecker {
         if let debt = leader.debt { try require(since: debt.since, "whose lag before the restart began") }
         // A leader that has not seen the location yet knows only that it lags.
         guard process.chainTerm == process.term else { return try require(since: world.now, "which it has looked for") }
-        // No member can know more than the names at the location say, or than it has seen since its start.
-        let known = restorable.index == .zero ? process.startTime : restorable.seconds * 1000
+        // No member can know more than the names at the location say, or than it has seen since it serves.
+        let known = restorable.index == .zero ? process.servingTime : restorable.seconds * 1000
         try require(since: max(cluster.log[index].time, known), "which was written")
     }
 

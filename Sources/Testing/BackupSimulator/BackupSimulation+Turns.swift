@@ -4,6 +4,7 @@ import Primitives
 /// Runs the turns, and carries out their actions, like the server's threads.
 extension BackupSimulation {
     func beginBackups(_ member: SimulatedMember, _ process: SimulatedProcess) {
+        process.servingTime = now
         process.backlog.noteCaughtUp(with: member.applied)
         process.turn = BackupTurn(
             process.schedule, view(of: member, process), backlog: process.backlog, peersNote: member.peersNote,

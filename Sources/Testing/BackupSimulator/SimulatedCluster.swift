@@ -141,6 +141,8 @@ final class SimulatedProcess {
     var term = Term.zero
 
     // For the checker.
+    /// The time at which the member began to serve, and its turn with it.
+    var servingTime = 0
     /// The term in which the turn has last been shown that it leads.
     var shownTerm: Term?
     /// The term in which it has taken over the chain that it has.

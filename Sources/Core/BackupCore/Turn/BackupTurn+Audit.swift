@@ -113,7 +113,8 @@ extension BackupTurn {
         } else if link.audit.pass(sound, of: link.chain, sent: link.sent) {
             link.audit.auditedMilliseconds = member.milliseconds
             link.audit.isDue = false
-            lag.endLoss()
+            // An audit that began in an earlier term says nothing about the lag of this one.
+            if link.term == leadingTerm { lag.endLoss() }
         } else {
             giveUp("the backup location has lost backups", since: link.audit.auditedMilliseconds)
             return nil
