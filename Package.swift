@@ -32,13 +32,6 @@ func library(
         name: name, dependencies: dependencies, path: "\(folder)/\(name)", exclude: exclude, swiftSettings: settings)
 }
 
-/// Optimises a target of the server for size, if no request waits for its code. The Makefile sets `MARTLET_SMALL=1`.
-func small(_ target: Target) -> Target {
-    guard Context.environment["MARTLET_SMALL"] == "1" else { return target }
-    target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
-    return target
-}
-
 func system(_ name: String, package: String? = nil) -> Target {
     .systemLibrary(name: name, path: "Sources/System/C/\(name)", providers: package.map { [.apt([$0])] })
 }
@@ -82,7 +75,8 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         // The default traits would link all of Foundation, which has 50 MB.
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
+        // martletctl reads the private dump of its commands, which a minor version may change.
+        .package(url: "https://github.com/apple/swift-argument-parser", .upToNextMinor(from: "1.8.0")),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
     ],
@@ -114,9 +108,9 @@ let package = Package(
         core(
             "EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"],
             in: "Sources/Server"),
-        small(core("Diagnosis", ["Primitives", "Wire", "MVCC", collections], in: "Sources/Server")),
+        core("Diagnosis", ["Primitives", "Wire", "MVCC", collections], in: "Sources/Server"),
         // The names of backups, and all decisions about them.
-        small(core("BackupCore", ["Primitives", "MVCC", "StateMachine", collections])),
+        core("BackupCore", ["Primitives", "MVCC", "StateMachine", collections]),
         // The decisions of a member: run by the server's threads and by the simulator alike.
         core(
             "MemberCore",
@@ -161,23 +155,21 @@ let package = Package(
                 "Primitives", "CNghttp2", "CPlatform", "CResolver", "CZlib", "TransportSecurity", nio, posix, http1,
                 webSocket, concurrencyHelpers, collections,
             ], in: "Sources/Network"),
-        small(
-            library(
-                "DataTransfer",
-                [
-                    "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots",
-                    "Leasing",
-                    "StateMachine",
-                    "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire", "BackupCore",
-                ], in: "Sources/Server")),
-        small(
-            library(
-                "Backups",
-                [
-                    "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing",
-                    "StateMachine", "MemberCore",
-                    "DataTransfer", "TransportSecurity", "CCurl", "COpenSSL", "CZlib", "BackupCore",
-                ], in: "Sources/Server")),
+        library(
+            "DataTransfer",
+            [
+                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots",
+                "Leasing",
+                "StateMachine",
+                "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire", "BackupCore",
+            ], in: "Sources/Server"),
+        library(
+            "Backups",
+            [
+                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing",
+                "StateMachine", "MemberCore",
+                "DataTransfer", "TransportSecurity", "CCurl", "COpenSSL", "CZlib", "BackupCore",
+            ], in: "Sources/Server"),
         // The messages of the API as swift-protobuf types. The server does not link them.
         library("EtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),
         library(
@@ -193,21 +185,20 @@ let package = Package(
                 "Transport",
                 "TransportSecurity", nio, posix, logging, concurrencyHelpers, collections,
             ], in: "Sources/Network"),
-        small(
-            library(
-                "Console",
-                [
-                    "Primitives", "MVCC", "Diagnosis", "Transport", "TransportSecurity", "CConsolePage", nio,
-                    collections,
-                ],
-                in: "Sources/Server")),
+        library(
+            "Console",
+            [
+                "Primitives", "MVCC", "Diagnosis", "Transport", "TransportSecurity", "CConsolePage", nio,
+                collections,
+            ],
+            in: "Sources/Server"),
         library(
             "Server",
             [
                 "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC",
                 "Watch", "Leasing", "Auth",
                 "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
-                "DataTransfer", "Console", "Diagnosis", "Backups", "CZlib", "Versioning",
+                "DataTransfer", "Console", "Diagnosis", "Backups", "BackupCore", "CZlib", "Versioning",
                 "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections, concurrencyHelpers,
             ], in: "Sources/Server"),
         executable("martlet", ["SystemIO", "Server", "IOInterfaces"]),
