@@ -1,6 +1,6 @@
 import Auth
+import BackupCore
 import Console
-import DataTransfer
 import Diagnosis
 import IOInterfaces
 import LMDBStore

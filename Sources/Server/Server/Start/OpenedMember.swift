@@ -8,6 +8,6 @@ struct OpenedMember {
     let options: MemberOptions
     /// Whether the repair has succeeded; nil if there was none.
     let repairAttempt: Bool?
-    /// The histories from which the store was restored (`Ancestor.history`).
+    /// The histories from which the store was restored, and those that a restore has replaced (`Ancestor.history`).
     let ancestors: [UInt64]
 }

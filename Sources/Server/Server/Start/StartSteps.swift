@@ -1,3 +1,4 @@
+import BackupCore
 import DataTransfer
 import IOInterfaces
 import LMDBStore
@@ -6,6 +7,7 @@ import MVCC
 import MemberCore
 import NIOCore
 import Primitives
+import StateMachine
 import Synchronization
 import SystemIO
 
@@ -165,9 +167,11 @@ final class StartSteps {
         DamageMarker(configuration).clear()
         configuration.directory.linkEarlierPaths()
         earlier.ports.metrics.start.noteDisk(wasEmpty: try configuration.lostLog.wasEmpty())
+        let ended: [EndedHistory] = EndedHistory.list(
+            core.store.meta(EndedHistory.metaKey), clusterID: core.identity.clusterID)
         return OpenedMember(
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
-            ancestors: Ancestor.list(core.store.meta(Ancestor.metaKey)).map(\.history))
+            ancestors: Ancestor.list(core.store.meta(Ancestor.metaKey)).map(\.history) + ended.map(\.history))
     }
 
     // MARK: The log
