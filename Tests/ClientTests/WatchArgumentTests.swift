@@ -41,7 +41,7 @@ struct WatchArgumentTests {
             "snapshot convert": ["a", "b"], "hashkv": ["a"], "migrate to-etcd": ["--data-dir", "a"],
             "completion": ["bash"], "backup list": ["a"], "backup log": ["a"], "backup verify": ["a"],
             "migrate from-kine": ["a", "--data-dir", "b"], "migrate to-kine": ["a"], "backup save": ["a"],
-            "join": ["a"],
+            "join": ["a"], "backup remove": ["a", "--history", "1"],
         ]
         func visit(_ command: any ParsableCommand.Type, _ path: [String]) throws {
             let subcommands = command.configuration.subcommands

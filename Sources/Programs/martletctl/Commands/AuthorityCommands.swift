@@ -186,7 +186,7 @@ extension EtcdClient {
         if answer.status == 400, answer.text.hasPrefix("Client sent an HTTP request") { _ = try await status() }
         if answer.status == 404 {
             throw CommandError.failure(
-                "the cluster has no CA of its own: it was not started with --cluster-init. In such a cluster, add "
+                "the cluster has no join tokens: it was not started with --cluster-init. In such a cluster, add "
                     + "members with `martletctl member add`, and make certificates with your own CA")
         }
         guard answer.status == 200 else {

@@ -23,7 +23,7 @@ extension FlagScan {
         guard !location.isEmpty else { return [:] }
         if Self.readersOfBackups.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
         // Only backups know times.
-        if value("--to-time") != nil, !namesEndpoint { addDefault("--from", location, flags) }
+        if value("--to-time") ?? value("--since") != nil, !namesEndpoint { addDefault("--from", location, flags) }
         guard location.hasPrefix("s3://"), words.contains(location) || value("--from") == location else { return [:] }
         // A key's ID and its secret must come from the same source.
         let hasOwnKeys = environment("AWS_ACCESS_KEY_ID") != nil
