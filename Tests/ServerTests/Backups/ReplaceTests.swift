@@ -142,7 +142,7 @@ extension ServerTests {
                 // Old files that were put back by hand are not taken for new ones.
                 let mended = copies.removeLast()
                 _ = try await Shell.run([
-                    "sh", "-c", "cd \"$0\"/before-restore-now/member && mv wal/* ../../member/wal", mended,
+                    "sh", "-c", "cd \"$0\" && rm member/wal/* && mv before-restore-now/member/wal/* member/wal", mended,
                 ])
                 for copy in copies + [mended] {
                     try DirectoryReplacement(copy, logDirectory: "").abandon()
