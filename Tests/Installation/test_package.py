@@ -111,6 +111,7 @@ class OneHost(Case):
 
     def test_full_quota(self):
         host = self.host
+        [first] = blocks("docs/operating/full-store.md", "")
         [find] = blocks("docs/operating/full-store.md", "Find the cause")
         [make_room] = blocks("docs/operating/full-store.md", "Make room")
         [raise_quota] = blocks("docs/operating/full-store.md", "Raise the quota")
@@ -119,6 +120,7 @@ class OneHost(Case):
         for remedy in [make_room, raise_quota]:
             self.assertIn("database space exceeded", host.run(f"while {write} 2>&1; do :; done"))
             eventually(lambda: self.assertIn("NOSPACE", host.run(find)))
+            self.assertIn("quota", host.run(f"! {first}"))
             host.run(remedy)
             eventually(host.run, write)
             self.assertEqual(host.run("martletctl alarm list"), "")

@@ -88,6 +88,12 @@ class Walk(HostCase):
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 
+            def do_GET(self) -> None:  # noqa: N802
+                messages.append(b"GET " + self.path.encode())
+                self.send_response(200)
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+
             def log_message(self, *_: object) -> None:
                 pass
 
@@ -128,6 +134,11 @@ class Walk(HostCase):
         self.assertNotIn("Copy ", self.command(host, "martletctl setup"))
         self.assertIn("the token opens its data", self.command(host, rehearse))
         self.assertEqual(host.run(STATE), before)
+        [calls] = blocks("docs/operating/monitoring.md", "Be told of trouble")
+        self.command(host, calls.strip().replace("https://ntfy.example/lab", self.url)
+                     .replace("https://monitor.example", self.url) + " --yes")
+        self.command(host, "martletctl doctor --test-message")
+        self.assertIn(b"GET /lab/ping/abc", messages)
         self.recovery = (host.home / "martlet-recovery.key").read_text()
         snapshot = min((self.nas / "martlet").glob("*.snapshot.age"))
         run(f"age --decrypt --identity {host.home}/martlet-recovery.key {snapshot} >/dev/null")
