@@ -127,8 +127,8 @@ $(CURDIR)/.build/minio/bin/minio:
 NETWORK := TransportTests|TransportSecurityTests|PeersTests|ClientTests|BenchTests|ReleaseTests
 SUITES  := ConformanceTests|ResourceStoreTests|EmbeddedStoreTests
 SERVERS := ServerTests|ClusterTests
-# These tests only read the repository's files.
-REPOSITORY := ClientTests\.(DocumentTests|LayerRuleTests)
+# The tests of martletctl's own code, and the rules for the repository's files.
+REPOSITORY := ClientTests\.
 # Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
 PRODUCTS = martletPackageTests martlet-bench martlet-simulate
 PROGRAMS = for product in $(PRODUCTS); do \
@@ -143,7 +143,7 @@ COMPUTING = computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
 check: PRODUCTS = martletPackageTests martlet-simulate
 check: libraries format
 	$(PROGRAMS)
-	./scripts/test repository --filter '^$(REPOSITORY)'
+	./scripts/test repository --no-parallel --filter '^$(REPOSITORY)'
 	./scripts/test $(COMPUTING)
 
 # Only the test targets in T, such as T=MVCCTests,WatchTests. The flags are those of `check`, so the two share their modules.
