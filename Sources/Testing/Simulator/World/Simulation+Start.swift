@@ -21,6 +21,8 @@ extension Simulation {
         if options.bug == .forceAgain { try machine.markers.clear(.forced) }
         if let outcome = prepareKeys(of: machine) { return outcome }
         var flags: StartFindings.Flags = machine.flags.findings
+        // The list that a joining member was given has no name for it yet.
+        flags.name = machine.flags.joiningName ?? Self.member(machine.index).name
         flags.key = machine.keys?.key
         let start = MemberStart(
             machine.options, flags: flags, after: machine.reasonToStart, fileSystem: machine.fileSystem)
