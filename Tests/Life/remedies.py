@@ -141,7 +141,7 @@ def mend(cluster: Cluster, host: Host, line: str) -> None:
         others[0].stop()
         cluster.force(others[0])
         cluster.add_again([host])
-    elif "Replace the member if its disk is lost" in advice and host.has_lost_disk:
+    elif "If its disk is lost, replace it" in advice and host.has_lost_disk:
         take("replace the member, by the manual", May.NEED_REBUILD)
         replace(cluster, host)
     else:

@@ -163,6 +163,8 @@ def reinstall_in_turn(cluster: Cluster, host: Host, chance: random.Random) -> It
         for other in others:
             other.kill()
             other.excuse |= May.REPAIR | May.EXIT
+        # An installation takes longer than an election timeout. A member that still leads would refill the empty ones.
+        time.sleep(MEETING_SECONDS)
         cluster.kind = "flags"
         cluster.begin_founding()
         for other in others:

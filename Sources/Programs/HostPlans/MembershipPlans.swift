@@ -17,8 +17,9 @@ extension HostPlan {
         if !store.hasQuorum, !store.others.isEmpty {
             guard let old, store.others == [old], !host.answering.contains(old.peerURL) else {
                 throw Refusal(
-                    "the cluster has no majority. Start its members; `martletctl doctor` says what keeps them. If one "
-                        + "of two is lost, give --replace NAME. If more are lost, see docs/operating/recovery.md")
+                    "the cluster has no majority. Start its members; `martletctl doctor` says what keeps them. With "
+                        + "--replace NAME, this command replaces the lost one of two members. If two of three are lost, "
+                        + "first follow \"Force a new cluster\" on the manual's page on recovery")
             }
             forcing = [.mark(.changing), .startMember(.forceNewCluster)]
             after.store?.others = []

@@ -53,6 +53,8 @@ struct ObjectLife {
     mutating func update(_ object: StoredObject, at place: ObjectPlace) {
         isOpaque = object.isOpaque
         isRoutine = Self.records.contains(place.builtInName)
+        // `martletctl setup` tests k3s with such an object.
+        if place.builtInName == "configmaps", place.name.hasPrefix("martlet-check-") { isRoutine = true }
         if place.builtInName == "endpoints" { service = place.fullName }
         guard let relations = object.relations else { return }
         uid = relations.uid.hashValue

@@ -16,7 +16,10 @@ extension Examination {
                 remedy: "Before you accept a loss, look for the disk on its host. Mount it, and restart the member:",
                 command: "lsblk --fs")
         }
+        // A caller of the last minute may have joined this cluster since.
+        let peerURLs: [String] = cluster.members.filter(\.answers).flatMap(\.peerURLs)
         for stranger in report.start.strangers {
+            if stranger.split(separator: " ").contains(where: { peerURLs.contains(String($0)) }) { continue }
             add(
                 .warning, "stranger-dials", "\(member.title) is dialled by \(stranger).",
                 why: "That cluster takes this address for one of its members. Its calls are refused.",
