@@ -50,6 +50,8 @@ class Setup:
     is_filled: bool = False
     # Backups on the card, and the timer of `doctor`.
     is_tended: bool = False
+    # `setup` takes a snapshot this often if the backups lie on the store's card. None then falls into a run of an hour.
+    snapshot_interval: str = "6h"
 
 
 IN_MEMORY = ["socket", "one-server", "volatile"]
@@ -60,6 +62,8 @@ SETUPS = [
     Setup("Martlet, three elections off", "Martlet", ["socket", "one-server"]),
     Setup("Martlet, Leases in memory", "Martlet", IN_MEMORY),
     Setup("the same with 10 MB, backups and doctor", "Martlet", IN_MEMORY, is_filled=True, is_tended=True),
+    Setup("the same with hourly snapshots", "Martlet", IN_MEMORY, is_filled=True, is_tended=True,
+          snapshot_interval="1h"),
     Setup("three members of etcd, 10 MB", "etcd", [], member_count=3, is_filled=True),
     Setup("three members as join leaves them, 10 MB", "Martlet", [], member_count=3, is_filled=True, is_tended=True),
 ]
@@ -111,7 +115,7 @@ class K3sServer:
         else:
             store.more_flags = [f"--listen-client-urls={store.clients[0]},{socket}"]
         if setup.is_tended:
-            store.more_flags += BACKUP_FLAGS
+            store.more_flags += [*BACKUP_FLAGS, f"--backup-interval={setup.snapshot_interval}"]
         store.start([])
         return store
 
