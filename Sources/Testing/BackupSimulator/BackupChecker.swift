@@ -83,6 +83,7 @@ struct BackupChecker {
         if let debt = leader.debt { try require(since: debt.since, "whose lag before the restart began") }
         // A leader that has not seen the location yet knows only that it lags.
         guard process.chainTerm == process.term else { return try require(since: world.now, "which it has looked for") }
+        if lag > 0, location.mayHideExtent(at: world.now) { return }
         // No member can know more than the names at the location say, or than it has seen since it serves.
         let known = restorable.index == .zero ? process.servingTime : restorable.seconds * 1000
         try require(since: max(cluster.log[index].time, known), "which was written")

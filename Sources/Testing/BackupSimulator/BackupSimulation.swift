@@ -100,7 +100,10 @@ package final class BackupSimulation {
             hidesFullness: isBucket && random.chance(oneIn: 2), hasWrongClocks: random.chance(oneIn: 6),
             hasEqualSettings: random.chance(oneIn: 2))
         // An audit is due after 30 intervals in a bucket, and here after two in a folder. Three more are for its round.
-        location = SimulatedLocation(noticeMilliseconds: (isBucket ? 33 : 5) * 4000)
+        // A bucket's listing of more than 120 names is due one interval later for every four.
+        location = SimulatedLocation(noticeMilliseconds: (isBucket ? 33 : 5) * 4000) { names in
+            isBucket ? max(0, names / 4 - 30) * 4000 : 0
+        }
         now = (1_769_385_600 - random.next(in: 0..<600)) * 1000
         self.random = random
         self.seed = seed

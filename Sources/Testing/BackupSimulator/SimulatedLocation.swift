@@ -26,33 +26,52 @@ final class SimulatedLocation {
     private let noticeMilliseconds: Int
     /// The time by which every leader must have noticed the last damage.
     private var noticeDeadline = 0
+    /// The time by which a leader that lags already must have noticed how much more the last damage has cost.
+    private var reviewDeadline = 0
     private var hiddenUntil = 0
     /// The files of a disk that is not mounted.
     var away: [Stored] = []
     /// Changes with the files.
     private(set) var version = 0
     private(set) var files: [Stored] = []
+    /// The most files that it has had.
+    private var namesMax = 0
+    /// The time that the manual adds for a listing of this many names.
+    private let listingMilliseconds: (Int) -> Int
 
-    init(noticeMilliseconds: Int) { self.noticeMilliseconds = noticeMilliseconds }
+    init(noticeMilliseconds: Int, listingMilliseconds: @escaping (Int) -> Int) {
+        self.noticeMilliseconds = noticeMilliseconds
+        self.listingMilliseconds = listingMilliseconds
+    }
 
     var usedBytes: Int { files.reduce(0) { $0 + $1.sizeBytes } }
 
     /// Notes that files were lost or spoiled without their writer's knowledge.
-    func noteDamage(at time: Int) { noticeDeadline = max(noticeDeadline, max(time, hiddenUntil) + noticeMilliseconds) }
+    func noteDamage(at time: Int) {
+        noticeDeadline = max(noticeDeadline, max(time, hiddenUntil) + noticeMilliseconds)
+        reviewDeadline = max(reviewDeadline, noticeDeadline)
+    }
 
     /// Notes that a member cannot see the files up to a time. Damage that it has not noticed yet stays unnoticed.
     func noteHidden(at time: Int, until end: Int) {
         hiddenUntil = max(hiddenUntil, end)
         if mayHideDamage(at: time) { noteDamage(at: time) }
+        if mayHideExtent(at: time) { reviewDeadline = max(reviewDeadline, hiddenUntil + noticeMilliseconds) }
     }
 
     func mayHideDamage(at time: Int) -> Bool { time <= noticeDeadline }
+
+    /// A chain without a snapshot rests on the whole location, and the manual allows more time for a longer listing.
+    func mayHideExtent(at time: Int) -> Bool {
+        time <= reviewDeadline + listingMilliseconds(namesMax)
+    }
 
     func stored(_ name: BackupName) -> Stored? { files.first { !$0.file.isPart && $0.name.text == name.text } }
 
     func change(_ body: (inout [Stored]) -> Void) {
         body(&files)
         version += 1
+        namesMax = max(namesMax, files.count)
     }
 
     func put(_ stored: Stored) {

@@ -3,6 +3,9 @@
 /// A side file exists only while the lag is unusually long, and has its start as a calendar time in seconds. If the file
 /// is unreadable, the backups lag all the same, since a time that is not known.
 struct LagWatch: Sendable {
+    /// The file's time is this much earlier than the lag's start, so that a restart never shortens a lag.
+    private static let marginMilliseconds = 2000
+
     /// Set while the leader has no chain that is known to restore.
     var lossSince: Int?
     /// Set while another member leads that makes no continuous backups.
@@ -64,8 +67,10 @@ struct LagWatch: Sendable {
     /// The new content of the file. It is written about once for an outage, to spare the disk.
     mutating func takeChangedNote(_ member: BackupMember) -> BackupNote? {
         guard let notedSince else { return savedSince.take() == nil ? nil : .missing }
-        if let savedSince, savedSince - notedSince <= 2000 { return nil }
-        savedSince = notedSince
-        return .text("\(member.seconds - (member.milliseconds - notedSince + 999) / 1000)\n")
+        if let savedSince, savedSince <= notedSince { return nil }
+        // A leader reports whole seconds, so the start wavers. The margin keeps the file from being written each time.
+        let since = notedSince - Self.marginMilliseconds
+        savedSince = since
+        return .text("\(member.seconds - (member.milliseconds - since + 999) / 1000)\n")
     }
 }
