@@ -3,8 +3,9 @@ import NIOPosix
 
 /// The threads that run Swift's tasks in the programs `martlet` and `martletctl`.
 ///
-/// By default tasks run on libdispatch's threads. libdispatch reads `/proc` every second while such a thread is busy, and
-/// ends the process where `/proc` is not mounted, as in a chroot.
+/// By default tasks run on libdispatch's threads, of which a machine with one core gets two at most. Two tasks that block,
+/// on standard input or on a disk, would then stop all others. Only the packaged programs also have the replacement of
+/// `open`, without which libdispatch ends the process where `/proc` is not mounted.
 package enum TaskThreads {
     /// There are several threads, because tasks may block: `martletctl watch` waits for commands on standard input.
     private static let threads = NIOThreadPool(numberOfThreads: 4)
