@@ -234,7 +234,7 @@ let package = Package(
             "HostSetup",
             [
                 "HostPlans", "HostRecords", "Backups", "Client", "DataTransfer", "EtcdAPI", "IOInterfaces",
-                "MemberCore", "MVCC", "Primitives", "StateMachine", "SystemIO", "ToolSupport", "Transport",
+                "MemberCore", "MVCC", "Peers", "Primitives", "StateMachine", "SystemIO", "ToolSupport", "Transport",
                 "TransportSecurity", "YAML", nio, posix, protobuf,
             ], in: "Sources/Programs"),
         executable(

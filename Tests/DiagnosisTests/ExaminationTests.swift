@@ -5,7 +5,7 @@ import Testing
 /// Tests the thresholds of the diagnosis rules. Tests/Console tests the rules against real broken clusters.
 struct ExaminationTests {
     /// Applies `change` to the leader (the first member) of a healthy cluster, and returns the findings.
-    private func findings(size: Int = 3, _ change: (inout ObservedMember) -> Void) -> [Finding] {
+    private func findings(size: Int = 3, isSetUp: Bool = false, _ change: (inout ObservedMember) -> Void) -> [Finding] {
         var cluster = ClusterReport()
         cluster.members = (1...size).map { number in
             var (member, report) = (
@@ -17,6 +17,7 @@ struct ExaminationTests {
         }
         change(&cluster.members[0])
         var examination = Examination(cluster)
+        examination.isSetUp = isSetUp
         examination.checkCluster()
         return examination.findings
     }
@@ -35,6 +36,17 @@ struct ExaminationTests {
         #expect(findings { $0.isLearner = true }.map(\.command) == ["martletctl member promote 1"])
         #expect(rules(size: 5) { $0.answers = false } == ["member-down"])
         #expect(findings { ($0.answers, $0.name) = (false, "") }.first?.command == "martletctl member remove 1")
+    }
+
+    @Test(arguments: [false, true])
+    func remediesSuitTheHost(isSetUp: Bool) {
+        let lost = findings(size: 2, isSetUp: isSetUp) { $0.answers = false }
+        #expect(lost.first?.remedy.contains(isSetUp ? "invite --replace 1 " : "--force-new-cluster") == true)
+        let old = findings(isSetUp: isSetUp) {
+            $0.report?.backups.otherHistories = "one"
+            $0.report?.backups.otherHistoryIDs = ["ab"]
+        }
+        #expect(old.map(\.command) == ["martletctl backup remove \(isSetUp ? "" : "PLACE ")--history ab"])
     }
 
     @Test func repairs() {

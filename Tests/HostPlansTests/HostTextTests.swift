@@ -23,6 +23,7 @@ import Testing
     @Test func aRecoveryFileKeepsAllFields() {
         var file = ModelHost.recoveryFile
         file.earlierK3sTokens = ["old", "older"]
+        file.k3sSettings = ["agent-token": "a=b c", "secrets-encryption": "true"]
         file.heartbeatURL = "https://hc.example/ping"
         file.attachments = ["/etc/martlet/s3 credentials": "[default]\n"]
         #expect(RecoveryFile(text: file.text, keys: file.keys) == file)

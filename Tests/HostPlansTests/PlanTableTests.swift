@@ -76,6 +76,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         $0.found.store?.contents = nil
         $0.found.answering = []
     }
+    static let oneOfThree = oneOfTwo.changed { $0.found.store?.others.append(ModelHost.third) }
     static let invited = ModelHost.bare.changed { $0.found.answering = [ModelHost.partner.peerURL] }
     static let joined = End(
         served: "cluster theirs", token: "theirs", k3sFiles: [.k3sTLS, .k3sToken], peerURL: shared,
@@ -137,6 +138,14 @@ struct Situation: Sendable, CustomTestStringConvertible {
         (
             Situation("replace one of two", oneOfTwo, .invite(replacing: "pi2")),
             End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+        ),
+        (
+            Situation("replace two of three", oneOfThree, .invite(replacing: "pi2,3")),
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+        ),
+        (
+            Situation("a list in the unit", k3s(K3sFindings.unitOrigin, "kube-apiserver-arg", "v=2"), .setup()),
+            End(served: "cluster own", token: "own")
         ),
         (Situation("join with a k3s", invited.changed { $0.installK3s(token: "own") }, .join), joined),
         (
@@ -239,6 +248,53 @@ struct Situation: Sendable, CustomTestStringConvertible {
         #expect(steps.compactMap(\.text).allSatisfy { $0.hasPrefix("check ") })
     }
 
+    @Test func aJoinAsksTheMembersBeforeItChangesAnything() throws {
+        let host = ModelHost.single.changed { $0.found.answering = Self.invited.found.answering }
+        let first = try Situation("", host, .join).plan(on: host.found).steps.first
+        #expect(first == .tryJoin(token: "martlet1.token", name: "pi1", peerURL: "https://10.0.0.1:2380"))
+    }
+
+    @Test func aNewBucketIsTriedBeforeAnythingChanges() throws {
+        let situation = Situation("", .onSQLite, .setup { $0.backupLocation = "s3://bucket/lab" })
+        #expect(try situation.plan(on: situation.host.found).steps.first?.text == "check that the bucket takes a file")
+        let later = situation.host.after { try situation.plan(on: $0) }
+        #expect(try HostPlan.setup(SetupRequest(), on: later.found).steps.first == .checkClosed)
+    }
+
+    @Test func k3sTakesItsKeysFromRestoredData() throws {
+        for (command, isExpected) in [(Situation.Command.restore { $0.k3sToken = "own" }, true), (.setup(), false)] {
+            var host = ModelHost.single
+            try host.run(try Situation("", host, command).plan(on: host.found).steps)
+            #expect(host.done.contains(.setAsideK3sKeys) == isExpected && !host.done.contains(.setAsideK3s))
+        }
+    }
+
+    @Test func aTokenThatAnotherServerHasRotatedIsTakenOver() {
+        let host = ModelHost.member(beside: [ModelHost.partner]).changed {
+            $0.found.store?.contents?.fittingK3sTokens = ["theirs"]
+        }
+        let situation = Situation("", host, .setup { $0.key = ModelHost.recoveryFile })
+        #expect(host.after { try situation.plan(on: $0) }.found.k3s.token == "theirs")
+    }
+
+    @Test func theSettingsThatAllServersNeedTravelWithTheRecoveryFile() throws {
+        let first = Self.k3s(K3sFindings.unitOrigin, "secrets-encryption", "true")
+            .after { try .setup(SetupRequest(), on: $0) }
+        #expect(first.found.files[.k3sShared] == nil)
+        var request = RestoreRequest()
+        request.key = first.found.recoveryFile(.recovery)
+        var backup = BackupFindings()
+        backup.location = "/mnt/nas/martlet"
+        var new = ModelHost.bare.after { try .restore(request, from: backup, on: $0) }
+        let text = try #require(new.found.files[.k3sShared])
+        #expect(text.hasSuffix("\nsecrets-encryption: 'true'\n"))
+        new = new.after { try .setup(SetupRequest(), on: $0) }.after {
+            try .restore(RestoreRequest(), from: backup, on: $0)
+        }
+        #expect(new.found.files[.k3sShared] == text)
+        #expect(new.after { try .leave(on: $0) }.found.files[.k3sShared] == text)
+    }
+
     @Test func snapshotsAreRareOnlyOnTheCard() {
         #expect(ModelHost.single.found.settings["ETCD_BACKUP_INTERVAL"] == "6h")
         for command in [Situation.Command.setup { $0.backupLocation = "/mnt/nas/martlet" }, .restore()] {
@@ -277,8 +333,12 @@ struct Situation: Sendable, CustomTestStringConvertible {
             "#from-embedded"
         ),
         (
-            Situation("a list in the unit", k3s(K3sFindings.unitOrigin, "kube-apiserver-arg", "v=2"), .setup()),
-            "move it to"
+            Situation(
+                "a unit with another name",
+                .onSQLite.changed {
+                    $0.found.installed.remove(.k3s)
+                    $0.found.k3s.renamedUnit = "k3s-lab.service"
+                }, .setup()), "k3s-lab.service"
         ),
         (
             Situation("a later list", k3s(HostPath.k3sSettings + ".d/z.yaml", "kube-scheduler-arg", ""), .setup()),
@@ -302,6 +362,12 @@ struct Situation: Sendable, CustomTestStringConvertible {
                 "the other of two runs", oneOfTwo.changed { $0.found.answering = invited.found.answering },
                 .invite(replacing: "pi2")),
             "no majority"
+        ),
+        (Situation("one of two lost ones", oneOfThree, .invite(replacing: "pi2,pi2")), "give --replace pi2,pi3"),
+        (
+            Situation(
+                "replace two that run", .member(beside: [ModelHost.partner, ModelHost.third]),
+                .invite(replacing: "pi2,pi3")), "one member at a time"
         ),
         (Situation("replace a stranger", .member(beside: [ModelHost.partner]), .invite(replacing: "pi9")), "are: pi2"),
         (Situation("an expired code", invited.changed { $0.found.now = 3000 }, .join), "expired"),

@@ -14,6 +14,7 @@ Type=notify
 NotifyAccess=all
 RuntimeDirectory=k3s
 ExecStart=/usr/bin/k3s server --disable-agent --advertise-address {address} \\
+    {flags} --kube-apiserver-arg event-ttl=2h \\
     --disable coredns,servicelb,traefik,local-storage,metrics-server
 TimeoutStartSec=0
 Restart=always
@@ -52,8 +53,9 @@ class K3sHost(Host):
         (self.root / "etc/systemd/system/writer.service").write_text(WRITER_UNIT)
         self.run(f"{before_package}\napt-get install -y ./martlet_*.deb")
 
-    def install_k3s(self) -> None:
-        (self.root / "etc/systemd/system/k3s.service").write_text(K3S_UNIT.format(address=address(self.name)))
+    def install_k3s(self, flags: str = "") -> None:
+        unit = K3S_UNIT.format(address=address(self.name), flags=flags)
+        (self.root / "etc/systemd/system/k3s.service").write_text(unit)
         self.run("systemctl daemon-reload; systemctl enable --now --no-block k3s")
         eventually(self.run, "k3s kubectl create configmap installed-$(date +%s%N) --request-timeout=20s")
 

@@ -108,7 +108,8 @@ class Walk(HostCase):
         [commands] = blocks(GUIDE, "Set it up")
         [rehearse] = blocks(GUIDE, "Rehearse a restore")
         setup = commands.splitlines()[-1].replace("https://ntfy.example/lab", self.url)
-        host.install_k3s()
+        # The other servers must learn this flag, or they cannot read the Secrets.
+        host.install_k3s("--secrets-encryption")
         host.start_writer()
         host.run("echo ETCD_BACKUP_CHANGES_INTERVAL=1s >>/etc/default/martlet")
         self.assertIn("import /var/lib/rancher/k3s/server/db/state.db", self.command(host, setup + " --dry-run"))
@@ -152,11 +153,18 @@ class Walk(HostCase):
         self.assertIn("restart the pods that watch Leases", output)
         join = output.splitlines()[-1] + " --yes"
         self.assertIn("copy the whole line", self.refused(second, join[:-20]))
+        # No member has a route to this address. The code stays unused.
+        run(f"ip -n {second.name} address add 10.9.9.9/32 dev eth0")
+        self.assertIn("cannot dial", self.refused(second, join + " --address 10.9.9.9"))
+        run(f"ip -n {second.name} address delete 10.9.9.9/32 dev eth0")
+        second.run("test ! -e /etc/martlet")
+        self.expect_voters(first, 1)
         second.kill_inside(join, when="test -e /var/lib/martlet/member/pki/peer.crt")
         self.assertIn("votes as one of 2 members", self.command(second, join))
         self.assertEqual(second.objects() & own_objects, set())
         second.run("test -s /var/lib/rancher/k3s/server.before.*/db/state.db")
         self.assertIn("the token was used", self.refused(third, join))
+        third.run("test ! -e /etc/martlet")
 
         self.command(third, self.invite(first))
         third.install_k3s()
@@ -200,6 +208,9 @@ class Walk(HostCase):
         moment = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
         eventually(lambda: self.assertGreater(time.time(), seconds + 1))
         first.run("k3s kubectl create configmap mistake")
+        # As after a rotation of k3s' keys that the restore undoes.
+        for host in self.hosts:
+            host.run("echo rotated | tee -a /var/lib/rancher/k3s/server/cred/ipsec.psk")
         self.await_backup(first)
         restore = f"martletctl restore --to-time {moment} --yes"
         advice = self.refused(second, restore)
@@ -246,7 +257,7 @@ class Walk(HostCase):
         restore = restore.splitlines()[-1].replace("martlet-recovery.key", "copy.key")
         # The location has the history from before the first restore too, so --yes does not suffice.
         self.assertIn("several histories", self.refused(second, restore + " --yes"))
-        self.command(second, "echo y | " + restore)
+        self.command(second, f"echo y | {restore} --end-history")
         second.start_writer()
         self.expect_all_writes(second)
         second.run(f"grep -q {self.url} /etc/martlet/host.conf")
@@ -263,7 +274,10 @@ class Walk(HostCase):
         self.expect_all_writes(host)
         self.assertGreater(int(host.run("sqlite3 /var/lib/rancher/k3s/server/db/state.db 'SELECT max(id) FROM kine'")),
                            highest)
-        self.assertEqual(host.run(f"ls {K3S_SETTINGS}; systemctl is-enabled martlet || true"), "disabled")
+        self.assertEqual(host.run(f"ls {K3S_SETTINGS}; systemctl is-enabled martlet || true").split(),
+                         ["martlet-shared.yaml", "disabled"])
+        self.assertIn("has no store", self.refused(host, "martletctl doctor"))
+        self.assertIn("k3s-elsewhere", self.command(host, "systemctl start martlet; martletctl doctor"))
 
 
 class OneHost(HostCase):
@@ -274,7 +288,9 @@ class OneHost(HostCase):
         host.install_k3s()
         adopted = host.objects()
         host.run(f"echo 'datastore-endpoint: postgres://old' >{K3S_SETTINGS}/old.yaml")
-        self.assertIn("old.yaml sets datastore-endpoint", self.refused(host, "martletctl setup --yes"))
+        refusal = self.refused(host, "martletctl setup --yes")
+        self.assertIn("old.yaml sets datastore-endpoint", refusal)
+        host.run(f"test -s {refusal.split()[-1].partition('#')[0]}")
         host.run(f"rm {K3S_SETTINGS}/old.yaml")
         self.assertIn("Mount the backups' disk", self.refused(host, "martletctl setup --backup-to /mnt/usb/martlet"))
         [install] = blocks("docs/getting-started/install.md", "")
@@ -306,5 +322,7 @@ class OneHost(HostCase):
         self.command(host, "martletctl setup --yes")
         self.assertIn(f"https://{moved}:2380", host.run(f"{STORE} member list"))
 
-        host.run("systemctl stop martlet; mv /var/lib/martlet /var/lib/unmounted")
+        host.run("systemctl stop martlet; mv /var/lib/martlet /var/lib/unmounted; systemctl start --no-block martlet")
+        eventually(host.run, "journalctl -u martlet | grep 'without one .martletctl restore'")
+        host.run("systemctl stop martlet")
         self.assertIn("has lost its data", self.refused(host, "martletctl setup --yes"))

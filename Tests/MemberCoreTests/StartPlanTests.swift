@@ -280,6 +280,14 @@ import Testing
         #expect(remedies.text(.restore).contains("restore /backups --identity FILE --data-dir /data --replace`"))
     }
 
+    @Test func aHostThatIsSetUpGetsItsOwnCommands() {
+        var remedies = Remedies(dataDirectory: "/data")
+        remedies.hasOwnAuthority = true
+        remedies.isSetUp = true
+        let text = remedies.text(.restoreOrRebuild) + remedies.text(.addMember)
+        #expect(text.contains("`martletctl restore`") && text.contains("invite --replace") && !text.contains("--join"))
+    }
+
     @Test("No remedy names a command that the kind of cluster refuses", arguments: [false, true])
     func remedies(hasOwnAuthority: Bool) {
         let own = Self.cluster(1).own

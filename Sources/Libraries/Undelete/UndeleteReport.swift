@@ -117,7 +117,7 @@ package struct UndeleteReport {
         case .opaquePod:
             return "Pods that cannot be read, and may have a controller. Undelete those without one by name."
         case .event: return "Events."
-        case .lease: return "Leases, which their holders make again."
+        case .lease: return "Leases. Most holders make a new one."
         case .expires: return "Keys with a lease, which would never expire without it."
         case .terminating: return "Objects that were already being deleted."
         case .ownerIsGone: return "Objects whose owner is gone or was replaced. Kubernetes would delete them again."

@@ -57,6 +57,9 @@ extension HostFindings {
         if installed.contains(.k3sAgent), !installed.contains(.k3s) {
             return ["this host is an agent of k3s, which needs no store. To make it a server, uninstall the agent"]
         }
+        if let unit = k3s.renamedUnit, k3s.token != nil, !installed.contains(.k3s) {
+            return ["k3s runs as \(unit), and this command knows only k3s.service: see \(HostPath.manual)"]
+        }
         return k3s.settings.compactMap { setting in
             let start = "\(setting.origin) sets \(setting.name)"
             if setting.name == "datastore-endpoint" {
@@ -75,10 +78,8 @@ extension HostFindings {
             if setting.name == "data-dir", setting.value.split(separator: "/") != ["var", "lib", "rancher", "k3s"] {
                 return "\(start): make /var/lib/rancher/k3s a link to that folder, and remove the setting"
             }
-            guard Self.k3sLists.contains(setting.name) else { return nil }
-            if setting.origin == K3sFindings.unitOrigin {
-                return "\(start), which hides Martlet's arguments: move it to \(HostPath.k3sSettings)"
-            }
+            // k3s adds the lists of its command line to those of its files.
+            guard Self.k3sLists.contains(setting.name), setting.origin != K3sFindings.unitOrigin else { return nil }
             let isReadLater = setting.origin > HostFile.k3sOneServer.rawValue
             return isReadLater ? "\(start), which hides Martlet's arguments: write `\(setting.name)+:`" : nil
         }

@@ -13,6 +13,8 @@ package enum HostFile: String, CaseIterable, Sendable {
     case k3sOneServer = "/etc/rancher/k3s/config.yaml.d/martlet-one-server.yaml"
     case k3sVolatile = "/etc/rancher/k3s/config.yaml.d/martlet-volatile.yaml"
     case k3sToken = "/etc/rancher/k3s/config.yaml.d/martlet-token.yaml"
+    /// The settings that this server has got from another. It stays after `leave`, because the data may need it.
+    case k3sShared = "/etc/rancher/k3s/config.yaml.d/martlet-shared.yaml"
     /// The manual has these two for a set-up by hand.
     case k3sSocket = "/etc/rancher/k3s/config.yaml.d/martlet-socket.yaml"
     case k3sCluster = "/etc/rancher/k3s/config.yaml.d/martlet-cluster.yaml"
@@ -87,8 +89,10 @@ package enum HostPath {
     package static let k3sServer = "/var/lib/rancher/k3s/server"
     package static let sqlite = k3sServer + "/db/state.db"
     package static let k3sSettings = "/etc/rancher/k3s/config.yaml"
-    static let moves = "docs/getting-started/k3s-migration.md"
-    static let manual = "docs/operating/by-hand.md"
+    /// The package has the manual there, and the tarball in its folder `docs`.
+    private static let pages = "/usr/share/martlet/docs/"
+    static let moves = pages + "getting-started/k3s-migration.md"
+    package static let manual = pages + "operating/by-hand.md"
 }
 
 /// The keys that the commands use in the store.

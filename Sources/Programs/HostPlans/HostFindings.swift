@@ -1,4 +1,5 @@
 import HostRecords
+import Primitives
 
 /// All that a plan knows about a host.
 package struct HostFindings: Sendable {
@@ -51,6 +52,13 @@ package struct HostFindings: Sendable {
         files[file].map { RecoveryFile(text: $0, keys: keys[file] ?? []) }
     }
 
+    /// The tokens of k3s that this host has, or has had.
+    package var k3sTokens: [String] {
+        let files = [HostFile.identity, .recovery, .inheritance].compactMap(recoveryFile)
+        let handMade = k3s.handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value) }
+        return ([k3s.token, handMade].compactMap { $0 } + files.flatMap(\.k3sTokens)).distinct
+    }
+
     var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
     var ownSettings: Settings {
@@ -93,8 +101,8 @@ package struct StoreFindings: Sendable {
     package struct Contents: Sendable {
         package var keyCount: Int64 = 0
         package var hasK3sData = false
-        /// True if the token in k3s' folder opens those data.
-        package var fitsK3sToken = false
+        /// Those of the tokens that this host knows that open those data.
+        package var fittingK3sTokens: [String] = []
         package var hasKubernetesData = false
         package var hasVolatileMark = false
         package var recipient: String?
@@ -134,6 +142,8 @@ package struct K3sFindings: Sendable {
     }
 
     package static let unitOrigin = "the unit k3s.service"
+    /// A server without the cluster's values of these cannot read the Secrets, or ends at its second start.
+    static let sharedNames = ["agent-token", "secrets-encryption", "secrets-encryption-provider"]
 
     /// Such as `1.36.1`; empty if it is unknown.
     package var version = ""
@@ -142,6 +152,8 @@ package struct K3sFindings: Sendable {
     package var token: String?
     package var hasSQLite = false
     package var hasEmbeddedEtcd = false
+    /// A unit that the installer has made with `INSTALL_K3S_NAME`.
+    package var renamedUnit: String?
 
     package init() {}
 
@@ -152,6 +164,12 @@ package struct K3sFindings: Sendable {
             $0.drop { $0 == "-" }.hasPrefix("etcd-servers-overrides=")
         }
         return !hasOverrides || numbers.count >= 2 && (numbers[0], numbers[1]) >= (1, 24)
+    }
+
+    /// The hand-made values of `sharedNames`.
+    var sharedSettings: [String: String] {
+        let shared = settings.filter { Self.sharedNames.contains($0.name) }.map { ($0.name, $0.value.trimmed) }
+        return Dictionary(shared) { $1 }
     }
 
     package var handMadeToken: Setting? { settings.last { $0.name == "token" || $0.name == "token-file" } }

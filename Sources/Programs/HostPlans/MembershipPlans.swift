@@ -3,7 +3,8 @@ import HostRecords
 /// The plans of `invite`, `join` and `leave`.
 extension HostPlan {
     /// - Parameters:
-    ///   - replaced: The name of the member whose successor is invited.
+    ///   - replaced: The name of the member whose successor is invited. Without a majority, the names of all other
+    ///     members, with commas between them.
     ///   - seconds: The time for which the code is valid.
     package static func invite(
         replacing replaced: String?, address: String?, seconds: Int64, on host: HostFindings
@@ -11,20 +12,25 @@ extension HostPlan {
         guard host.record != nil, let store = host.store, [nil, .changing].contains(host.unfinished) else {
             throw Refusal("this host is not set up, or not to the end: run `martletctl setup` first")
         }
-        let old = try replaced.flatMap { (name) throws(Refusal) in try predecessor(name, in: store, on: host) }
+        var lost: [StoreFindings.Member] = []
+        for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
+            if let old = try predecessor(String(name), in: store, on: host) { lost.append(old) }
+        }
         var after = host
         var forcing: [Step] = []
         if !store.hasQuorum, !store.others.isEmpty {
-            guard let old, store.others == [old], !host.answering.contains(old.peerURL) else {
+            guard store.others.allSatisfy({ lost.contains($0) && !host.answering.contains($0.peerURL) }) else {
                 throw Refusal(
-                    "the cluster has no majority. Start its members; `martletctl doctor` says what keeps them. With "
-                        + "--replace NAME, this command replaces the lost one of two members. If two of three are lost, "
-                        + "first follow \"Force a new cluster\" on the manual's page on recovery")
+                    "the cluster has no majority. Start its members; `martletctl doctor` says what keeps them. If all "
+                        + "others are lost for good, give --replace \(store.others.map(\.title).joined(separator: ","))"
+                )
             }
             forcing = [.mark(.changing), .startMember(.forceNewCluster)]
             after.store?.others = []
             after.store?.contents = StoreFindings.Contents()
             after.store?.contents?.hasK3sData = true
+        } else if lost.count > 1 {
+            throw Refusal("the cluster has its majority: replace one member at a time")
         }
         var request = SetupRequest()
         request.isGrowing = true
@@ -32,13 +38,13 @@ extension HostPlan {
         var plan = try setup(request, on: after)
         // A host that is ready for others needs no check of its k3s.
         if !plan.steps.contains(where: { $0 == .mark(.changing) }) { plan.steps = [] }
-        if let old, !forcing.isEmpty {
-            plan.tell("store", "\(old.title) does not answer, and one of two is no majority: go on without it")
-            plan.tell(
-                "", "Switch \(old.title) off for good. If it has served without this member, those writes are lost.")
+        if !forcing.isEmpty {
+            let names = store.others.map(\.title).joined(separator: " and ")
+            plan.tell("store", "has no majority, and gets no answer from \(names): go on alone")
+            plan.tell("", "Switch \(names) off for good. Writes that this member has not received are lost.")
             plan.question = "Go on?"
         }
-        let invitation = Step.invite(replacing: forcing.isEmpty ? old?.id : nil, seconds: seconds)
+        let invitation = Step.invite(replacing: forcing.isEmpty ? lost.first?.id : nil, seconds: seconds)
         plan.steps = forcing + plan.steps.filter { $0 != .mark(nil) } + [invitation]
         if host.unfinished != nil || plan.steps.count > 1 { plan.steps.append(.mark(nil)) }
         return plan
@@ -48,7 +54,7 @@ extension HostPlan {
     private static func predecessor(
         _ name: String, in store: StoreFindings, on host: HostFindings
     ) throws(Refusal) -> StoreFindings.Member? {
-        if let old = store.others.first(where: { $0.name == name || $0.id == UInt64(name, radix: 16) }) { return old }
+        if let old = store.others.first(where: { $0.title == name || $0.id == UInt64(name, radix: 16) }) { return old }
         if store.own?.name == name { throw Refusal("\(name) is this host: run the command on a member that stays") }
         // After a power cut, the store's file may not have the name of a new member yet.
         if !store.hasQuorum, store.others.count == 1, store.others[0].name.isEmpty { return store.others[0] }
@@ -69,7 +75,10 @@ extension HostPlan {
         }
         let isResumed = host.unfinished == .joining(invitation: invitation.id)
         var member = try MemberSettings(request, isShared: true, on: host)
-        if !isResumed { try check(invitation, for: member, on: host) }
+        if !isResumed {
+            try check(invitation, for: member, on: host)
+            plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
+        }
         member.forgetBackups()
         member.claim(invitation.settings)
         if let folder = invitation.settings[Settings.location] {

@@ -21,6 +21,8 @@ package struct RecoveryFile: Equatable, Sendable {
     package var k3sToken = ""
     /// Older backups may need these.
     package var earlierK3sTokens: [String] = []
+    /// The settings of k3s that all servers need.
+    package var k3sSettings: [String: String] = [:]
     package var notifyURL = ""
     package var heartbeatURL = ""
     /// The settings that all members share.
@@ -42,6 +44,11 @@ package struct RecoveryFile: Equatable, Sendable {
             switch parts[1] {
             case "k3s-token:": k3sToken = value
             case "earlier-k3s-token:": earlierK3sTokens.append(value)
+            case "k3s-setting:":
+                let name = String(value.prefix { $0 != "=" })
+                if K3sFindings.sharedNames.contains(name) {
+                    k3sSettings[name] = String(value.dropFirst(name.count + 1))
+                }
             case "notify:": notifyURL = value
             case "heartbeat:": heartbeatURL = value
             case "other-members:": hadOtherMembers = true
@@ -65,6 +72,7 @@ package struct RecoveryFile: Equatable, Sendable {
     package var text: String {
         var fields: [(name: String, value: String)] = [("k3s-token", k3sToken)]
         fields += earlierK3sTokens.map { ("earlier-k3s-token", $0) }
+        fields += k3sSettings.sorted { $0.key < $1.key }.map { ("k3s-setting", "\($0)=\($1)") }
         fields += [("notify", notifyURL), ("heartbeat", heartbeatURL), ("other-members", hadOtherMembers ? "yes" : "")]
         fields += settings.text.split(separator: "\n").map { ("setting", String($0)) }
         for (path, text) in attachments.sorted(by: { $0.key < $1.key }) {

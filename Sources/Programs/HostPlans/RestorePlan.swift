@@ -11,6 +11,8 @@ package struct RestoreRequest: Sendable {
     package var address: String?
     /// True to go on although something listens at another member's address.
     package var ignoresMembers = false
+    /// True if the cluster that made the backup will not run again.
+    package var endsHistory = false
 
     package init() {}
 
@@ -102,9 +104,13 @@ extension HostPlan {
         if let location = inheritance.settings[Settings.location], location != host.record?.backupLocation {
             plan.tell("backups", "go to \(location) from now on")
         }
+        if host.store == nil, !request.endsHistory {
+            plan.tell("backups", "the old ones stay until you remove them. With --end-history, they age out")
+        }
         plan.question = host.running.contains(.k3s) ? "Stop k3s and restore?" : "Restore?"
         let arguments =
-            (request.ignoresMembers ? ["--ignore-running-members"] : []) + [
+            (request.ignoresMembers ? ["--ignore-running-members"] : [])
+            + (request.endsHistory ? ["--end-history"] : []) + [
                 "--data-dir", HostPath.data, "--replace", "--name", member.name, "--initial-advertise-peer-urls",
                 member.peerURL, "--initial-cluster", "\(member.name)=\(member.peerURL)",
             ]

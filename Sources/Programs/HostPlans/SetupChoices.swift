@@ -102,6 +102,10 @@ struct Secrets {
         try host.checkHandMadeToken(against: token)
         file.k3sToken = token
         file.earlierK3sTokens = known.flatMap(\.k3sTokens).distinct.filter { $0 != token }
+        var own = host.files[.k3sShared] == nil || source == .nothing ? [:] : host.recoveryFile(.identity)?.k3sSettings
+        if case .joined = host.unfinished { own = nil }
+        file.k3sSettings = (own ?? [:]).merging(inherited?.k3sSettings ?? [:]) { $1 }
+            .merging(host.k3s.sharedSettings) { $1 }
         func url(_ given: String?, _ inherited: String?, _ own: String?) -> String {
             given ?? [inherited, own].compactMap { $0 }.first { !$0.isEmpty } ?? ""
         }
@@ -120,8 +124,9 @@ struct Secrets {
         case .store where host.unfinished?.hasInheritance == true: candidates = [inherited?.k3sToken, handMade]
         case .store:
             let mayHaveData = host.store?.contents.map { $0.hasK3sData || $0.hasKubernetesData } ?? (host.store != nil)
+            // After a rotation on another server, the token in k3s' folder no longer fits.
             candidates = [
-                host.isK3sOnSQLite && host.store?.contents?.fitsK3sToken != true ? nil : host.k3s.token,
+                host.store?.contents?.fittingK3sTokens.first, host.isK3sOnSQLite ? nil : host.k3s.token,
                 mayHaveData ? nil : handMade, recorded, inherited?.k3sToken,
                 handMade, host.store?.contents == nil ? host.k3s.token : nil, mayHaveData ? nil : host.freshToken,
             ]

@@ -120,8 +120,19 @@ struct SetupPlanner {
         guard servesK3s, isNeeded, !recovery.k3sToken.isEmpty else { return host.removing([.k3sToken]) }
         let head =
             "# Written by martletctl. After `k3s token rotate`, run `martletctl setup`, which removes this file.\n"
-        let escaped: String = recovery.k3sToken.map { $0 == "'" ? "''" : "\($0)" }.joined()
-        return host.writing(.k3sToken, head + "token: '\(escaped)'\n")
+        return host.writing(.k3sToken, head + Self.yamlLine("token", recovery.k3sToken))
+    }
+
+    private var k3sSharedSteps: [Step] {
+        let lacking = recovery.k3sSettings.filter { host.k3s.sharedSettings[$0.key] == nil }.sorted { $0.key < $1.key }
+        guard servesK3s, !lacking.isEmpty else { return host.removing([.k3sShared]) }
+        let head = "# Written by martletctl: all servers of this cluster need these settings.\n"
+        return host.writing(.k3sShared, head + lacking.map { Self.yamlLine($0.key, $0.value) }.joined())
+    }
+
+    private static func yamlLine(_ name: String, _ value: String) -> String {
+        let escaped: String = value.map { $0 == "'" ? "''" : "\($0)" }.joined()
+        return "\(name): '\(escaped)'\n"
     }
 
     private var recordSteps: [Step] {
@@ -149,7 +160,7 @@ struct SetupPlanner {
     }
 
     private var restartsK3s: Bool {
-        let changesFiles = !(k3sConnection + k3sRemovals + k3sAdditions).isEmpty
+        let changesFiles = !(k3sConnection + k3sSharedSteps + k3sRemovals + k3sAdditions).isEmpty
         return source != .store || isResumed || setsK3sAside || changesFiles
     }
 
@@ -181,6 +192,9 @@ struct SetupPlanner {
             // Trouble with the next backups must not keep a restored cluster down.
             steps.append(.prepareFolder(location, mayFail: isInherited))
         }
+        if isNewLocation, member.effective.hasBucket, newAttachments.isEmpty, !isInherited {
+            steps.append(.checkBucket(member.effective.shared, mayFail: false))
+        }
         let (notify, heartbeat) = (request.notifyURL ?? "", request.heartbeatURL ?? "")
         if !notify.isEmpty || !heartbeat.isEmpty {
             steps.append(.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat))
@@ -199,7 +213,8 @@ struct SetupPlanner {
         if source == .sqlite { steps.append(.importSQLite) }
         steps += recordSteps
         if setsK3sAside { steps.append(.setAsideK3s) }
-        steps += tokenSteps + k3sRemovals + k3sConnection
+        if !setsK3sAside, isInherited, host.k3s.token != nil { steps.append(.setAsideK3sKeys) }
+        steps += tokenSteps + k3sSharedSteps + k3sRemovals + k3sConnection
         return steps + (source == .store ? [] : [.mark(.founding)])
     }
 
@@ -250,6 +265,10 @@ struct SetupPlanner {
         steps += [.mark(nil)] + host.removing([.inheritance])
         // An outage of the location must not keep a cluster from growing, or from coming back.
         if !isInherited, !request.isGrowing { steps.append(.trialRestore(member.effective.shared)) }
+        // A bucket's keys are secrets, which a host that joins gets only with the data.
+        if isInherited, member.effective.hasBucket {
+            steps.append(.checkBucket(member.effective.shared, mayFail: true))
+        }
         return steps + recoveryAdvice.map { .report(Line("", $0)) }
     }
 

@@ -23,12 +23,16 @@ package enum Step: Equatable, Sendable {
     case startVolatileStore
     case setAsideStore
     case setAsideK3s
+    /// k3s then takes them from the store. It ends if its own are newer, as after a restore to before a rotation.
+    case setAsideK3sKeys
     case importSQLite
     case exportSQLite
     /// The arguments of `martletctl snapshot restore`, and its environment.
     case restore([String], settings: Settings)
     /// Makes the folder, and writes a file there as the service's user.
     case prepareFolder(String, mayFail: Bool = false)
+    /// Writes a small file to the bucket that the settings name, and removes it.
+    case checkBucket(Settings, mayFail: Bool)
     /// Writes a file that a setting names, for the service's user.
     case writeAttachment(path: String, text: String)
     case put(key: String, value: String)
@@ -38,6 +42,8 @@ package enum Step: Equatable, Sendable {
     case checkK3s
     case trialRestore(Settings)
     case invite(replacing: UInt64?, seconds: Int64)
+    /// Asks the members whether they would take this host, and can dial it.
+    case tryJoin(token: String, name: String, peerURL: String)
     /// Waits until the member votes and has the CA's key.
     case awaitVote
     case fetchSecrets(Invitation)
@@ -66,10 +72,12 @@ extension Step {
         case .startVolatileStore: "start the store for the Leases"
         case .setAsideStore: "set \(HostPath.data) aside"
         case .setAsideK3s: "set \(HostPath.k3sServer) aside"
+        case .setAsideK3sKeys: "set cred and tls in \(HostPath.k3sServer) aside"
         case .importSQLite: "import \(HostPath.sqlite)"
         case .exportSQLite: "export the store to \(HostPath.sqlite)"
         case .restore: "restore the backup into \(HostPath.data)"
         case .prepareFolder(let path, _): "let the service write to \(path)"
+        case .checkBucket: "check that the bucket takes a file"
         case .writeAttachment(let path, _): "write \(path)"
         case .put(let key, _): "write the key \(key)"
         case .delete(let key): "delete the key \(key)"
@@ -78,6 +86,7 @@ extension Step {
         case .checkK3s: "check that a write of k3s arrives"
         case .trialRestore: "check that a write can be restored from the backups"
         case .invite: "make a code"
+        case .tryJoin: "check that the members would take this host"
         case .awaitVote: "wait until the member votes"
         case .fetchSecrets: "fetch the backups' key and k3s' token"
         case .removeMember: "remove this member from the cluster"

@@ -13,7 +13,7 @@ import SystemIO
 import ToolSupport
 import TransportSecurity
 
-/// Restores backups into a scratch folder, to see what they hold. It writes nothing to their location.
+/// Restores backups into a scratch folder, to see what they hold. It changes no backup.
 struct BackupLook {
     /// `/tmp` may be small, or in memory.
     private static let scratchParent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
@@ -36,13 +36,25 @@ struct BackupLook {
         for (name, value) in settings.values where name.hasPrefix("AWS_") { setenv(name, value, 1) }
     }
 
-    func archive(history: String? = nil, chain: String? = nil) throws -> BackupArchive {
-        let opened = try place.open(createsFolder: false) { milliseconds in
+    private func open() throws -> any BackupPlace {
+        try place.open(createsFolder: false) { milliseconds in
             usleep(UInt32(milliseconds) * 1000)
             return false
         }
+    }
+
+    /// Writes a file that is no backup, and removes it.
+    func checkWriting() throws {
+        let (location, name) = (try open(), "martlet-check." + AgeIdentity.randomBytes().prefix(4).hex())
+        var content: Bytes? = Bytes(Array("check\n".utf8))
+        try location.write(name) { content.take() }
+        // A key may be meant to add files only.
+        try? location.remove(name)
+    }
+
+    func archive(history: String? = nil, chain: String? = nil) throws -> BackupArchive {
         let archive = try BackupArchive(
-            opened, address: place.address, identities: identities, chain: chain, history: history)
+            try open(), address: place.address, identities: identities, chain: chain, history: history)
         archive.scratchParent = Self.scratchParent
         return archive
     }

@@ -39,9 +39,9 @@ package struct HostCommand {
 
     package func setup(_ request: SetupRequest) async throws {
         try lock()
-        let host = try await HostLook.findings(folders: [
-            request.backupLocation, request.key?.settings[Settings.location],
-        ])
+        let host = try await HostLook.findings(
+            folders: [request.backupLocation, request.key?.settings[Settings.location]],
+            k3sTokens: request.key?.k3sTokens ?? [])
         var request = request
         do throws(Refusal) { _ = try HostPlan.setup(request, on: host) } catch {
             guard let question = error.afreshQuestion, !isAgreed, !isDryRun, let answer = Self.ask(question) else {
@@ -102,7 +102,7 @@ package struct HostCommand {
     private func lock() throws {
         guard geteuid() == 0 else { throw CommandError.failure("run this command as root") }
         guard access("/run/systemd/system", F_OK) == 0 else {
-            throw CommandError.failure("this command needs systemd: see docs/operating/by-hand.md")
+            throw CommandError.failure("this command needs systemd: see \(HostPath.manual)")
         }
         let descriptor = open(Self.lockPath, O_RDWR | O_CREAT, 0o600)
         guard descriptor >= 0 else { throw CommandError.failure("\(Self.lockPath): \(errorText(errno))") }

@@ -13,10 +13,13 @@ enum HostLook {
     private static let k3sVariables = [
         "K3S_TOKEN": "token", "K3S_TOKEN_FILE": "token-file", "K3S_URL": "server", "K3S_CLUSTER_INIT": "cluster-init",
         "K3S_CONFIG_FILE": "config", "K3S_DATA_DIR": "data-dir", "K3S_DATASTORE_ENDPOINT": "datastore-endpoint",
+        "K3S_AGENT_TOKEN": "agent-token", "K3S_AGENT_TOKEN_FILE": "agent-token-file",
     ]
 
-    /// - Parameter folders: The backup locations that the command's arguments name.
-    static func findings(folders: [String?] = []) async throws -> HostFindings {
+    /// - Parameters:
+    ///   - folders: The backup locations that the command's arguments name.
+    ///   - k3sTokens: The tokens that they bring.
+    static func findings(folders: [String?] = [], k3sTokens: [String] = []) async throws -> HostFindings {
         var host = HostFindings()
         host.hostName = HostNetwork.hostName
         host.addresses = HostNetwork.addresses
@@ -32,7 +35,7 @@ enum HostLook {
             if unit == .martlet { serves = state.isActive }
             if unit == .k3s { try addK3s(state, to: &host.k3s) }
         }
-        host.store = try await StoreLook.findings(isRunning: serves, k3sToken: host.k3s.token)
+        host.store = try await StoreLook.findings(isRunning: serves, k3sTokens: host.k3sTokens + k3sTokens)
         if !host.running.contains(.martlet) {
             host.takenPorts = [2379, 2380].filter { HostNetwork.listens("127.0.0.1", port: $0) }
         }
@@ -90,7 +93,8 @@ enum HostLook {
     /// Reads k3s' settings in the order in which they override each other.
     private static func addK3s(_ state: UnitState, to k3s: inout K3sFindings) throws {
         func add(_ origin: String, _ name: String, _ value: String) throws {
-            let value = name == "token-file" ? try HostFiles.read(value) ?? "" : value
+            let value = name.hasSuffix("token-file") ? try HostFiles.read(value) ?? "" : value
+            let name = name == "agent-token-file" ? "agent-token" : name
             k3s.settings.append(K3sFindings.Setting(origin: origin, name: name, value: value))
         }
         let files = try state.environmentFiles.map { ($0, Settings(text: try HostFiles.read($0) ?? "")) }
@@ -117,9 +121,12 @@ enum HostLook {
         let command = state.command
         for (position, word) in command.enumerated() where word.hasPrefix("-") {
             let flag = String(word.prefix { $0 != "=" })
-            let next = command.dropFirst(position + 1).first ?? ""
+            let next = flag == "--secrets-encryption" ? "true" : command.dropFirst(position + 1).first ?? ""
             let value = flag == word ? next : String(word.dropFirst(flag.count + 1))
             try add(K3sFindings.unitOrigin, k3sShortFlags[flag] ?? String(flag.drop { $0 == "-" }), value)
+        }
+        k3s.renamedUnit = (try? SystemFileSystem().list("/etc/systemd/system"))?.first {
+            $0.hasPrefix("k3s-") && $0.hasSuffix(".service") && Unit(rawValue: $0) == nil
         }
         guard let program = command.first else { return }
         // The first line is such as `k3s version v1.36.1+k3s1 (0123abcd)`.

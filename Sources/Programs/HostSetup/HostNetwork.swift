@@ -63,6 +63,25 @@ enum HostNetwork {
         }
     }
 
+    /// Takes connections at each of this host's addresses whose port is free, until the descriptors are closed.
+    static func listen(port: Int) -> [Int32] {
+        addresses.compactMap { address in
+            var hints = addrinfo()
+            hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+            var list: UnsafeMutablePointer<addrinfo>?
+            guard getaddrinfo(address, "\(port)", &hints, &list) == 0, let entry = list?.pointee else { return nil }
+            defer { freeaddrinfo(list) }
+            let descriptor = socket(entry.ai_family, entry.ai_socktype, 0)
+            var isOn: Int32 = 1
+            setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
+            guard bind(descriptor, entry.ai_addr, entry.ai_addrlen) == 0, Glibc.listen(descriptor, 64) == 0 else {
+                close(descriptor)
+                return nil
+            }
+            return descriptor
+        }
+    }
+
     private static func text(_ bytes: [CChar]) -> String {
         String(decoding: bytes.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }

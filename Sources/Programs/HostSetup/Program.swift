@@ -4,6 +4,7 @@ import HostPlans
 import IOInterfaces
 import Primitives
 import ToolSupport
+import Transport
 
 /// Runs other programs, and this one's own commands.
 enum Program {
@@ -73,6 +74,6 @@ func poll<Value>(forSeconds seconds: Int, _ body: () async throws -> Value?) asy
     while true {
         if let value = try await body() { return value }
         if ContinuousClock.now > deadline { return nil }
-        usleep(250_000)
+        try await Task.pause(for: .milliseconds(250))
     }
 }

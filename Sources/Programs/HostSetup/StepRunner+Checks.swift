@@ -51,6 +51,12 @@ extension StepRunner {
         }
         defer { _ = try? Program.attempt(removal) }
         guard isAttached else { return }
+        let (status, output) = try Program.attempt(kubectl + ["get", "secrets", "--all-namespaces", "--output=name"])
+        guard status == 0 else {
+            throw CommandError.failure(
+                "k3s cannot read its Secrets: \(output). If the cluster encrypts them, add `secrets-encryption: true` to "
+                    + HostPath.k3sSettings)
+        }
         let stored = try await StoreAccess.withClient { try await $0.entry("/registry/configmaps/default/" + name) }
         guard stored?.modRevision ?? 0 <= before else { return }
         throw CommandError.failure(

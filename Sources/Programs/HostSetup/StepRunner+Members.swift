@@ -2,10 +2,13 @@ import Backups
 import Client
 import EtcdAPI
 import FoundationEssentials
+import Glibc
 import HostPlans
 import HostRecords
+import Peers
 import Primitives
 import ToolSupport
+import Transport
 
 /// The steps that add and remove members.
 extension StepRunner {
@@ -40,6 +43,19 @@ extension StepRunner {
         let time = GoDuration.seconds(seconds)
         Line("", "Install the package on the new host, and run this there within \(time). It works once:").print()
         Line("", "martletctl join \(invitation.code)").print()
+    }
+
+    func tryJoin(_ text: String, name: String, peerURL: String) async throws {
+        guard let token = JoinToken(text) else { throw CommandError.failure("the code's token cannot be read") }
+        let root = "/run/martlet-join-ca.crt"
+        try HostFiles.write(String(decoding: token.rootPEM, as: UTF8.self), to: root, isSecret: false)
+        let listeners = HostNetwork.listen(port: 2380)
+        defer {
+            unlink(root)
+            for descriptor in listeners { close(descriptor) }
+        }
+        let trial = JoinTrial(token: token, name: name, peerURL: try ServerURL(peerURL))
+        if let objection = await trial.objection(trusting: root) { throw CommandError.failure(objection) }
     }
 
     func awaitVote() async throws {

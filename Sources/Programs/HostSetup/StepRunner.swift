@@ -47,11 +47,17 @@ struct StepRunner {
             // Its Leases are those of the old data.
             SystemFileSystem().removeTree("/run/martlet-volatile")
         case .setAsideK3s: try setAside(HostPath.k3sServer, topic: "k3s")
+        case .setAsideK3sKeys:
+            for name in ["cred", "tls"] { _ = try HostFiles.setAside("\(HostPath.k3sServer)/\(name)") }
         case .importSQLite: try importSQLite()
         case .exportSQLite: try exportSQLite()
         case .restore(let arguments, let settings): try restore(arguments, settings)
         case .prepareFolder(let path, let mayFail):
             do { try BackupFolders.prepare(path) } catch  where mayFail { Line("warning", "\(error)").print() }
+        case .checkBucket(let settings, let mayFail):
+            do { try BackupLook(settings, keys: []).checkWriting() } catch  where mayFail {
+                Line("warning", "this host cannot write the backups when it leads: \(error)").print()
+            }
         case .writeAttachment(let path, let text):
             try HostFiles.write(text, to: path, isSecret: true)
             try Program.run(["chown", HostFiles.serviceUser + ":", path])
@@ -68,6 +74,7 @@ struct StepRunner {
         case .checkK3s: try await checkK3s()
         case .trialRestore(let settings): try await trialRestore(settings)
         case .invite(let replaced, let seconds): try await invite(replacing: replaced, seconds: seconds)
+        case .tryJoin(let token, let name, let peerURL): try await tryJoin(token, name: name, peerURL: peerURL)
         case .awaitVote: try await awaitVote()
         case .fetchSecrets(let invitation): try await fetchSecrets(invitation)
         case .removeMember(let id, let endpoints): try await removeMember(id, through: endpoints)

@@ -14,14 +14,14 @@ import TransportSecurity
 /// Collects the findings about the member of this host.
 enum StoreLook {
     /// Nil if the data directory holds no member.
-    static func findings(isRunning: Bool, k3sToken: String?) async throws -> StoreFindings? {
+    static func findings(isRunning: Bool, k3sTokens: [String]) async throws -> StoreFindings? {
         let directory = DataDirectory(HostPath.data, logDirectory: "")
         guard try directory.content() != .nothing else { return nil }
         var store = StoreFindings()
         store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyFolder + $0) }
         // A member that was set up by hand may have only one of the two.
         for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
-            if let served = try? await StoreAccess.withClient([endpoint], { try await ask($0, store, k3sToken) }) {
+            if let served = try? await StoreAccess.withClient([endpoint], { try await ask($0, store, k3sTokens) }) {
                 return served
             }
         }
@@ -47,7 +47,7 @@ enum StoreLook {
         return store
     }
 
-    private static func ask(_ client: EtcdClient, _ known: StoreFindings, _ k3sToken: String?) async throws
+    private static func ask(_ client: EtcdClient, _ known: StoreFindings, _ k3sTokens: [String]) async throws
         -> StoreFindings
     {
         var store = known
@@ -59,7 +59,9 @@ enum StoreLook {
         var contents = StoreFindings.Contents()
         contents.keyCount = try await keyCount - client.count(prefix: "/martlet/")
         contents.hasK3sData = try await client.count(prefix: "/bootstrap/") > 0
-        if let k3sToken { contents.fitsK3sToken = try await client.entry(BackupLook.bootstrapKey(of: k3sToken)) != nil }
+        for token in k3sTokens where try await client.entry(BackupLook.bootstrapKey(of: token)) != nil {
+            contents.fittingK3sTokens.append(token)
+        }
         contents.hasKubernetesData = try await client.count(prefix: "/registry/") > 0
         contents.hasVolatileMark = try await client.entry(HostKey.volatileMark) != nil
         contents.recipient = try await client.entry(HostKey.recipient).map { String(decoding: $0.value, as: UTF8.self) }

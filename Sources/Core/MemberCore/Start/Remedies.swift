@@ -36,6 +36,8 @@ package struct Remedies: Sendable {
     /// `--wal-dir`; empty if the log is in the folder `member`.
     package var logDirectory = ""
     package var hasOwnAuthority = false
+    /// True on a host that `martletctl setup` has made, whose commands also look after k3s and the settings.
+    package var isSetUp = false
     /// `--auto-repair`.
     package var repairs = true
     /// `--backup-to`; empty without backups.
@@ -110,6 +112,10 @@ package struct Remedies: Sendable {
 
     private func replacing(_ member: ClusterMember?) -> String {
         let name: String = member.flatMap { $0.name.isEmpty ? nil : $0.name } ?? name
+        if isSetUp {
+            return
+                "stop it, run `martletctl invite --replace \(name)` at another member, and run its command on \(name)'s host"
+        }
         if hasOwnAuthority {
             return
                 "stop it, \(clearing), and start it with --join and the token that `martletctl member replace "
@@ -123,7 +129,8 @@ package struct Remedies: Sendable {
     }
 
     private var adding: String {
-        hasOwnAuthority
+        if isSetUp { return "run the command that `martletctl invite` prints at a member" }
+        return hasOwnAuthority
             ? "start it with --join and a token of `martletctl token create`"
             : "run `martletctl member add NAME --peer-urls URL`, and start it with the settings that this prints"
     }
@@ -133,7 +140,8 @@ package struct Remedies: Sendable {
         let target: String = "--data-dir \(dataDirectory)\(log) --replace"
         let source: String =
             (backupPlace.isEmpty ? "BACKUP" : backupPlace) + (encryptsBackups ? " --identity FILE" : "")
-        return "restore a backup with `martletctl snapshot restore \(source) "
-            + "\(target)`, or rescue what is intact with `martletctl snapshot restore --salvage \(dataDirectory) \(target)`"
+        let command: String = isSetUp ? "restore" : "snapshot restore \(source) \(target)"
+        return "restore a backup with `martletctl \(command)`, or rescue what is intact with `martletctl snapshot "
+            + "restore --salvage \(dataDirectory) \(target)`"
     }
 }

@@ -6,8 +6,8 @@ import ToolSupport
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Inspect the backups in a folder or a bucket",
-        discussion: "PLACE is the backup location: the folder or s3://BUCKET/PREFIX that the server has as "
-            + "--backup-to. `snapshot restore PLACE` restores the backups.",
+        discussion: "LOCATION is the folder or s3://BUCKET/PREFIX that the server has as "
+            + "--backup-to. `snapshot restore LOCATION` restores the backups.",
         subcommands: [
             BackupListCommand.self, BackupVerifyCommand.self, BackupLogCommand.self, BackupSaveCommand.self,
             BackupRemoveCommand.self,
@@ -19,7 +19,7 @@ struct BackupListCommand: ParsableCommand {
         commandName: "list", abstract: "List the spans of time that can be restored",
         discussion: "The list is made from the names of the files alone. `backup verify` reads their contents.")
 
-    @Argument(help: "The backup location: a folder, or s3://BUCKET/PREFIX.")
+    @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
     var place: String
 
     @Flag(
@@ -106,7 +106,7 @@ struct BackupListCommand: ParsableCommand {
 
 /// The arguments of the commands that read whole chains.
 struct WalkOptions: ParsableArguments {
-    @Argument(help: "The backup location: a folder, or s3://BUCKET/PREFIX.")
+    @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
     var place: String
 
     @Option(help: "Leave out what is before this time: RFC 3339, or a duration such as \"2h ago\".")

@@ -11,7 +11,7 @@ struct BackupRemoveCommand: ParsableCommand {
             prints what it would remove. A cluster that still runs begins its backups anew, with a snapshot.
             """)
 
-    @Argument(help: "The backup location: a folder, or s3://BUCKET/PREFIX.")
+    @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
     var place: String
 
     @Flag(help: "Remove the files.")

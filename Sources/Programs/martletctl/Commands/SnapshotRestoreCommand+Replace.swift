@@ -116,7 +116,8 @@ extension SnapshotRestoreCommand {
             initialCluster.isEmpty ? alone : initialCluster, own: ownName, advertised: initialAdvertisePeerURLs)
         guard plan.members.count == 1 || !replacement.hasAuthority else {
             throw CommandError.failure(
-                "this member has a CA of its own: restore it without --initial-cluster, and add the others with tokens")
+                "this member is of a cluster with join tokens: restore it without --initial-cluster, and add the "
+                    + "others with tokens")
         }
     }
 

@@ -32,17 +32,17 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Make a data directory from a snapshot, or from a backup location",
-        usage: "martletctl snapshot restore FILE|PLACE --data-dir DIRECTORY [<options>]",
+        usage: "martletctl snapshot restore FILE|LOCATION --data-dir DIRECTORY [<options>]",
         discussion: """
             Restore every member of the new cluster from the same file, each with its own --name, --data-dir and \
             --initial-advertise-peer-urls, and all other flags equal. The revision is bumped and everything before it \
             marked as compacted, so that clients that watch or cache start again; --bump-revision 0 leaves both out.
 
             With --replace, the data directory may be that of a stopped member. The member keeps its name, its URLs \
-            and its own CA, and the files keep their owner. The old data are set aside, and a failure changes nothing. \
+            and its certificates, and the files keep their owner. The old data are set aside, and a failure changes nothing. \
             Their history ends, so its backups age out as the older ones of the restored cluster.
 
-            PLACE is a backup location: the folder or s3://BUCKET/PREFIX that the server has as --backup-to. Its \
+            LOCATION is the folder or s3://BUCKET/PREFIX that the server has as --backup-to. Its \
             newest state is restored, or that of --to-revision or --to-time. That needs room for a second copy of the \
             store, in TMPDIR if it is set, and else beside the data directory.
 

@@ -67,6 +67,7 @@ struct ClusterVisit {
         let addresses = await AddressVisit(cluster, global)
         func findings(_ usage: UsageReport?) -> [Finding] {
             var examination = Examination(cluster, usage: usage, isEtcd: sight.isEtcd)
+            examination.isSetUp = host?.record != nil
             examination.checkCluster()
             examination.checkRecordedURLs(failures: addresses.failures, reached: addresses.reached)
             OwnCertificate(global)?.check(&examination)
@@ -108,7 +109,7 @@ struct ClusterVisit {
         let k3s = host.flatMap { K3sDatastore.read(root: $0.root) }
         try await VolatileVisit(store: store, global: global, host: host, k3s: k3s).run(&verdict)
         let hasAPIServer = try await store.hasAPIServer()
-        var servesKubernetes = hasAPIServer || host?.record != nil
+        var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
         if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
         guard scansObjects else { return verdict.skip([ObjectVisit.rule], "whether the objects can be decoded") }
@@ -180,6 +181,14 @@ struct ClusterVisit {
         ConnectionFailures.explain(error)
         var examination = Examination(ClusterReport())
         OwnCertificate(global)?.check(&examination)
+        if host?.isUnused == true {
+            examination.add(
+                .critical, "unreachable", "This host has no store, and does not start one at boot.",
+                why: "Martlet was not set up here, or the host has left its cluster. A k3s here does not use Martlet.",
+                remedy: "To examine another host's store, give --endpoints. This sets one up:",
+                command: "martletctl setup")
+            return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+        }
         if host != nil {
             examination.add(
                 .critical, "unreachable", "The member of this host does not answer: \(error).",

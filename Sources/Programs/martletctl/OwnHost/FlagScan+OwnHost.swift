@@ -4,7 +4,7 @@ import HostRecords
 /// Adds what a command line leaves out and the host knows. A flag or a variable always wins.
 extension FlagScan {
     /// The commands whose one word is a backup location, and that change nothing.
-    private static let readersOfBackups = [["backup", "list"], ["backup", "verify"], ["backup", "log"]]
+    private static let takersOfLocation = ["list", "verify", "log", "remove"].map { ["backup", $0] }
 
     /// Returns the variables that the command needs for the host's bucket.
     mutating func addDefaults(
@@ -21,7 +21,7 @@ extension FlagScan {
         if access(host.root + record.identityFile, R_OK) == 0 { addDefault("--identity", record.identityFile, flags) }
         let location = record.backupLocation
         guard !location.isEmpty else { return [:] }
-        if Self.readersOfBackups.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
+        if Self.takersOfLocation.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
         // Only backups know times.
         if value("--to-time") ?? value("--since") != nil, !namesEndpoint { addDefault("--from", location, flags) }
         guard location.hasPrefix("s3://"), words.contains(location) || value("--from") == location else { return [:] }

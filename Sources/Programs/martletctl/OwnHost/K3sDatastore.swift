@@ -2,7 +2,7 @@ import Primitives
 import RemoteStore
 
 /// Where the settings of this host's k3s server send its data. As in k3s, a flag in the unit wins over the files, and
-/// the files win over the environment.
+/// the files win over the environment. The lists of the unit add to those of the files.
 struct K3sDatastore: Equatable {
     private static let defaultFile = "/etc/rancher/k3s/config.yaml"
 
@@ -30,8 +30,7 @@ struct K3sDatastore: Equatable {
             if let list = file["kube-apiserver-arg+"] { settings.apiServerArguments += texts(list) }
         }
         settings.adopt(unit.values(of: "--datastore-endpoint").last, from: "--datastore-endpoint in the unit k3s")
-        let arguments = unit.values(of: "--kube-apiserver-arg")
-        if !arguments.isEmpty { settings.apiServerArguments = arguments }
+        settings.apiServerArguments += unit.values(of: "--kube-apiserver-arg")
         return settings
     }
 

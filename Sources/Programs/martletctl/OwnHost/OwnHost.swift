@@ -30,6 +30,17 @@ struct OwnHost {
             "martlet.service", root: root, defaultFiles: ["/etc/martlet/martlet.env", "/etc/default/martlet"])
     }
 
+    /// True before `setup` and after `leave`.
+    var isUnused: Bool {
+        let service = self.service
+        guard record == nil, service.hasUnit, service.setting("data-dir").isEmpty,
+            service.setting("config-file").isEmpty,
+            !ServiceSettings.isEnabled("martlet.service", root: root),
+            K3sDatastore.read(root: root)?.endpoints.isEmpty ?? true
+        else { return false }
+        return Glibc.access(root + "/var/lib/martlet/member", F_OK) != 0 && errno == ENOENT
+    }
+
     var recordedAccess: Access? {
         record.map {
             Access(endpoint: $0.endpoint, caFile: $0.caFile, certificateFile: $0.certificateFile, keyFile: $0.keyFile)

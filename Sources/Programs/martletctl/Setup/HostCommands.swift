@@ -100,7 +100,10 @@ struct InviteCommand: AsyncParsableCommand {
             its Leases on disk and its elections on.
             """)
 
-    @Option(help: ArgumentHelp("The member whose place the new host takes.", valueName: "name"))
+    @Option(
+        help: ArgumentHelp(
+            "The member whose place the new host takes. Without a majority, all lost ones: pi2,pi3.", valueName: "name")
+    )
     var replace: String?
 
     @Option(help: "The time for which the code is valid.")
@@ -174,6 +177,9 @@ struct RestoreCommand: AsyncParsableCommand {
     @Flag(help: "Go on although something listens at the address of another member.")
     var ignoreMembers = false
 
+    @Flag(help: "On a new machine: the old cluster will not run again, so its backups age out like this one's.")
+    var endHistory = false
+
     @OptionGroup var network: AddressOption
     @OptionGroup var consent: ConsentOptions
 
@@ -192,6 +198,7 @@ struct RestoreCommand: AsyncParsableCommand {
             request.chain = chain
             request.address = network.address
             request.ignoresMembers = ignoreMembers
+            request.endsHistory = endHistory
             if rehearse { try HostCommand.rehearse(request) } else { try await command.restore(request) }
         }
     }

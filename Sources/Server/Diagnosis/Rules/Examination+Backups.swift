@@ -1,5 +1,10 @@
 /// The rules about the place of a member's backups.
 extension Examination {
+    /// How a command names the location. The reports have only its digest.
+    private var location: (word: String, hint: String) {
+        isSetUp ? ("", ", on that member's host") : (" PLACE", ", with the value of --backup-to as PLACE")
+    }
+
     mutating func checkBackupPlace(_ member: ObservedMember, _ report: MemberReport) {
         let backups = report.backups
         if !backups.withheldFor.isEmpty {
@@ -38,8 +43,8 @@ extension Examination {
                     + "disk. A restore may take the data of either.",
                 remedy: "If a clone runs, stop it or give it another --backup-to. Restore those backups if you want "
                     + "their data. Otherwise move them away: their names have that file's chain number or term (-t). "
-                    + "This lists the backups, with the value of --backup-to as PLACE:",
-                command: "martletctl backup list PLACE")
+                    + "This lists the backups\(location.hint):",
+                command: "martletctl backup list\(location.word)")
         }
         if !backups.otherHistories.isEmpty { checkOtherHistories(member, backups) }
     }
@@ -53,17 +58,16 @@ extension Examination {
                 why:
                     "They stay until you remove them, and a restore may need --history to choose between the histories.",
                 remedy: "If they belong to a cluster that still runs, leave them. Otherwise this shows what a removal "
-                    + "would take, with the value of --backup-to as PLACE:",
-                command: "martletctl backup remove PLACE --history \(id)")
+                    + "would take\(location.hint):",
+                command: "martletctl backup remove\(location.word) --history \(id)")
             return
         }
         add(
             .warning, "backup-other-history", text,
             why: "The member may have started empty after it lost its data, or its disk is not mounted.",
             remedy:
-                "If those are the data that you want, restore them with snapshot restore --history. If nobody needs "
-                + "them, backup remove --history removes them. This lists the backups, with the value of --backup-to "
-                + "as PLACE:",
-            command: "martletctl backup list PLACE")
+                "If those are the data that you want, restore them with \(isSetUp ? "restore" : "snapshot restore") --history. "
+                + "If nobody needs them, backup remove --history removes them. This lists the backups\(location.hint):",
+            command: "martletctl backup list\(location.word)")
     }
 }

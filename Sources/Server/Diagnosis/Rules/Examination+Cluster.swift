@@ -19,9 +19,8 @@ extension Examination {
                 why: "Writes and linearizable reads fail until \(needed) members reach each other." + reasons,
                 remedy: refusal?.remedy
                     ?? "Check the network first: the members that do not answer may run, and have a quorum among "
-                    + "themselves. If their data is lost, start one intact member once with --force-new-cluster "
-                    + "and add the others again; without such a member, restore a backup. If they are stopped, "
-                    + "run on their hosts:",
+                    + "themselves. If their data is lost, \(wayAlone(without: silent)). If they are stopped, run on "
+                    + "their hosts:",
                 command: refusal?.command ?? "systemctl start \(service)")
         }
         if cluster.newest?.leader == "" {
@@ -58,15 +57,23 @@ extension Examination {
         }
     }
 
+    private func wayAlone(without silent: [ObservedMember]) -> String {
+        isSetUp && silent.count == cluster.members.count - 1
+            ? "run martletctl invite --replace \(silent.map(\.id).joined(separator: ",")) on this host"
+            : "start one intact member once with --force-new-cluster and add the others again; without such a member, "
+                + "restore a backup"
+    }
+
     private func replacement(of member: ObservedMember) -> String {
         hasOwnAuthority
             ? "replace it with martletctl invite --replace (martletctl member replace without the package)"
             : "run martletctl member remove \(member.id), and add it again with martletctl member add"
     }
 
-    /// The next step from two voters to three. With a CA of its own, the cluster promotes a learner by itself.
+    /// The next step from two voters to three. With join tokens, the cluster promotes a learner by itself.
     private var thirdVoter: (remedy: String, command: String) {
         switch (cluster.members.first(where: \.isLearner), hasOwnAuthority) {
+        case (nil, true) where isSetUp: ("Add a third host with the command that this prints:", "martletctl invite")
         case (nil, true):
             ("Start a third member with --join and the token that this prints:", "martletctl token create")
         case (nil, false):

@@ -7,6 +7,8 @@ package struct Examination {
     let usage: UsageReport?
     /// True if the members run etcd, for which some remedies differ.
     let isEtcd: Bool
+    /// True on a host that `martletctl setup` has made, where the commands know the backups and manage the members.
+    package var isSetUp = false
     private var found: [Finding] = []
 
     package init(_ cluster: ClusterReport, usage: UsageReport? = nil, isEtcd: Bool = false) {

@@ -32,11 +32,12 @@ struct JoinPlan {
     let situation: MembershipChecks.Situation
     /// The members that have had no connection for `abandonedSeconds`.
     var longSilent: Set<MemberID> = []
+    /// Ends the refusal of a token.
+    var advice = ": make a new one with `martletctl token create` or `martletctl member replace`"
 
     private var table: MemberTable { situation.table }
 
     func next() -> Step {
-        let advice = ": make a new one with `martletctl token create` or `martletctl member replace`"
         if let own = table[new.id], own.key == new.key {
             if own.peerURLs == new.peerURLs { return .admit }
             if own.isLearner, expiry == nil { return .updateURLs }

@@ -13,14 +13,15 @@ import Wire
 ///
 /// The request has the `TextFields` token, name, public key, peer URLs, hosts for clients and, after 0.3.0,
 /// `removesPredecessor`. The answer has the root for clients, the server certificate and the peer certificate. Owner:
-/// the event loop.
+/// the event loop. A `JoinTrial` has an empty answer.
 struct JoinService {
     typealias Reply = (Result<Bytes, RPCStatus>) -> Void
 
     /// The code of a refusal for good. After any other, the caller asks again.
-    static let refusal = RPCCode.permissionDenied
+    static let refusal = JoinTrial.refusal
     /// The field by which a caller promises to remove the member that it replaces, once it votes.
     static let removesPredecessor = "removes-predecessor"
+    private static let withoutKey = RPCStatus(.unavailable, "this member does not have the CA's key")
 
     private struct Candidate {
         let token: JoinToken
@@ -31,6 +32,7 @@ struct JoinService {
         let expiry: String?
     }
 
+    let eventLoop: any EventLoop
     let pki: MemberPKI
     let requests: LoopRequests
     let leader: LeaderRequests
@@ -39,22 +41,56 @@ struct JoinService {
     let logger: Logger
 
     func answer(_ body: Bytes, then reply: @escaping Reply) {
-        do throws(RPCStatus) { goOn(try candidate(body), then: reply) } catch { reply(.failure(error)) }
+        do throws(RPCStatus) {
+            if let trial = JoinTrial(decoding: body) { return try answer(trial, then: reply) }
+            goOn(try candidate(body), then: reply)
+        } catch { reply(.failure(error)) }
+    }
+
+    /// Refuses what a join would refuse, and a server that this member cannot dial.
+    private func answer(_ trial: JoinTrial, then reply: @escaping Reply) throws(RPCStatus) {
+        let (token, url) = (trial.token, trial.peerURL)
+        try checkSeal(of: token, advice: "run `martletctl invite`")
+        var member = ClusterMember(id: token.member, name: trial.name, peerURLs: [url.description], isLearner: true)
+        // No member has this key.
+        member.key = Array(token.text.utf8)
+        let candidate = Candidate(
+            token: token, member: member, answer: Bytes(), removesPredecessor: true, expiry: Self.expiry(of: token))
+        requests.linearize { [eventLoop] error in
+            if let error { return reply(.failure(RPCStatus(error))) }
+            var plan = plan(for: candidate)
+            plan.advice = ": make a new one with `martletctl invite`"
+            if case .refuse(let reason) = plan.next() { return reply(.failure(RPCStatus(Self.refusal, reason))) }
+            let dial: EventLoopFuture<Void> = eventLoop.makeFutureWithTask {
+                try await OutgoingChannel.connect(to: url.address, on: eventLoop, timeout: JoinTrial.dialTime) { _ in }
+                    .close(promise: nil)
+            }
+            let text =
+                "a member cannot dial \(url). Open the ports 2379 and 2380 of this host, or give another --address"
+            dial.assumeIsolated().whenComplete { result in
+                reply(result.map { Bytes() }.mapError { _ in RPCStatus(Self.refusal, text) })
+            }
+        }
+    }
+
+    private func checkSeal(of token: JoinToken, advice: String) throws(RPCStatus) {
+        guard let authority = try? pki.authority(of: .peer) else { throw Self.withoutKey }
+        guard token.isMade(by: authority) else {
+            throw RPCStatus(Self.refusal, "this cluster has not made the token: \(advice) at one of its members")
+        }
+    }
+
+    private static func expiry(of token: JoinToken) -> String? {
+        token.isExpired ? token.expiryText(clock: "the clock of the member that answers") : nil
     }
 
     /// Checks the token's seal, and makes the certificates. They are handed out only to a member.
     private func candidate(_ body: Bytes) throws(RPCStatus) -> Candidate {
         guard let fields = TextFields.decode(body), fields.count >= 5, let token = JoinToken(fields[0]),
             let key = Base64.standard.decode(fields[2].utf8), let urls = try? ServerURL.list(fields[3]), !urls.isEmpty
-        else { throw RPCStatus(Self.refusal, "the request cannot be read") }
-        guard let authority = try? pki.authority(of: .peer), let root = try? SecretFile.read(pki.root) else {
-            throw RPCStatus(.unavailable, "this member does not have the CA's key")
-        }
-        guard token.isMade(by: authority) else {
-            throw RPCStatus(
-                Self.refusal,
-                "this cluster has not made the token: run `martletctl token create` at one of its members")
-        }
+        else { throw RPCStatus(Self.refusal, JoinTrial.unreadable) }
+        guard let root = try? SecretFile.read(pki.root) else { throw Self.withoutKey }
+        try checkSeal(of: token, advice: "run `martletctl token create`")
         do throws(TLSError) {
             let (name, hosts) = (CertificateRenewal.memberName, fields[4].split(separator: ",").map(String.init))
             let end = pki.memberCertificateEnd
@@ -67,7 +103,7 @@ struct JoinService {
             return Candidate(
                 token: token, member: member, answer: TextFields.encode(files),
                 removesPredecessor: fields.dropFirst(5).contains(Self.removesPredecessor),
-                expiry: token.isExpired ? token.expiryText(clock: "the clock of the member that answers") : nil)
+                expiry: Self.expiry(of: token))
         } catch { throw RPCStatus(Self.refusal, error.message) }
     }
 

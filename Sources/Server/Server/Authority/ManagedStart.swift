@@ -2,6 +2,7 @@ import DataTransfer
 import IOInterfaces
 import Logging
 import MemberCore
+import Peers
 import Primitives
 import StateMachine
 import SystemIO

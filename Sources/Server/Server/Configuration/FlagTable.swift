@@ -1,3 +1,4 @@
+import Peers
 import Primitives
 
 /// All settings of the server. The table defines the effect of current, old and unsupported names, for the command

@@ -1,3 +1,4 @@
+import Peers
 import Primitives
 import StateMachine
 import Transport
@@ -56,15 +57,25 @@ extension ServerConfiguration {
     /// The peer URLs that the operator has given, in the form in which the cluster records them; empty for the default.
     var givenPeerURLs: [String] { hasGivenPeerURLs ? initialAdvertisePeerURLs.map(\.description).sorted() : [] }
 
-    /// A member of a cluster with its own CA has https URLs and no flags for certificates. If its disk is empty, nothing
+    /// True for the data directory of a host that `martletctl setup` has made. It only chooses the words of advice.
+    static func isOfSetUpHost(_ directory: String) -> Bool {
+        directory == "/var/lib/martlet" && MemberPKI.exists("/etc/martlet/host.conf")
+    }
+
+    /// A member of a cluster with join tokens has https URLs and no flags for certificates. If its disk is empty, nothing
     /// else tells what it was, and the usual advice to give such flags would be wrong.
     private func refuseLostFiles(in directory: String) throws(ConfigurationError) {
         guard let url = listenClientURLs.first(where: \.isSecure), listenPeerURLs.contains(where: \.isSecure),
             certificateFile.isEmpty, keyFile.isEmpty, !autoTLS, peerTLS.certificateFile.isEmpty, !peerTLS.isAutomatic
         else { return }
+        if Self.isOfSetUpHost(directory) {
+            throw ConfigurationError(
+                "\(directory) has lost member/pki: mount its disk. If the disk is lost, run `martletctl invite --replace "
+                    + "\(name)` at another member and its command here, or without one `martletctl restore`")
+        }
         throw ConfigurationError(
             "an https client URL (\(url)) needs --cert-file and --key-file, or --auto-tls, or --cluster-init for a new "
-                + "cluster. If this is a member of a cluster with its own CA, \(directory) has lost member/pki: mount its "
+                + "cluster. If this is a member of a cluster with join tokens, \(directory) has lost member/pki: mount its "
                 + "disk. If the disk is lost, start with an empty directory, --join and the token that `martletctl member "
                 + "replace \(name)` prints at another member, or restore a backup")
     }

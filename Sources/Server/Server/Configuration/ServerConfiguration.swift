@@ -1,3 +1,4 @@
+import Peers
 package import Transport
 import TransportSecurity
 

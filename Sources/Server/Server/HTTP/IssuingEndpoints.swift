@@ -1,5 +1,6 @@
 import Logging
 import NIOCore
+import Peers
 import Primitives
 import StateMachine
 import Synchronization

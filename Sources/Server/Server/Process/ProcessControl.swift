@@ -1,6 +1,7 @@
 import CPlatform
 import Glibc
 import Logging
+import Peers
 import Primitives
 
 /// Ends the process, handles its signals, and notifies the service manager.

@@ -3,6 +3,7 @@ import DataTransfer
 import Leasing
 import MVCC
 import MemberCore
+import Peers
 import Primitives
 import StateMachine
 import Transport
@@ -55,6 +56,7 @@ extension ServerConfiguration {
         remedies.name = name
         remedies.logDirectory = directory.log == layout.defaultLog ? "" : directory.log
         remedies.hasOwnAuthority = pki != nil
+        remedies.isSetUp = Self.isOfSetUpHost(effectiveDataDirectory)
         remedies.repairs = repairsStore
         remedies.backupPlace = backup.place.address
         remedies.encryptsBackups = !backup.recipients.isEmpty

@@ -1,4 +1,5 @@
 package import Logging
+import Peers
 import Primitives
 
 /// One record of the log, written in etcd's formats.

@@ -1,6 +1,6 @@
-import Primitives
-import Transport
-import TransportSecurity
+package import Primitives
+package import Transport
+package import TransportSecurity
 import Wire
 
 /// The permission for one server to become a member. The cluster stores no token: the server gets the member ID that its
@@ -8,28 +8,28 @@ import Wire
 ///
 /// Format: `prefix`, then in Base64 for URLs the claims, the seal, and four bytes of their SHA-256. The claims are
 /// `TextFields`, and the founding as field 2, which 0.3.0 skips.
-struct JoinToken: Sendable {
+package struct JoinToken: Sendable {
     private static let prefix = "martlet1."
     private static let sealBytes = 32
     private static let checksumBytes = 4
 
     /// The peer URLs of the members.
-    let urls: [ServerURL]
+    package let urls: [ServerURL]
     /// The root of the peer certificates: its DER form in Base64.
     let root: String
     /// In seconds since 1970.
-    let expiry: Int64
-    let member: MemberID
+    package let expiry: Int64
+    package let member: MemberID
     /// The member that is removed at the join; `.none` if the cluster grows.
-    let replaced: MemberID
+    package let replaced: MemberID
     /// The founding of the cluster's history; 0 if the token's maker did not know it, or ran 0.3.0.
-    let founding: UInt64
-    let text: String
+    package let founding: UInt64
+    package let text: String
     private let claims: [UInt8]
     private let seal: [UInt8]
 
     /// Makes the text of a token for a new member ID.
-    static func make(
+    package static func make(
         urls: [String], root: PeerCertificate, expiry: Int64, replaced: MemberID, founding: UInt64,
         authority: CertificateAuthority
     ) -> String {
@@ -47,7 +47,7 @@ struct JoinToken: Sendable {
     }
 
     /// Returns nil for a text that is no token, or that was cut or mistyped.
-    init?(_ text: String) {
+    package init?(_ text: String) {
         guard text.hasPrefix(Self.prefix), let bytes = Base64.url.decode(text.utf8.dropFirst(Self.prefix.count)),
             case let sealed = Array(bytes.dropLast(Self.checksumBytes)), bytes == sealed + Self.checksum(sealed),
             case let claims = Array(sealed.dropLast(Self.sealBytes)), let fields = TextFields.decode(Bytes(claims)),
@@ -76,16 +76,8 @@ struct JoinToken: Sendable {
         }
     }
 
-    var isExpired: Bool { MemberPKI.now > expiry }
-
-    /// The reason for refusing an expired token. `clock` says whose clock this process has.
-    func expiryText(clock: String) -> String {
-        "the token has expired: it was valid until \(CalendarText.second(expiry)), and \(clock) says "
-            + CalendarText.second(MemberPKI.now)
-    }
-
     /// Replaces every token in a text that goes to a log. A token can land in any setting by a slip in a command line.
-    static func hidden(in text: String) -> String {
+    package static func hidden(in text: String) -> String {
         var rest = text.utf8[...]
         var result: [UInt8] = []
         while let start = rest.indices.first(where: { rest[$0...].starts(with: prefix.utf8) }) {
@@ -103,7 +95,7 @@ struct JoinToken: Sendable {
         return character.isASCII && (character.isLetter || character.isNumber || character == "-" || character == "_")
     }
 
-    var rootPEM: [UInt8] {
+    package var rootPEM: [UInt8] {
         var (pem, rest) = (Array("-----BEGIN CERTIFICATE-----\n".utf8), Array(root.utf8)[...])
         while !rest.isEmpty {
             pem += Array(rest.prefix(64)) + [UInt8(ascii: "\n")]
@@ -112,34 +104,9 @@ struct JoinToken: Sendable {
         return pem + Array("-----END CERTIFICATE-----\n".utf8)
     }
 
-    func isMade(by authority: CertificateAuthority) -> Bool { authority.isSeal(seal, of: claims) }
+    package func isMade(by authority: CertificateAuthority) -> Bool { authority.isSeal(seal, of: claims) }
 
     private static func checksum(_ bytes: [UInt8]) -> [UInt8] {
         Array(bytes.withUnsafeBytes(Digest.sha256).prefix(checksumBytes))
     }
-}
-
-/// Encodes a list of texts as a protobuf message that repeats field 1.
-enum TextFields {
-    static func encode(_ texts: [String]) -> Bytes {
-        Bytes(count: texts.reduce(0) { $0 + ProtoSize.message(1, count: $1.utf8.count) }) { buffer in
-            var writer = ProtoWriter(buffer)
-            for text in texts { writer.stringAlways(1, text) }
-            writer.finish()
-        }
-    }
-
-    static func decode(_ bytes: Bytes) -> [String]? {
-        try? bytes.withUnsafeBytes { (bytes) throws(WireError) in
-            var texts: [String] = []
-            var reader = ProtoReader(bytes)
-            while let tag = try reader.nextField() {
-                if tag == .bytes(1) { texts.append(try reader.string()) } else { try reader.skip(tag) }
-            }
-            return texts
-        }
-    }
-
-    /// Bytes as a field, in Base64.
-    static func text(_ bytes: [UInt8]) -> String { String(decoding: Base64.standard.encode(bytes), as: UTF8.self) }
 }

@@ -1,0 +1,58 @@
+package import NIOCore
+import NIOPosix
+package import Primitives
+package import Transport
+
+/// Asks a member whether it would admit a server, and can dial it. Nothing changes, and the token stays unused.
+///
+/// The request goes to `Join`, with the `TextFields` `word`, token, name and peer URL. Releases before 0.5.0 take the
+/// first field for the token, and so answer `unreadable`.
+package struct JoinTrial: Sendable {
+    /// The code of a refusal for good, also of a real join.
+    package static let refusal = RPCCode.permissionDenied
+    package static let unreadable = "the request cannot be read"
+    /// The time for which the member dials.
+    package static let dialTime = TimeAmount.seconds(5)
+    private static let word = "trial"
+
+    package let token: JoinToken
+    package let name: String
+    package let peerURL: ServerURL
+
+    package init(token: JoinToken, name: String, peerURL: ServerURL) {
+        self.token = token
+        self.name = name
+        self.peerURL = peerURL
+    }
+
+    /// Returns nil for another request.
+    package init?(decoding body: Bytes) {
+        guard let fields = TextFields.decode(body), fields.count >= 4, fields[0] == Self.word,
+            let token = JoinToken(fields[1]), let url = try? ServerURL(fields[3])
+        else { return nil }
+        self.init(token: token, name: fields[2], peerURL: url)
+    }
+
+    /// Returns the first objection of a member. One that is down or cannot tell has none.
+    ///
+    /// - Parameter rootFile: A file with the token's `rootPEM`.
+    package func objection(trusting rootFile: String) async -> String? {
+        var tls = PeerTLS()
+        tls.trustedCAFile = rootFile
+        let request = TextFields.encode([Self.word, token.text, name, peerURL.description])
+        var strangers: [String] = []
+        for url in token.urls {
+            do {
+                _ = try await PeerNetwork.join(
+                    at: url, body: request, tls: tls, timeout: .seconds(20),
+                    group: MultiThreadedEventLoopGroup.singleton)
+            } catch {
+                guard let status = error as? RPCStatus else { continue }
+                if status.code == Self.refusal, status.message != Self.unreadable { return status.message }
+                if status.code == .unauthenticated { strangers.append("\(url): \(status.message)") }
+            }
+        }
+        guard strangers.count == token.urls.count else { return nil }
+        return "the token is not of the cluster that answers, or a clock is wrong: \(strangers.joined(separator: "; "))"
+    }
+}
