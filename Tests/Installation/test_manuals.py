@@ -20,6 +20,15 @@ class Manuals(Case):
         # That section's commands have example IDs. ClusterTests remove, add and promote members.
         self.assertEqual(set(untested) - {("docs/operating/certificates.md", "Replace a member")}, set())
 
+    def test_opening_commands(self):
+        """Two pages begin with a command of the page on k3s, whose tests run `setup` and `restore`."""
+        shown = [line for commands in sections("docs/getting-started/k3s.md").values()
+                 for line in "".join(commands).splitlines()]
+        [backups] = blocks("docs/operating/backups.md", "")
+        [restore] = blocks("docs/operating/restore.md", "")
+        for command in [backups.strip(), restore.strip()]:
+            self.assertTrue(any(line.startswith(command) for line in shown), command)
+
     def test_first_commands(self):
         make, write = blocks("README.md", "Try it")
         first, *others = [line.split("#")[0].strip() for line in make.splitlines()]
