@@ -12,12 +12,11 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from server_process import Failure, ServerProcess, url_flags
+
 ROOT = Path(__file__).resolve().parents[1]
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
-
-
-class Failure(Exception):
-    """The measurement cannot go on."""
+STOP_SECONDS = 30
 
 
 def run(*command: object) -> str:
@@ -32,34 +31,9 @@ def say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-class Process:
-    """A program in the background, with its output in a file."""
-
-    def __init__(self, command: list[str], log: Path, folder: Path) -> None:
-        self.log = log
-        with log.open("w") as output:
-            self.child = subprocess.Popen(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-                                          start_new_session=True)
-
-    def check(self) -> None:
-        if self.child.poll() is not None:
-            raise Failure(f"{self.log.stem} has ended:\n{self.log.read_text(errors='replace')[-3000:]}")
-
-    def stop(self) -> None:
-        self.child.terminate()
-        try:
-            self.child.wait(30)
-        except subprocess.TimeoutExpired:
-            self.child.kill()
-            self.child.wait()
-
-    def cpu_seconds(self) -> float:
-        self.check()
-        # The clock that clock_getcpuclockid(3) returns on Linux.
-        return time.clock_gettime(~self.child.pid << 3 | 2)
-
-    def anonymous_bytes(self) -> int:
-        return 1024 * int(Path(f"/proc/{self.child.pid}/status").read_text().split("RssAnon:")[1].split()[0])
+def launch(command: list[str], log: Path, folder: Path) -> ServerProcess:
+    """Ctrl-C does not reach the process, so the cleanup stops each in its turn."""
+    return ServerProcess(command, log, cwd=folder, start_new_session=True)
 
 
 class Disk:
@@ -95,7 +69,7 @@ class Store:
         urls = [f"{'https' if tls else 'http'}://127.0.0.1:{port + offset}" for offset in range(2 * count)]
         self.clients, self.peers = urls[::2], urls[1::2]
         self.disks = [Disk(folder / f"{name}-{count}-member-{index}", cleanup) for index in range(count)]
-        self.members: list[Process] = []
+        self.members: list[ServerProcess] = []
         # These override the other flags.
         self.more_flags: list[str] = []
         cleanup.callback(self.stop)
@@ -111,8 +85,7 @@ class Store:
         # etcd 3.6 dropped the prefix of this flag.
         prefix = "" if "--watch-progress-notify-interval" in self.help() else "experimental-"
         flags = [f"--name=m{index}", "--data-dir=data", f"--{prefix}watch-progress-notify-interval=5s",
-                 f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
-                 f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
+                 *url_flags(client, peer),
                  "--initial-cluster=" + ",".join(f"m{other}={url}" for other, url in enumerate(self.peers))]
         for side, file in [("", "server"), ("peer-", "peer")] if tls else []:
             flags += [f"--{side}cert-file={tls}/{file}.crt", f"--{side}key-file={tls}/{file}.key",
@@ -125,14 +98,14 @@ class Store:
 
     def start(self, prefix: list[str]) -> None:
         self.members = [
-            Process([*prefix, str(self.program), *self.flags(index), *self.more_flags],
-                    disk.folder.with_suffix(".log"), disk.folder)
+            launch([*prefix, str(self.program), *self.flags(index), *self.more_flags],
+                   disk.folder.with_suffix(".log"), disk.folder)
             for index, disk in enumerate(self.disks)]
         wait_until(self.revision, self.members)
 
     def stop(self) -> None:
         for member in self.members:
-            member.stop()
+            member.stop(STOP_SECONDS)
 
     def client_flags(self, index: int) -> list[str]:
         tls = self.tls
@@ -150,7 +123,7 @@ class Store:
         return sum(disk.written_bytes() for disk in self.disks)
 
 
-def wait_until(attempt: Callable[[], object], processes: list[Process]) -> None:
+def wait_until(attempt: Callable[[], object], processes: list[ServerProcess]) -> None:
     """Repeats an attempt until it raises no Failure, as long as the processes run."""
     end = time.monotonic() + 600
     while True:
@@ -173,12 +146,12 @@ class Plane:
         command = [f"{ROOT}/scripts/kubernetes", "--bin", str(store.martletctl.parent), "--api-port", str(port),
                    "--store", ",".join(store.clients), *(["--store-tls", str(store.tls)] if store.tls else []),
                    *options]
-        self.process = Process(command, folder / f"{store.name}-{store.count}-plane.log", ROOT)
-        cleanup.callback(self.process.stop)
+        self.process = launch(command, folder / f"{store.name}-{store.count}-plane.log", ROOT)
+        cleanup.callback(self.process.stop, STOP_SECONDS)
         wait_until(self.read_credentials, [self.process, *store.members])
 
     def read_credentials(self) -> None:
-        found = re.search(r"export KUBECONFIG=(.*)\n", self.process.log.read_text())
+        found = re.search(r"export KUBECONFIG=(.*)\n", self.process.output())
         if not found:
             raise Failure(f"the control plane on {self.store.name} has not started")
         settings = dict(re.findall(r'([\w-]+): "(.*?)"', Path(found[1]).read_text()))

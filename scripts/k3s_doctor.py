@@ -3,7 +3,8 @@ import re
 import threading
 from pathlib import Path
 
-from control_planes import ROOT, Failure, Store, run
+from control_planes import ROOT, Store, run
+from server_process import Failure
 
 UNITS = ROOT / "manifests/deploy/systemd"
 # The command's files are below /var/lib and /run. Each member stands for a host, and has folders of its own.

@@ -9,10 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from control_planes import CONFIG_MAPS, ROOT, Failure, Plane, Process, Store, run, say, wait_until
+from control_planes import CONFIG_MAPS, ROOT, STOP_SECONDS, Plane, Store, launch, run, say, wait_until
 from k3s_doctor import DoctorTimer
 from k3s_timers import JOINED_TIMERS, K3S_TIMERS
 from k3s_writes import K3sWrites
+from server_process import Failure, ServerProcess
 
 # A store commits the writes of the plane's start within a minute.
 SETTLING_SECONDS = 75
@@ -119,13 +120,13 @@ class K3sServer:
         store.start([])
         return store
 
-    def start_volatile(self, store: Store, folder: Path, cleanup: contextlib.ExitStack) -> Process:
+    def start_volatile(self, store: Store, folder: Path, cleanup: contextlib.ExitStack) -> ServerProcess:
         """Starts the volatile store with the settings of its unit."""
         unit = (ROOT / "manifests/deploy/systemd/martlet-volatile.service").read_text()
         unit = unit.replace("/run/", f"{self.memory}/").replace("/var/lib/martlet-volatile", str(store.disks[0].folder))
         variables = re.findall(r"^Environment=(.*)", unit, re.M)
-        process = Process(["env", *variables, str(store.program)], folder / "volatile.log", folder)
-        cleanup.callback(process.stop)
+        process = launch(["env", *variables, str(store.program)], folder / "volatile.log", folder)
+        cleanup.callback(process.stop, STOP_SECONDS)
         socket = f"unix://{self.memory}/martlet-volatile/martlet.sock"
         wait_until(lambda: run(store.martletctl, "--endpoints", socket, "get", "/"), [process])
         return process

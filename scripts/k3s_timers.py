@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from control_planes import Failure, Store, say, wait_until
+from control_planes import Store, say, wait_until
+from server_process import Failure
 
 
 @dataclass(frozen=True)
@@ -121,7 +122,7 @@ class Cluster:
     def cut_power(self) -> float:
         """Stops the leader's process. As after a power cut, it falls silent, and no connection is closed."""
         leader = self.leader()
-        process = self.store.members[leader].child
+        process = self.store.members[leader]
         try:
             with self.writing_beside(leader) as writer:
                 process.send_signal(signal.SIGSTOP)
