@@ -14,6 +14,7 @@ import unittest
 from pathlib import Path
 from urllib.parse import quote, urlencode
 
+from server_process import ServerProcess, url_flags
 from waiting import PATIENCE_SECONDS, eventually
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -70,27 +71,21 @@ class Member:
         self.tls.load_cert_chain(pki / "client.crt", pki / "client.key")
 
     def launch(self):
-        with open(f"{self.directory}.log", "a") as log:
-            self.process = subprocess.Popen([
-                self.program, f"--name={self.name}", f"--data-dir={self.directory}",
-                f"--listen-client-urls={self.url}", f"--advertise-client-urls={self.url}",
-                f"--listen-peer-urls={self.peer_url}", f"--initial-advertise-peer-urls={self.peer_url}",
-                f"--listen-metrics-urls=http://127.0.0.1:{self.metrics_port}", *self.flags,
-            ], env=self.environment, stdout=log, stderr=log)
+        self.process = ServerProcess([
+            self.program, f"--name={self.name}", f"--data-dir={self.directory}", *url_flags(self.url, self.peer_url),
+            f"--listen-metrics-urls=http://127.0.0.1:{self.metrics_port}", *self.flags,
+        ], Path(f"{self.directory}.log"), env=self.environment)
 
     def serves(self):
-        if self.process.poll() is not None:
-            raise RuntimeError(Path(f"{self.directory}.log").read_text()[-2000:])
+        self.process.check()
         return self.ctl("member", "list")
 
     def stop(self):
-        self.process.terminate()
-        assert self.process.wait(PATIENCE_SECONDS) == -signal.SIGTERM
+        assert self.process.stop(PATIENCE_SECONDS) == -signal.SIGTERM
 
     def kill(self):
         if self.process:
-            self.process.kill()
-            self.process.wait()
+            self.process.end()
 
     def slow_down(self, sync_seconds):
         with open(self.delays, "r+b") as delays:

@@ -1,10 +1,10 @@
 """What a member and the doctor do for a store that an API server uses, and for endpoints of two clusters."""
 import json
 import socket
-import subprocess
 
 from members import PROGRAMS, Member, encoded
 from test_doctor import DoctorCase
+from server_process import ServerProcess
 from waiting import PATIENCE_SECONDS, eventually, until
 
 OF_MACHINE = "--ignore=slow-disk,disk-space"
@@ -82,11 +82,10 @@ class UnderAPIServer(DoctorCase):
         durable, path = f"unix://{self.folder}/d.sock", self.folder / "v.sock"
         member.flags.append(f"--listen-client-urls={member.url},{durable}")
         self.launch([member])
-        volatile = self.enterContext(subprocess.Popen([
+        volatile = self.enterContext(ServerProcess([
             PROGRAMS / "martlet", f"--volatile-beside={durable}", f"--volatile-revision-file={self.folder}/revision",
             f"--data-dir={self.folder}/run", f"--listen-client-urls=unix://{path}",
-            f"--advertise-client-urls=unix://{path}", "--log-level=error"]))
-        self.addCleanup(volatile.kill)
+            f"--advertise-client-urls=unix://{path}", "--log-level=error"], self.folder / "volatile.log"))
         until(path.exists)
         until(lambda: not self.rules(member))
         volatile.kill()

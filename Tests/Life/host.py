@@ -14,6 +14,8 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from server_process import ServerProcess
+
 from .excuses import STOPPING, May
 from .network import Port
 
@@ -113,7 +115,7 @@ class Host:
         self.harmed: dict[pathlib.Path, int] = {}
         self.violation: str | None = None
         self._judged_bytes = 0
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: ServerProcess | None = None
         self._lock = threading.RLock()
 
     @property
@@ -163,15 +165,10 @@ class Host:
             self.exits = 0
         if not process:
             return
-        process.send_signal(how)
-        process.send_signal(signal.SIGCONT)
-        try:
-            process.wait(PATIENCE_SECONDS)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            raise Violation(f"{self.name} does not stop") from None
-        if process.returncode != -how:
-            self._judge_exit(process.returncode, was_asked=True)
+        if (status := process.stop(PATIENCE_SECONDS, how)) is None:
+            raise Violation(f"{self.name} does not stop")
+        if status != -how:
+            self._judge_exit(status, was_asked=True)
 
     def kill(self) -> None:
         self.stop(signal.SIGKILL)
@@ -290,8 +287,7 @@ class Host:
                 "FAKETIME_DONT_FAKE_MONOTONIC": "1",
             }
         command = [str(self.programs.server), *(f"--{name}={value}" for name, value in flags.items())]
-        with open(self.log, "ab") as log:
-            self._process = subprocess.Popen([*self.port.prefix, *command], stdout=log, stderr=log, env=environment)
+        self._process = ServerProcess([*self.port.prefix, *command], self.log, env=environment)
 
 
 def inode(path: pathlib.Path) -> int:

@@ -9,6 +9,7 @@ import threading
 from typing import Any
 
 from members import PROGRAMS, ROOT, Case, Member, encoded
+from server_process import ServerProcess
 from waiting import PATIENCE_SECONDS, eventually, until
 
 KUBERNETES = ROOT / ".build/installation/kubernetes/bin"
@@ -20,10 +21,7 @@ Object = dict[str, Any]
 
 class Plane(Case):
     def run_program(self, name: str, *flags: str) -> None:
-        log = self.enterContext(open(self.folder / f"{name}.log", "w"))
-        process = subprocess.Popen([KUBERNETES / name, *flags], stdout=log, stderr=log)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
+        self.enterContext(ServerProcess([KUBERNETES / name, *flags], self.folder / f"{name}.log"))
 
     def start_kubernetes(self, store: Member) -> None:
         tls = self.folder / "tls"
