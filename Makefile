@@ -127,8 +127,9 @@ $(CURDIR)/.build/minio/bin/minio:
 NETWORK := TransportTests|TransportSecurityTests|PeersTests|ClientTests|BenchTests|ReleaseTests
 SUITES  := ConformanceTests|ResourceStoreTests|EmbeddedStoreTests
 SERVERS := ServerTests|ClusterTests
-# The tests of martletctl's own code, and the rules for the repository's files.
-REPOSITORY := ClientTests\.
+# The suites of these targets that start no server, with those of martletctl's own code and of the repository's rules.
+UNITS := ClientTests\.|BenchTests\.(?!CommandTests)|ClusterTests\.(?!ClusterTests)|ServerTests\.(?!ServerTests|LargeMachine)
+UNITS := $(UNITS)|\w+\.\w+/((BackupChoice|ChainSuccession|Chain|Retention|Checker|Format|Report)Tests|Layout|Texts)/
 # Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
 PRODUCTS = martletPackageTests martlet-bench martlet-simulate
 PROGRAMS = for product in $(PRODUCTS); do \
@@ -139,11 +140,11 @@ TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURD
 check quick test soak upgrade: export MARTLET_OPTIMISE := 1
 COMPUTING = computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
 
-# The format, and the tests that need no root, network or other program.
+# The format, and all tests that need no server.
 check: PRODUCTS = martletPackageTests martlet-simulate
 check: libraries format
 	$(PROGRAMS)
-	./scripts/test repository --no-parallel --filter '^$(REPOSITORY)'
+	./scripts/test units --no-parallel --filter '^($(UNITS))'
 	./scripts/test $(COMPUTING)
 
 # Only the test targets in T, such as T=MVCCTests,WatchTests. The flags are those of `check`, so the two share their modules.
@@ -164,15 +165,22 @@ test: check lint reference
 	./scripts/surface check $(TESTED)
 	@$(MAKE) --no-print-directory test-link
 	@$(MAKE) --no-print-directory --jobs 2 new-seeds package-conformance
-	$(TEST) network --no-parallel --filter '^($(NETWORK))\.' --skip '^$(REPOSITORY)'
-	$(TEST) suites --filter '^($(SUITES))\.'
-	$(TEST) servers --filter '^($(SERVERS))\.'
+	$(TEST) network --no-parallel --filter '^($(NETWORK))\.' --skip '^($(UNITS))'
+	$(TEST) suites --filter '^($(SUITES))\.' --skip '^($(UNITS))'
+	$(TEST) servers --filter '^($(SERVERS))\.' --skip '^($(UNITS))'
 	./scripts/test-console
-	@$(MAKE) --no-print-directory fixed-lives
-	@$(MAKE) --no-print-directory kubernetes CHECK=1 MEMBERS=1
-	@$(MAKE) --no-print-directory kubernetes CHECK=1 MEMBERS=3
-	./scripts/test-undelete
+	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-installation test-operation
+
+# These two mostly wait, and the first has namespaces of its own, so they run side by side.
+.PHONY: test-installation test-operation
+test-installation:
 	./scripts/test-installation
+
+test-operation:
+	@$(MAKE) --no-print-directory fixed-lives
+	./scripts/kubernetes --members 1 --check
+	./scripts/kubernetes --members 3 --check
+	./scripts/test-undelete
 
 # The walk of Tests/Installation, with a real k3s program in the place of its stand-in.
 .PHONY: test-k3s
