@@ -17,6 +17,12 @@ import Testing
         for kind in kinds { #expect(counters[kind] ?? 0 > 0, "\(kind) never happened") }
     }
 
+    /// A restart late in a lag, two long listings, and two restores over a store that has only its first entry.
+    @Test(arguments: [3099, 3495, 4139, 7610, 7862] as [UInt64]) func rareSeedPasses(_ seed: UInt64) {
+        let report = BackupSimulation.run(seed: seed)
+        #expect(report.violation == nil, "\(report.failureText ?? "")")
+    }
+
     @Test func sameSeedSameRun() {
         let runs = (0..<2).map { _ in BackupSimulation.run(seed: 7) }
         #expect(runs[0].steps == runs[1].steps && runs[0].counters == runs[1].counters)

@@ -28,7 +28,7 @@ struct SimulatedLog {
 
     var branch: Branch {
         var terms = TermHistory()
-        for position in records.indices.dropFirst() where records[position].term != records[position - 1].term {
+        for position in records.indices where position == 0 || records[position].term != records[position - 1].term {
             terms.append(EntryID(term: records[position].term, index: LogIndex(UInt64(position + 1))))
         }
         return Branch(entry: entry(at: lastIndex), terms: terms)
