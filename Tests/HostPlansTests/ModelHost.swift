@@ -136,9 +136,9 @@ struct ModelHost: Sendable {
             found.store?.contents?.hasVolatileMark = true
         case .delete(HostKey.volatileMark): found.store?.contents?.hasVolatileMark = false
         case .setAsideStore: replaceStore(by: nil)
-        case .setAsideK3s:
+        case .setAsideK3s, .setAsideK3sKeys:
             aside += [sqlite.take()].compactMap { $0 }
-            found.k3s.token = nil
+            if step == .setAsideK3s { found.k3s.token = nil }
             found.k3s.hasSQLite = false
         case .importSQLite: replaceStore(by: sqlite)
         case .exportSQLite:

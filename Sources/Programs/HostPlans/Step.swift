@@ -72,7 +72,7 @@ extension Step {
         case .startVolatileStore: "start the store for the Leases"
         case .setAsideStore: "set \(HostPath.data) aside"
         case .setAsideK3s: "set \(HostPath.k3sServer) aside"
-        case .setAsideK3sKeys: "set cred and tls in \(HostPath.k3sServer) aside"
+        case .setAsideK3sKeys: "set db, cred and tls in \(HostPath.k3sServer) aside"
         case .importSQLite: "import \(HostPath.sqlite)"
         case .exportSQLite: "export the store to \(HostPath.sqlite)"
         case .restore: "restore the backup into \(HostPath.data)"

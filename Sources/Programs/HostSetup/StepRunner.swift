@@ -20,6 +20,7 @@ struct StepRunner {
         for step in steps {
             do { try await run(step) } catch {
                 if case .setUp = step { throw error }
+                if case .tryJoin = step { throw CommandError.failure("nothing was changed, because \(error)") }
                 throw CommandError.failure("cannot \(step.text ?? "write \(HostFile.unfinished.rawValue)"): \(error)")
             }
         }
@@ -48,7 +49,8 @@ struct StepRunner {
             SystemFileSystem().removeTree("/run/martlet-volatile")
         case .setAsideK3s: try setAside(HostPath.k3sServer, topic: "k3s")
         case .setAsideK3sKeys:
-            for name in ["cred", "tls"] { _ = try HostFiles.setAside("\(HostPath.k3sServer)/\(name)") }
+            // `db` goes first: with its stamp there, an old k3s would make new keys and not fetch the store's.
+            for name in ["db", "cred", "tls"] { _ = try HostFiles.setAside("\(HostPath.k3sServer)/\(name)") }
         case .importSQLite: try importSQLite()
         case .exportSQLite: try exportSQLite()
         case .restore(let arguments, let settings): try restore(arguments, settings)
