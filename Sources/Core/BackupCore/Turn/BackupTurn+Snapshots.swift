@@ -67,6 +67,7 @@ extension BackupTurn {
             snapshots.refusal = nil
             snapshots.hasTriedRoom = false
             noteWritten(receipt)
+            snapshots.inventory?.add(BackupFile(receipt.name, sizeBytes: receipt.sizeBytes))
             return .verify(receipt)
         case (.writeImage, .failed(let failure)): return noteRefused(failure)
         case (.verify, .done): noteVerified()
@@ -191,13 +192,12 @@ extension BackupTurn {
         let start = snapshots.round.startMilliseconds ?? member.milliseconds
         snapshots.unverified.removeAll { $0.receipt.name == receipt.name }
         snapshots.unverified.append(SnapshotLane.Attempt(receipt: receipt, startMilliseconds: start))
-        snapshots.inventory?.add(BackupFile(receipt.name, sizeBytes: receipt.sizeBytes))
         ledger.note(receipt, member)
     }
 
     private mutating func noteRefused(_ failure: BackupFailure) -> BackupAction {
         effects.notices.append(.snapshotFailed(failure.text))
-        // The next listing shows whether the location has the file all the same.
+        // Only a listing may put the file into the inventory: one that does not exist would displace an older snapshot.
         if let receipt = failure.receipt { noteWritten(receipt) }
         snapshots.refusal = (snapshots.refusal ?? Refusal()).repeated(by: failure)
         snapshots.round.isRefused = true
