@@ -59,7 +59,11 @@ package struct BackupRetention {
     package func expired(among names: [BackupName], newest: BackupName? = nil) -> [BackupName] {
         let names = names.filter { $0.isOfTimer == (maker == .timer) }
         let estates = ended.filter { $0.history != history }.reversed().map { $0.estate(among: names, doubted) }
-        let past = precedingState(names).filter { $0 != newest }
+        let preceding = precedingState(names)
+        // A snapshot that could be read back only late may have successors by now, and then counts like any other.
+        let isOvertaken = preceding.contains { $0.kind == .snapshot && $0.end.index > newest?.end.index ?? .zero }
+        let newest = isOvertaken ? nil : newest
+        let past = preceding.filter { $0 != newest }
         let snapshots = (estates.map(\.files) + [past]).flatMap { files in
             files.filter { $0.kind == .snapshot }.sorted(by: BackupName.precedes)
         }
