@@ -41,7 +41,7 @@ struct ExaminationTests {
     @Test(arguments: [false, true])
     func remediesSuitTheHost(isSetUp: Bool) {
         let lost = findings(size: 2, isSetUp: isSetUp) { $0.answers = false }
-        #expect(lost.first?.remedy.contains(isSetUp ? "invite --replace 1 " : "--force-new-cluster") == true)
+        #expect(lost.first?.remedy.contains(isSetUp ? "invite --replace m1 " : "--force-new-cluster") == true)
         let old = findings(isSetUp: isSetUp) {
             $0.report?.backups.otherHistories = "one"
             $0.report?.backups.otherHistoryIDs = ["ab"]

@@ -355,6 +355,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         (Situation("a bad URL", .bare, .setup { $0.notifyURL = "ntfy.example" }), "--notify takes a URL"),
         (Situation("a foreign address", .bare, .setup { $0.address = "10.0.0.9" }), "one of 10.0.0.1"),
         (Situation("a taken port", .bare.changed { $0.found.takenPorts = [2379] }, .setup()), "port 2379"),
+        (Situation("invite without data", .single.changed { $0.found.store = nil }, .invite()), "on another member"),
         (Situation("invite before setup", .onSQLite, .invite()), "martletctl setup"),
         (Situation("invite without a majority", oneOfTwo, .invite()), "no majority"),
         (

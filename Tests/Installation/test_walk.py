@@ -326,3 +326,4 @@ class OneHost(HostCase):
         eventually(host.run, "journalctl -u martlet | grep 'without one .martletctl restore'")
         host.run("systemctl stop martlet")
         self.assertIn("has lost its data", self.refused(host, "martletctl setup --yes"))
+        self.assertIn("journalctl -u martlet", self.refused(host, "martletctl doctor"))

@@ -9,6 +9,9 @@ extension HostPlan {
     package static func invite(
         replacing replaced: String?, address: String?, seconds: Int64, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
+        if host.record != nil, host.store == nil, host.unfinished == nil {
+            throw Refusal("\(HostPath.data) has lost its data: run this command on another member")
+        }
         guard host.record != nil, let store = host.store, [nil, .changing].contains(host.unfinished) else {
             throw Refusal("this host is not set up, or not to the end: run `martletctl setup` first")
         }

@@ -85,10 +85,10 @@ extension HostPlan {
         let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
         guard running.isEmpty || request.ignoresMembers else {
             throw Refusal(
-                "other members still run, and would go on as a second cluster. First run this on "
+                "other members still run, and would go on as a second cluster. If one of them is restored already, "
+                    + "run `martletctl invite` there instead. Otherwise first run this on "
                     + "\(running.joined(separator: " and ")):\n  systemctl disable --now k3s martlet\n"
-                    + "If one of them is restored already, run `martletctl invite` there instead. If it belongs to "
-                    + "another cluster, give --ignore-members")
+                    + "For a host that belongs to another cluster now, give --ignore-members")
         }
         var rest = SetupRequest()
         rest.address = request.address

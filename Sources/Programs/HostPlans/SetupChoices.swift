@@ -55,8 +55,9 @@ enum DataSource: Equatable {
                 return host.isK3sOnSQLite ? .sqlite : .nothing
             }
             throw Refusal(
-                "\(HostPath.data) has lost its data. Mount its disk, or run `martletctl restore`, or join the other "
-                    + "members again. `martletctl setup --afresh` begins an empty cluster")
+                "\(HostPath.data) has lost its data. Mount its disk. If that is lost, run `martletctl invite --replace "
+                    + "\(host.settings[Settings.name] ?? host.hostName)` on another member, or without one `martletctl "
+                    + "restore`. `martletctl setup --afresh` begins an empty cluster")
         }
         if host.isK3sAttached || keepsStore { return .store }
         let hasKeys = store.contents?.keyCount != 0

@@ -45,7 +45,8 @@ struct DoctorCommand: AsyncParsableCommand {
         let ledger = try caller.openLedger(endpoints: endpoints)
         var verdict: Verdict
         let visit = ClusterVisit(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
-        do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn {
+        do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn || host?.record != nil
+        {
             // The administrator's files are missing when the member's disk is, and somebody must hear of that.
             verdict = visit.unreachable(error)
         }

@@ -59,13 +59,14 @@ extension Examination {
 
     private func wayAlone(without silent: [ObservedMember]) -> String {
         isSetUp && silent.count == cluster.members.count - 1
-            ? "run martletctl invite --replace \(silent.map(\.id).joined(separator: ",")) on this host"
+            ? "run martletctl invite --replace \(silent.map(\.title).joined(separator: ",")) on this host"
             : "start one intact member once with --force-new-cluster and add the others again; without such a member, "
                 + "restore a backup"
     }
 
     private func replacement(of member: ObservedMember) -> String {
-        hasOwnAuthority
+        if isSetUp { return "run martletctl invite --replace \(member.title) on another host" }
+        return hasOwnAuthority
             ? "replace it with martletctl invite --replace (martletctl member replace without the package)"
             : "run martletctl member remove \(member.id), and add it again with martletctl member add"
     }
