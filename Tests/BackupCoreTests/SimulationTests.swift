@@ -17,9 +17,10 @@ import Testing
         for kind in kinds { #expect(counters[kind] ?? 0 > 0, "\(kind) never happened") }
     }
 
-    /// A restart late in a lag, two long listings, two restores over a store that has only its first entry, a
-    /// refused snapshot in a chain that a clone has gone on with, and a snapshot that is read back after later ones.
-    @Test(arguments: [3099, 3495, 4139, 7610, 7862, 10361, 13897] as [UInt64]) func rareSeedPasses(_ seed: UInt64) {
+    /// Each has a coincidence that one seed in thousands has, such as a member's new settings during a removal.
+    @Test(arguments: [3099, 3495, 4139, 7610, 7862, 10361, 13897, 15646] as [UInt64]) func rareSeedPasses(
+        _ seed: UInt64
+    ) {
         let report = BackupSimulation.run(seed: seed)
         #expect(report.violation == nil, "\(report.failureText ?? "")")
     }

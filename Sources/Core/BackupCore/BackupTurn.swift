@@ -52,7 +52,12 @@ package struct BackupTurn: Sendable {
         self.member = member
         effects = BackupEffects()
         if schedule.isContinuous { noteRole() }
-        if case .answered(let answers) = event { peers.note(answers, member) }
+        if case .answered(let answers) = event {
+            let rules = peers.knownRules(member)
+            peers.note(answers, member)
+            // The files that are left to remove were chosen by the old settings.
+            if peers.knownRules(member) != rules { snapshots.round.pruning?.queue = nil }
+        }
         let action: BackupAction
         switch lane {
         case .changes:

@@ -28,7 +28,8 @@ extension BackupChecker {
     private func day(of name: BackupName) -> Int { name.end.seconds / 86_400 }
 
     func checkRemoval(
-        of stored: SimulatedLocation.Stored, by member: SimulatedMember, _ process: SimulatedProcess
+        of stored: SimulatedLocation.Stored, by member: SimulatedMember, _ process: SimulatedProcess,
+        told: [MemberID: RetentionRule]
     ) throws(BackupViolation) {
         let (name, cluster) = (stored.name, member.cluster)
         func violation(_ reason: String) -> BackupViolation {
@@ -54,8 +55,8 @@ extension BackupChecker {
             }
         }
         let isOwn = name.history == cluster.history && name.member == member.id
-        let told = isOwn ? [] : cluster.members.compactMap { member.told[$0.id] }
-        for rule in [process.schedule.rule] + told {
+        let otherRules = isOwn ? [] : cluster.members.compactMap { told[$0.id] }
+        for rule in [process.schedule.rule] + otherRules {
             guard later.count >= rule.counts.newest else { throw violation("which a member's --backup-keep keeps") }
             guard name.kind == .snapshot, !world.options.hasWrongClocks, !stored.isBad,
                 !process.unverified.contains(name.text),

@@ -124,7 +124,10 @@ extension BackupSimulation {
                 write(name, bytes: SimulatedLocation.snapshotBytes, lane, member, process)
             }
         case .verify(let receipt): access(lane, member) { [self] in verify(receipt, process) }
-        case .remove(let text): access(lane, member, millisecondsMax: 30) { [self] in remove(text, member, process) }
+        case .remove(let text):
+            // An answer that comes while the request is on its way cannot call it back.
+            let told = member.told
+            access(lane, member, millisecondsMax: 30) { [self] in remove(text, member, process, told: told) }
         case .checkRecipients, .identify: invariantFailed("no simulated file is encrypted, or of an earlier release")
         }
     }
@@ -212,12 +215,15 @@ extension BackupSimulation {
         return .failed(BackupFailure(.mismatch, "\(receipt.name.text) was stored wrongly"))
     }
 
-    private func remove(_ text: String, _ member: SimulatedMember, _ process: SimulatedProcess) -> BackupEvent {
+    private func remove(
+        _ text: String, _ member: SimulatedMember, _ process: SimulatedProcess, told: [MemberID: RetentionRule]
+    ) -> BackupEvent {
         if location.faults.contains(.refusesRemovals) { return .failed(BackupFailure(.other, "access denied")) }
         trace("\(member.title) removes \(text)")
         if let stored = location.files.first(where: { $0.file.text == text }), !stored.file.isPart {
             count(stored.name.history == member.cluster.history ? "files removed" : "files of ended histories removed")
-            check { () throws(BackupViolation) in try BackupChecker(self).checkRemoval(of: stored, by: member, process)
+            check { () throws(BackupViolation) in
+                try BackupChecker(self).checkRemoval(of: stored, by: member, process, told: told)
             }
             // A clone may need the file, and notices its loss like any other.
             if running.contains(where: { $0 !== member.cluster && $0.history == stored.name.history }) {
