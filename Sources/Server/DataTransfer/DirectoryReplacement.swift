@@ -54,7 +54,7 @@ package final class DirectoryReplacement {
     /// - Parameter stamp: Ends the name of the folder for the old files.
     package func commit(stamp: String) throws {
         let candidates = [layout.store, layout.member, layout.earlierStore, layout.directory]
-        let owned = candidates.first { Self.owner(of: $0) ?? 0 != 0 } ?? layout.directory
+        let owned: String = candidates.first(where: { (Self.owner(of: $0) ?? 0) != 0 }) ?? layout.directory
         // The model may be moved aside, so its owner goes to a file that stays.
         for path in [newData, newLog, layout.lock] { try files.giveToOwner(of: owned, path) }
         let old = try oldPaths()
