@@ -22,6 +22,10 @@ import Testing
 
     /// The chosen directory, or the refusal.
     private func choice(_ arguments: [String], _ environment: [String: String] = [:], file: String? = nil) -> String {
+        // The default name would lead to the data that `make run` leaves in the repository.
+        let name = folder.path("unnamed")
+        let environment = environment.merging(["ETCD_NAME": name]) { given, _ in given }
+        let file = file.map { $0.contains("name:") ? $0 : "name: \(name)\n\($0)" }
         do {
             try file?.write(toFile: folder.path("file"), atomically: false, encoding: .utf8)
             let command = try ServerCommand(
