@@ -48,9 +48,12 @@ extension ClusterTests {
                 }
                 await gone.server.killHard()
                 try await surely { try await third.client.put("k", "1") }
+                // The record of the new pair follows the removal: the cluster, one removed member, and the voters.
+                let list = try await third.client.memberList()
+                let numbers = [list.header.clusterID, 1] + list.members.map(\.id).sorted()
+                let pair = Data(numbers.flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) })
                 try await eventually("the partner has recorded the pair") {
-                    try Data(contentsOf: URL(filePath: third.dataDirectory + "/member/snap/db"))
-                        .range(of: Data("removed/".utf8)) != nil
+                    try Data(contentsOf: URL(filePath: third.dataDirectory + "/member/snap/db")).range(of: pair) != nil
                 }
                 await member.server.terminate()
                 try member.wipe()
