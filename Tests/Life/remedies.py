@@ -135,6 +135,9 @@ def mend(cluster: Cluster, host: Host, line: str) -> None:
         shutil.rmtree(clearing[1], ignore_errors=True)
         output = [cluster.command(others, *command) for command in changes][-1]
         (cluster.start_with_token if "--join and the token" in line else cluster.start_with_settings)(host, output)
+    elif "start with an empty directory, --join and the token" in line and has_quorum:
+        take("member replace", May.NEED_REBUILD)
+        replace(cluster, host)
     elif "--force-new-cluster" in advice and not has_quorum and (host.has_lost_disk or clearing):
         take("--force-new-cluster", May.NEED_REBUILD)
         # One of two members has every acknowledged write, so nothing may be lost.
