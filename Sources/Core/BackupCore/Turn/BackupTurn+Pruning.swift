@@ -123,7 +123,11 @@ extension BackupTurn {
             snapshots.round.pruning = pruning
             return .identify(name)
         }
-        if pruning.queue == nil { pruning.queue = expired(newest: pruning.newest)[...] }
+        if pruning.queue == nil {
+            // New settings make a round choose again. What it has removed must not count among the files that they keep.
+            snapshots.inventory?.remove(pruning.removed)
+            pruning.queue = expired(newest: pruning.newest)[...]
+        }
         // A snapshot that stays needs its pieces. There may be thousands, so a member that stops leaves them too.
         let removesPieces = pruning.refusals.isEmpty && !member.isStopping
         if let next = pruning.queue?.first,
