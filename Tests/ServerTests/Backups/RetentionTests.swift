@@ -102,6 +102,33 @@ extension ServerTests {
             #expect(expired(names, interval: 100).isEmpty)
         }
 
+        /// Chain 2 was begun at an old entry, and has gone further than chain 1.
+        private let overtaken = [Names.file(31, chain: 2), Names.file(32, 40, chain: 2), Names.file(41, 52, chain: 2)]
+
+        @Test func newestStateStaysThoughAnotherChainHasLaterSnapshots() {
+            func afterRefusal(_ names: [BackupName], live: Int?) -> [BackupName] {
+                let branch = Branch(entry: Names.moment(60, at: nil).entry)
+                var retention = BackupRetention(.leader, history: 7, branch: branch, counts: .init(newest: 1))
+                retention.live = live.map { ChainID(number: $0, history: 7) }
+                return retention.expired(among: names)
+            }
+            let later = [Names.file(39), Names.file(40, 49), Names.file(49)]
+            #expect(afterRefusal(later + overtaken, live: 2) == Array(later[..<2]))
+            #expect(afterRefusal(later + overtaken, live: nil) == Array(later[..<2]))
+            // The pieces that the leader has yet to send need the snapshot too.
+            #expect(afterRefusal([later[2], overtaken[0]], live: 2).isEmpty)
+            // A chain that has ended before the other's snapshot goes.
+            #expect(afterRefusal([later[2]] + overtaken[..<2], live: nil) == Array(overtaken[..<2]))
+            #expect(afterRefusal(later + overtaken + [Names.file(52, chain: 3)], live: 3).count == 6)
+        }
+
+        @Test func newestStateThatARestoreLeftOutMayRestOnAnEarlierSnapshot() {
+            let old = [Names.file(39), Names.file(49)] + overtaken
+            let new = [60, 70].map { Names.file($0, chain: 3, history: 8) }
+            #expect(expired(old + new, ended: [end(7, at: 52, taken: 45)]) == [old[0]])
+            #expect(expired(old + new, ended: [end(7, at: 52, taken: 52)]).count == old.count)
+        }
+
         private func end(
             _ history: UInt64, at last: UInt64, taken: UInt64, term: UInt64 = 2, terms: TermHistory = TermHistory()
         ) -> EndedHistory {
@@ -204,6 +231,19 @@ extension ServerTests {
             #expect(decide([whole[0], whole[2]]) == .begin(id(2)))
             #expect(decide(whole + [Names.file(31, 50)]) == .begin(id(2)))
             #expect(decide(whole, broken: 3) == .begin(id(4)))
+        }
+
+        @Test func leaderLeavesAChainThatAnEarlierOneHasOvertaken() {
+            let last = [Names.file(26, chain: 2), Names.file(27, 30, chain: 2)]
+            let resumed = ChainSuccession.resume(id(2), after: LogIndex(30), hasSnapshot: true)
+            #expect(decide([Names.file(27)] + last) == .begin(id(3)))
+            #expect(decide([Names.file(26)] + last) == resumed)
+            #expect(decide([Names.file(27, history: 8)] + last) == resumed)
+            let clone = Names.file(900, term: 5)
+            let beside = ChainSuccession(
+                among: BackupChain.group([clone] + last), history: 7, isForked: { $0 == clone },
+                continues: { $0.index == LogIndex(30) })
+            #expect(beside == resumed)
         }
 
         @Test func auditFindsEveryMissingFile() {

@@ -46,6 +46,17 @@ package struct BackupChain: Sendable {
         return singles.map { BackupChain([$0]) } + chains.sorted { $0.key < $1.key }.map { BackupChain($0.value) }
     }
 
+    /// The files that restore the newest state of any chain: one snapshot, and the pieces after it. Another chain may have
+    /// a later snapshot, and yet end earlier.
+    package static func newestState(among names: [BackupName]) -> [BackupName] {
+        let spans = group(names).flatMap(\.spans)
+        let end = spans.map(\.end.index).max()
+        guard let base = spans.filter({ $0.end.index == end }).flatMap(\.snapshots).max(by: BackupName.precedes) else {
+            return []
+        }
+        return [base] + names.filter { $0.chain == base.chain && $0.kind == .changes && $0.end.index > base.end.index }
+    }
+
     /// The entry after which the next piece must begin.
     package var head: BackupMoment { pieces.map(\.end).max { $0.index < $1.index } ?? end }
 

@@ -37,6 +37,9 @@ package struct BackupRetention {
     package var doubted: Set<String> = []
     /// The members that add no snapshots of their own any more. Theirs go when they precede the newest that are kept.
     package var abandoned: [MemberID] = []
+    /// The chain that the owner adds to, once that has a snapshot. The files of its newest state stay, whatever the counts.
+    /// Without one, those of the chain that reaches furthest do.
+    package var live: ChainID?
     /// Snapshots that follow each other faster than this count as one. Each crash can add a snapshot, and a series of
     /// crashes must not displace those from before it.
     package var intervalSeconds = 0
@@ -83,7 +86,9 @@ package struct BackupRetention {
         let firsts =
             Self.firstOfEach(thinned, periodDays: 1, count: counts.daily)
             + Self.firstOfEach(thinned, periodDays: 7, count: counts.weekly)
-        let kept = Set((firsts + estates.flatMap(\.leftOut)).map(\.text))
+        let chained = preceding.filter { $0.chain != nil && $0.chain == live ?? $0.chain }
+        let needed = BackupChain.newestState(among: chained.filter { !doubted.contains($0.text) })
+        let kept = Set((firsts + needed + estates.flatMap(\.leftOut)).map(\.text))
         let pieces = (estates.flatMap(\.files) + past).filter {
             $0.kind == .changes && isSuperseded($0) && mayRemove($0)
         }

@@ -48,15 +48,18 @@ package struct BackupSurvey {
     ///   - others: The rules of the other members; nil if one of them is unknown. They do not apply to a member's own
     ///     snapshots.
     ///   - newest: The snapshot that was just verified.
+    ///   - live: See `BackupRetention.live`.
     ///   - isCramped: True if the location has no room. It then keeps no snapshot beyond the rules' numbers.
     package func expired(
-        by own: RetentionRule, and others: [RetentionRule]? = [], newest: BackupName?, isCramped: Bool = false
+        by own: RetentionRule, and others: [RetentionRule]? = [], newest: BackupName?, live: ChainID? = nil,
+        isCramped: Bool = false
     ) -> [BackupName] {
         func expired(_ rule: RetentionRule) -> [BackupName] {
             var retention = BackupRetention(maker, history: history, branch: lineage.branch, counts: rule.counts)
             retention.ended = lineage.ended
             retention.doubted = doubted
             retention.abandoned = abandoned
+            retention.live = live
             retention.intervalSeconds = isCramped ? 0 : rule.intervalSeconds
             return retention.expired(among: names, newest: newest)
         }

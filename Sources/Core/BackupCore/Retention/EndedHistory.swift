@@ -38,9 +38,12 @@ package struct EndedHistory: Equatable, Sendable {
         let forked = Set(names.filter { branch.contradicts($0) }.compactMap(\.chain))
         estate.files = names.filter { name in name.chain.map { !forked.contains($0) } ?? !branch.contradicts(name) }
         guard estate.files.contains(where: { $0.end.index > taken }) else { return estate }
-        let last = estate.files.filter { $0.kind == .snapshot && !doubted.contains($0.text) }
-            .max(by: BackupName.precedes)
-        estate.leftOut = estate.files.filter { $0 == last || $0.end.index > last?.end.index ?? .zero }
+        let sound = estate.files.filter { !doubted.contains($0.text) }
+        let last = sound.filter { $0.kind == .snapshot }.max(by: BackupName.precedes)
+        let newest = Set(BackupChain.newestState(among: sound).map(\.text))
+        estate.leftOut = estate.files.filter {
+            $0 == last || $0.end.index > last?.end.index ?? .zero || newest.contains($0.text)
+        }
         return estate
     }
 }

@@ -157,7 +157,8 @@ extension BackupTurn {
         let names = files.filter(ledger.isSound).map(\.name)
         let chains = BackupChain.group(names)
         let succession = ChainSuccession(
-            among: chains, history: history, broken: changes.broken, continues: backlog.continues)
+            among: chains, history: history, broken: changes.broken,
+            isForked: { member.lineage.branch.contradicts($0) }, continues: backlog.continues)
         var link: ChainLink
         let audit = AuditState(otherNames: files.count, at: member.milliseconds)
         switch succession {

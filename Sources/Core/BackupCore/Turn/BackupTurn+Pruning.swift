@@ -171,7 +171,7 @@ extension BackupTurn {
         }
         let names = survey().expired(
             by: schedule.rule, and: unheard.isEmpty ? peers.knownRules(member) : nil, newest: newest,
-            isCramped: isCramped)
+            live: activeLink.flatMap { $0.hasSnapshot ? $0.chain : nil }, isCramped: isCramped)
         // Only a new listing shows that an ended history has not gone on.
         return names.filter { snapshots.round.isListingWhole || $0.history == member.lineage.history }
     }

@@ -9,14 +9,21 @@ package enum ChainSuccession: Equatable, Sendable {
     /// Resumes the last chain of the leader's history if its newest state can be restored, and the leader has all
     /// entries after it.
     ///
+    /// It leaves a chain whose snapshots are behind those of an earlier one, as after a leader that was cut off has begun
+    /// it. Retention counts the latest snapshots, so the location would need room for this chain's beside them.
+    ///
     /// - Parameters:
     ///   - chains: In the order of `BackupChain.group`.
     ///   - broken: The chain that this leader has given up. The place may no longer show it.
+    ///   - isForked: True for a file of another branch.
     ///   - continues: True if an entry is in the leader's history, and its journal has all later ones.
     package init(
-        among chains: [BackupChain], history: UInt64, broken: ChainID? = nil, continues: (EntryID) -> Bool
+        among chains: [BackupChain], history: UInt64, broken: ChainID? = nil,
+        isForked: (BackupName) -> Bool = { _ in false }, continues: (EntryID) -> Bool
     ) {
-        if broken == nil, let own = chains.last(where: { $0.id?.history == history }), let id = own.id,
+        let related = chains.filter { $0.id?.history == history }
+        let latest = related.flatMap(\.snapshots).filter { !isForked($0) }.map(\.end.index).max() ?? .zero
+        if broken == nil, let own = related.last, let id = own.id, own.snapshots.last?.end.index ?? latest >= latest,
             own.spans.last?.gap == nil, continues(own.head.entry), continues(own.end.entry)
         {
             self = .resume(id, after: own.head.index, hasSnapshot: !own.snapshots.isEmpty)
