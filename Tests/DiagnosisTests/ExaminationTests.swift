@@ -49,6 +49,22 @@ struct ExaminationTests {
         #expect(old.map(\.command) == ["martletctl backup remove \(isSetUp ? "" : "PLACE ")--history ab"])
     }
 
+    @Test func fullLocationNamesOtherHistoriesAndNoLossWhileChangesArrive() {
+        func found(_ rule: String, _ change: (inout MemberReport) -> Void) -> Finding? {
+            findings {
+                ($0.report!.time, $0.report!.backupTime, $0.report!.backupIntervalSeconds) = (9000, 100, 60)
+                $0.report?.backups.isPlaceFull = true
+                change(&$0.report!)
+            }.first { $0.rule == rule }
+        }
+        #expect(found("backup-overdue") { _ in }?.consequence.contains("loses") == true)
+        #expect(
+            found("backup-overdue") { $0.backupChangesIntervalSeconds = 10 }?.consequence.contains("loses") == false)
+        #expect(found("backup-place-full") { _ in }?.remedy.contains("backup remove") == false)
+        let shared = found("backup-place-full") { $0.backups.otherHistories = "one" }
+        #expect(shared?.remedy.contains("backup remove") == true)
+    }
+
     @Test func repairs() {
         #expect(rules { $0.report?.isRecovering = true } == ["recovering"])
         var cluster = ClusterReport()

@@ -28,10 +28,11 @@ extension Examination {
         if backups.isPlaceFull {
             let thinning = report.flags.filter { $0.name.hasPrefix("backup-keep-") && $0.value != "0" }
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
+            let others = backups.otherHistories.isEmpty ? "" : " remove another history with `backup remove`,"
             add(
                 .warning, "backup-place-full", "The backup location of \(member.title) is full.",
                 why: "No new backup is saved. The location needs room for one more snapshot than it keeps.",
-                remedy: "Give the location more room, or lower \(flags) and run on the member's host:",
+                remedy: "Give the location more room,\(others) or lower \(flags) and run on the member's host:",
                 command: "systemctl restart \(service)")
         }
         if !backups.otherBranch.isEmpty {

@@ -123,7 +123,9 @@ extension Examination {
             guard let values = differences({ $0.flags.first { $0.name == flag.name }?.value }) else { continue }
             add(
                 .warning, "flags-differ", "--\(flag.name) differs: \(values).",
-                why: "The cluster's behaviour depends on which member leads or gets a request.",
+                why: flag.name.hasPrefix("backup-keep")
+                    ? "With continuous backups the highest number counts, so a lower one frees no room."
+                    : "The cluster's behaviour depends on which member leads or gets a request.",
                 remedy: "Set the same value everywhere, and restart the changed members one at a time:",
                 command: "systemctl restart \(service)")
         }

@@ -121,12 +121,18 @@ extension Examination {
         let age = report.time - report.backupTime
         let hadChance = report.backupFailures > 0 || report.time - report.startTime > 2 * interval
         guard interval > 0, age > 2 * interval, hadChance else { return }
+        // With continuous backups, only the lag tells what a restore loses.
+        let isContinuous = report.backupChangesIntervalSeconds > 0
         add(
             .warning, "backup-overdue",
             report.backupTime > 0
-                ? "The last backup of \(member.title) is \(Wording.duration(age)) old."
-                : "No scheduled backup of \(member.title) has succeeded.",
-            why: "A restore loses all writes since the last backup.",
+                ? "The last \(isContinuous ? "snapshot" : "backup") of \(member.title) is \(Wording.duration(age)) old."
+                : isContinuous
+                    ? "No snapshot of \(member.title) has succeeded since its start."
+                    : "No scheduled backup of \(member.title) has succeeded.",
+            why: isContinuous
+                ? "A restore needs a snapshot and every incremental file since, so those pile up."
+                : "A restore loses all writes since the last backup.",
             remedy: "The member's log names the cause. Until you have fixed it, save backups by hand:",
             command: "martletctl snapshot save backup.snapshot")
     }
