@@ -108,7 +108,8 @@ package struct SavedSnapshot {
         // A store is never smaller than its compressed snapshot.
         var storeBytes = 0
         if case .martlet(let file) = content { storeBytes = try file.size() }
-        try TargetDisk(layout.snap).checkRoom(for: storeBytes)
+        let disk = TargetDisk(layout.snap)
+        try disk.checkRoom(for: storeBytes)
         let part = layout.restorePart
         let created = [directory.log, part + "-lock", part, layout.snap, layout.member, layout.directory].filter {
             do { return try files.kind(of: $0) == nil } catch { return false }
@@ -116,8 +117,9 @@ package struct SavedSnapshot {
         do {
             return try DataDirectoryRestore.run(plan, image: image, fileSystem: files, sha1: Digest.sha1, fill: copy)
         } catch {
-            for path in created { files.removeTree(path) }
-            throw error
+            defer { for path in created { files.removeTree(path) } }
+            let hasWritten = created.contains(part) && (try? files.exists(part)) == true
+            throw hasWritten ? disk.explaining(error) : error
         }
     }
 

@@ -32,6 +32,11 @@ package struct TargetDisk {
         throw full("it has \(free / 1000) kB free, and needs at least \(bytes / 1000) kB")
     }
 
+    /// Names the disk in the error of a restore, if it has no room left even for the log.
+    func explaining(_ error: any Error) -> any Error { freeBytes < Self.logBytesMin ? full("\(error)") : error }
+
+    private var freeBytes: UInt64 { (try? SystemFileSystem().freeBytes(folder)) ?? .max }
+
     /// Tells the disk's failures in `body` from damage of the backup.
     package func blaming<Result>(_ body: () throws -> Result) throws -> Result {
         do { return try body() } catch {
@@ -41,8 +46,7 @@ package struct TargetDisk {
             case .noSpace?, .system?, .poisoned?, .mapFull?: break
             default: throw error
             }
-            let free = (try? SystemFileSystem().freeBytes(folder)) ?? .max
-            if cause == .noSpace || free < Self.roomBytesMin { throw full("it became full") }
+            if cause == .noSpace || freeBytes < Self.roomBytesMin { throw full("it became full") }
             throw failure(error)
         }
     }

@@ -66,6 +66,98 @@ extension ServerTests {
             }
         }
 
+        @Test func backupOfAnotherClusterIsWarnedOfWhereItIsNotRefused() async throws {
+            try await FaultyPlace.run(continuous) { place in
+                let foreign = place.folder.path("foreign")
+                for count in [5, 2] {
+                    try await place.server.start()
+                    try await place.server.waitForNoLag()
+                    try await put(place.server, count: count)
+                    await place.server.terminate()
+                    guard count == 5 else { continue }
+                    try FileManager.default.moveItem(atPath: place.path, toPath: foreign)
+                    try place.server.loseData()
+                }
+                let own = try await replace(place.server, from: place.path, "--to-revision", "2")
+                #expect(own.exitStatus == 0 && !own.errors.contains("Warning"), "\(own)")
+                let other = try await replace(place.server, from: foreign, "--to-revision", "5")
+                #expect(other.exitStatus == 0 && other.errors.contains("the data to replace belong to"), "\(other)")
+                // The data are of that cluster now.
+                #expect(try await !replace(place.server, from: foreign).errors.contains("belong to"))
+                #expect(try await replace(place.server, from: place.path).errors.contains("belong to"))
+            }
+        }
+
+        @Test func keysAreCountedOnlyInTheNewestState() async throws {
+            try await FaultyPlace.run(continuous) { place in
+                try await place.server.start()
+                try await place.server.waitForNoLag()
+                for count in [1, 3] {
+                    try await waitForBackup(of: try await put(place.server, count: count), in: place.path)
+                }
+                await place.server.terminate()
+                let list = ["backup", "list", place.path, "--histories", "-w", "json"]
+                let sound = try await Tool.run(list)
+                #expect(sound.output.contains(#""keys":3,"#) && sound.errors.isEmpty, "\(sound)")
+                let piece = try #require(backupChains(in: place.path)[0].pieces.first { $0.end.revision == 2 })
+                try #require(truncate("\(place.path)/\(piece.text)", 30) == 0)
+                let cut = try await Tool.run(list)
+                #expect(!cut.output.contains("keys") && cut.output.contains("members"), "\(cut)")
+                #expect(cut.errors.contains("were not counted: \(piece.text)"), "\(cut)")
+            }
+        }
+
+        @Test(.enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
+        func diskThatFillsLateIsNamedByEveryCommand() async throws {
+            try await FaultyPlace.run(continuous) { place in
+                try await place.server.start()
+                try await place.server.waitForNoLag()
+                let revision = try await place.server.asRoot { client in
+                    for number in 0..<9 { try await client.put("/\(number)", try randomData(count: 1 << 20)) }
+                    return try await client.put("/last", "")
+                }
+                try await waitForBackup(of: revision, in: place.path)
+                await place.server.terminate()
+                let disk = try await SmallDisk(megabytes: 6)
+                let commands = [
+                    (["backup", "verify", place.path], disk.folder.root),
+                    (["backup", "log", place.path], disk.folder.root),
+                    (["backup", "list", place.path, "--histories"], disk.folder.root),
+                    (["snapshot", "restore", place.path, "--data-dir", disk.folder.path("data")], place.folder.root),
+                ]
+                for (words, scratch) in commands {
+                    let errors = try await Shell.run(
+                        [try Binaries.martlet() + "ctl"] + words, environment: ["TMPDIR": scratch]
+                    ).errors
+                    #expect(errors.contains("the disk of \(disk.folder.root) has no room"), "\(words): \(errors)")
+                    #expect(!errors.contains("problem") && fileNames(in: disk.folder.root).isEmpty, "\(errors)")
+                }
+                try await disk.remove()
+            }
+        }
+
+        /// The library holds the first write to the new log.
+        @Test func interruptedReplacementLeavesNoLog() async throws {
+            try await FaultyPlace.run(continuous) { place in
+                try await place.server.start()
+                try await waitForBackup(of: try await put(place.server), in: place.path)
+                try await place.server.waitForNoLag()
+                await place.server.terminate()
+                try place.set("hangs")
+                let (wal, log) = (place.path + "/wal", place.folder.path("log"))
+                let process = try ChildProcess(
+                    [
+                        try Binaries.martlet() + "ctl", "snapshot", "restore", place.path, "--replace", "--data-dir",
+                        place.folder.path("new"), "--wal-dir", wal,
+                    ], environment: place.environment, output: log, errors: log)
+                defer { process.signal(SIGKILL) }
+                try await eventually("the log is written") { fileNames(in: place.folder.root).contains("waiting") }
+                try #require(!fileNames(in: wal + "/restore-log.new").isEmpty)
+                process.signal(SIGTERM)
+                try await eventually("the log is gone") { fileNames(in: wal).isEmpty }
+            }
+        }
+
         @Test func memberIsNotLeftAloneBesideARunningOne() async throws {
             try await withPlanned(count: 2) { members in
                 let file = members.folder.path("backup")

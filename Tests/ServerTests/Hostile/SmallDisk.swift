@@ -40,7 +40,7 @@ struct SmallDisk {
         if let problem { throw TestFailure("\(problem)\n\(tail)") }
     }
 
-    private func remove() async throws {
+    func remove() async throws {
         try await eventually("the small disk is unmounted") {
             try await Shell.run(["umount", folder.root]).exitStatus == 0
         }

@@ -17,7 +17,8 @@ struct BackupCommand: ParsableCommand {
 struct BackupListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the spans of time that can be restored",
-        discussion: "The list is made from the names of the files alone. `backup verify` reads their contents.")
+        discussion: "The list is made from the names of the files alone. `backup verify` reads their contents. "
+            + "--histories restores the newest state of each history, and needs room for it in TMPDIR.")
 
     @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
     var place: String
@@ -101,6 +102,10 @@ struct BackupListCommand: ParsableCommand {
             }
         }
         Output.write(Array((isJSON ? json.text + "\n" : table.render()).utf8))
+        for summary in summaries {
+            guard let problem = summary.problem else { continue }
+            Output.error("Warning: the keys of \(summary.history.title) were not counted: \(problem)")
+        }
     }
 }
 
@@ -115,16 +120,20 @@ struct WalkOptions: ParsableArguments {
     @OptionGroup var options: PlaceOptions
 
     /// Calls `body` for each chain, with the time of `--since` and a function for problems. Fails after a problem.
-    func forEachChain(_ body: (BackupArchive, BackupChain, Int, (String) -> Void) -> Void) throws -> BackupArchive {
+    func forEachChain(
+        _ body: (BackupArchive, BackupChain, Int, (String) -> Void) throws -> Void
+    ) throws -> BackupArchive {
         let seconds = try since.map { try PlaceOptions.time($0, flag: "--since") } ?? 0
         let archive = try options.open(place)
         try PlaceOptions.checkClock(for: since, against: archive)
         for warning in archive.warnings(since: seconds) { Output.error("Warning: \(warning)") }
         var count = 0
         for chain in archive.chains {
-            body(archive, chain, seconds) { problem in
-                Output.error(problem)
-                count += 1
+            try failingCommand {
+                try body(archive, chain, seconds) { problem in
+                    Output.error(problem)
+                    count += 1
+                }
             }
         }
         guard count == 0 else {
@@ -145,7 +154,7 @@ struct BackupVerifyCommand: ParsableCommand {
     func run() throws {
         var count = 0
         _ = try walk.forEachChain { archive, chain, since, onProblem in
-            archive.verify(
+            try archive.verify(
                 chain, since: since,
                 onVerified: { start, end, hash in
                     let span = start == end ? "\(end)" : "\(start) to \(end)"
@@ -187,7 +196,7 @@ struct BackupLogCommand: ParsableCommand {
             }
         }
         let archive = try walk.forEachChain { archive, chain, since, onProblem in
-            archive.forEachChange(
+            try archive.forEachChange(
                 in: chain, prefix: RawText.bytes(prefix), since: since,
                 { change in
                     if change.earliestSeconds < change.moment.seconds { hasSpans = true }

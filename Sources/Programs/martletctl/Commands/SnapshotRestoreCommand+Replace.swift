@@ -38,7 +38,7 @@ extension SnapshotRestoreCommand {
         staged.walDirectory = replacement.newLog
         staged.ending.replaced = old.lineage
         staged.ending.replacedLogEnd = old.lastIndex
-        UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData))
+        UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData), logDirectory: replacement.newLog)
         if let others = old.otherMembers { try checkStopped(others, plan) }
         var backupRevision: Int64 = 0
         // Without --initial-cluster the member is alone, whatever name and URLs it gets below.

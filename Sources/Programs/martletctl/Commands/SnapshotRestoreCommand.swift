@@ -222,7 +222,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         let archive = try place.open(source)
         try PlaceOptions.checkClock(for: toTime, against: archive)
         (archive.scratchParent, archive.progress) = (scratch, progress.transfer)
-        if target == .newest, place.chain == nil, place.history == nil, let old = plan.ending.replaced {
+        if place.chain == nil, place.history == nil, let old = plan.ending.replaced {
             archive.replacedHistories = (old.history.map { [$0] } ?? []) + old.ancestors.map(\.history)
         }
         return try failingCommand {

@@ -4,19 +4,22 @@ import MemberCore
 /// Makes an interruption of a restore remove the unfinished store, which is in clear text.
 enum UnfinishedStore {
     private static let signals = [SIGINT, SIGTERM, SIGHUP, SIGQUIT]
-    // These are set before the handler, and not changed afterwards.
+    // These are set once, before the restore writes a file.
     /// What a signal removes, in this order.
     nonisolated(unsafe) private static var paths: [UnsafeMutablePointer<CChar>] = []
     /// The folder of the new log. Once that exists, the first path is only emptied: a member would take a log without a
     /// store for its own, but refuses to start beside that file.
     nonisolated(unsafe) private static var log: UnsafeMutablePointer<CChar>?
+    /// The open folder of a staged log, which a signal empties. A handler must not allocate, so it could not open one.
+    nonisolated(unsafe) private static var stagedLog: OpaquePointer?
 
-    /// For a directory that the restore has made beside the old data.
-    static func removeOnSignal(staged layout: DataLayout) {
+    /// For the directories that the restore makes beside the old data.
+    static func removeOnSignal(staged layout: DataLayout, logDirectory: String) {
         install([
             layout.restorePart, layout.restorePart + "-lock", layout.store, layout.snap, layout.member,
-            layout.directory,
+            layout.directory, logDirectory,
         ])
+        if mkdir(logDirectory, 0o700) == 0 { stagedLog = opendir(logDirectory) }
     }
 
     /// For the member's own directory. What is there already stays.
@@ -39,6 +42,9 @@ enum UnfinishedStore {
                 if let log = UnfinishedStore.log, access(log, F_OK) == 0 {
                     _ = truncate(UnfinishedStore.paths[0], 0)
                 } else {
+                    while let folder = UnfinishedStore.stagedLog, let entry = readdir(folder) {
+                        withUnsafePointer(to: &entry.pointee.d_name.0) { _ = unlinkat(dirfd(folder), $0, 0) }
+                    }
                     for path in UnfinishedStore.paths where unlink(path) != 0 { rmdir(path) }
                 }
                 signal(number, SIG_DFL)

@@ -18,7 +18,8 @@ package struct KeyChange {
     package let key: Bytes
 }
 
-/// Walks through whole chains. They report each problem, and go on with the next snapshot.
+/// Walks through whole chains. They report each problem, and go on with the next snapshot. They throw only if the
+/// disk of the scratch file fails, which is no problem of the backups.
 extension BackupArchive {
     /// Restores each snapshot of a chain, and applies the pieces up to the next one, whose hash must be the same.
     ///
@@ -28,7 +29,7 @@ extension BackupArchive {
     package func verify(
         _ chain: BackupChain, since: Int, onVerified: (BackupMoment, BackupMoment, UInt32) -> Void,
         onProblem: (String) -> Void
-    ) {
+    ) throws {
         var reached: (moment: BackupMoment, hash: UInt32)?
         let snapshots = snapshots(of: chain, since: since, onProblem)
         for (place, snapshot) in snapshots.enumerated() {
@@ -44,14 +45,14 @@ extension BackupArchive {
                 try advance(replay, in: chain, to: .newest, through: next.map { min($0, chain.head.index) })
                 reached = (replay.moment, replay.store.stateHash)
                 onVerified(start, replay.moment, try replay.store.makeReader().hashKV(revision: 0).hash)
-            } catch { onProblem("\(error)") }
+            } catch let error as TargetDiskFailure { throw error } catch { onProblem("\(error)") }
         }
     }
 
     /// Passes on the changes of the keys with a prefix, from a time on.
     package func forEachChange(
         in chain: BackupChain, prefix: [UInt8], since: Int, _ body: (KeyChange) -> Void, onProblem: (String) -> Void
-    ) {
+    ) throws {
         if chain.pieces.isEmpty { return }
         var reached = LogIndex.zero
         let head = chain.head.index
@@ -81,7 +82,7 @@ extension BackupArchive {
                         body(KeyChange(moment: moment, earliestSeconds: replay.earliestSeconds, kind: kind, key: key))
                     }
                 }
-            } catch { onProblem("\(error)") }
+            } catch let error as TargetDiskFailure { throw error } catch { onProblem("\(error)") }
         }
     }
 

@@ -24,7 +24,7 @@ package final class BackupArchive {
     package var progress: TransferProgress = { _, _, _ in }
     /// The last entry of each history at the place.
     package let ends: [UInt64: LogIndex]
-    /// See `BackupChoice.checkReplacing`. Leave it empty if the operator has chosen a moment or a history.
+    /// See `BackupChoice.checkReplacing`. Leave it empty if the operator has chosen a history.
     package var replacedHistories: [UInt64] = []
     /// By the names of the files.
     let sizes: [String: Int]
@@ -90,7 +90,7 @@ package final class BackupArchive {
             throw TransferError("the backups are encrypted: name the private key with --identity")
         }
         let choice = try BackupChoice(target, among: chains)
-        try choice.checkReplacing(replacedHistories)
+        if target == .newest { try choice.checkReplacing(replacedHistories) }
         let chain = choice.chain
         var problem = "\(chain.title) has no snapshot"
         for (place, snapshot) in choice.snapshots.enumerated() {
@@ -119,10 +119,16 @@ package final class BackupArchive {
             warn(warning)
         }
         try advance(replay, in: choice.chain, to: target, certain: choice.certain)
-        let branch = Branch(
-            entry: replay.moment.entry,
-            terms: replay.store.meta(MetaKeys.terms).flatMap(TermHistory.init) ?? TermHistory())
-        let forked = choice.history.chains.flatMap { $0.snapshots + $0.pieces }.filter { branch.contradicts($0) }
+        let lineage = BackupLineage(at: replay.moment.entry) { replay.store.meta($0) }
+        if let own = replacedHistories.first, let history = lineage.history, !replacedHistories.contains(history) {
+            warn(
+                "the data to replace belong to history \(own.hex(width: 16)), but this backup is of "
+                    + "\(choice.history.title), with the members \(replay.memberNames.joined(separator: ", ")). If "
+                    + "that is another cluster, restore again with the right location or --history. The replaced data "
+                    + "are kept")
+        }
+        let files = choice.history.chains.flatMap { $0.snapshots + $0.pieces }
+        let forked = files.filter { lineage.branch.contradicts($0) }
         if let files = Branch.describe(forked) {
             warn(
                 "this history has forked, as after a start from a clone or an old copy of a disk. The state of "

@@ -1,15 +1,16 @@
 package import BackupCore
 import MVCC
 import Primitives
-import StateMachine
 
 /// What tells one history from another for a person.
 package struct HistorySummary: Sendable, CustomStringConvertible {
     package let history: BackupHistory
-    /// The members in its newest state; empty if that cannot be read.
+    /// The members in its newest state, or in the last one before a gap; empty if none can be read.
     package var memberNames: [String] = []
     /// The keys in that state.
     package var keyCount: Int?
+    /// Why that state cannot be restored; nil if it can.
+    package var problem: String?
     package var sizeBytes = 0
 
     package var description: String {
@@ -46,19 +47,22 @@ extension BackupArchive {
     /// Restores the newest state of a history into a scratch file. What cannot be read is left out.
     package func summary(of history: BackupHistory) -> HistorySummary {
         var summary = HistorySummary(history: history)
-        summary.sizeBytes = history.chains.flatMap { $0.snapshots + $0.pieces }.reduce(0) { $0 + (sizes[$1.text] ?? 0) }
-        guard let newest = history.chains.flatMap(\.snapshots).max(by: BackupName.precedes),
-            let replay = try? open(newest)
-        else { return summary }
-        if let chain = history.chains.first(where: { $0.snapshots.contains(newest) }) {
-            // At a gap, the state before it is the one that a restore can give.
-            try? advance(replay, in: chain, to: .newest)
+        let files = history.chains.flatMap { $0.snapshots + $0.pieces }
+        summary.sizeBytes = files.reduce(0) { $0 + (sizes[$1.text] ?? 0) }
+        let base = BackupChain.newestState(among: files).first
+        guard let base, let chain = history.chains.first(where: { $0.snapshots.contains(base) }) else {
+            summary.problem = "it has no snapshot"
+            return summary
         }
-        summary.keyCount = replay.store.numbers().keys
-        let members = replay.store.metaEntries(prefix: MetaKeys.memberPrefix).compactMap {
-            try? MemberCodec.decode($0.value)
-        }
-        summary.memberNames = members.map { $0.name.isEmpty ? "\($0.id)" : $0.name }.sorted()
+        do {
+            let replay = try open(base)
+            defer { summary.memberNames = replay.memberNames }
+            try advance(replay, in: chain, to: .newest)
+            guard replay.moment.index >= history.end.index else {
+                throw BackupTarget.gap("no snapshot precedes its last changes", last: replay.moment)
+            }
+            summary.keyCount = replay.store.numbers().keys
+        } catch { summary.problem = "\(error)" }
         return summary
     }
 

@@ -24,6 +24,11 @@ final class Replay {
 
     var store: Store { state.store }
 
+    var memberNames: [String] {
+        let members = store.metaEntries(prefix: MetaKeys.memberPrefix).compactMap { try? MemberCodec.decode($0.value) }
+        return members.map { $0.name.isEmpty ? "\($0.id)" : $0.name }.sorted()
+    }
+
     /// - Parameter scratch: An empty directory, which is removed as soon as the store's file is open.
     init(
         _ name: BackupName, from reader: AgeReader, in scratch: TemporaryDirectory, on disk: TargetDisk,
