@@ -168,7 +168,6 @@ test: check lint reference
 	$(TEST) network --no-parallel --filter '^($(NETWORK))\.' --skip '^($(UNITS))'
 	$(TEST) suites --filter '^($(SUITES))\.' --skip '^($(UNITS))'
 	$(TEST) servers --filter '^($(SERVERS))\.' --skip '^($(UNITS))'
-	./scripts/test-console
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-installation test-operation
 
 # These two mostly wait, and the first has namespaces of its own, so they run side by side.
@@ -177,6 +176,7 @@ test-installation:
 	./scripts/test-installation
 
 test-operation:
+	./scripts/test-console
 	@$(MAKE) --no-print-directory fixed-lives
 	./scripts/kubernetes --members 1 --check
 	./scripts/kubernetes --members 3 --check
