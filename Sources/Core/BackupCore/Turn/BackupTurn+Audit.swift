@@ -56,7 +56,10 @@ extension BackupTurn {
         guard let link = activeLink else { return nil }
         if link.audit.isDue { return beginAudit(link) }
         let pace = AuditPace(schedule)
-        let names = link.audit.nameCount + (schedule.isBucket && link.hasSnapshot ? 0 : link.audit.otherNames)
+        // A review lists the whole location, and so counts its names anew each time.
+        let names =
+            link.hasSnapshot
+            ? link.audit.nameCount + (schedule.isBucket ? 0 : link.audit.otherNames) : link.audit.otherNames
         if member.milliseconds - link.audit.auditedMilliseconds >= pace.auditMilliseconds(names: names) {
             if link.hasSnapshot { return beginAudit(link) }
             // Until the chain has a snapshot, a restore rests on older files, and the lag grows if those are lost.
@@ -92,6 +95,7 @@ extension BackupTurn {
                 lag.beginLoss(since: since)
             }
             changes.link?.audit.auditedMilliseconds = member.milliseconds
+            changes.link?.audit.otherNames = files.count
             changes.link?.unseenSince = nil
             return nil
         }
