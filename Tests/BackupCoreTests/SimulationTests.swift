@@ -18,7 +18,9 @@ import Testing
     }
 
     /// Each has a coincidence that one seed in thousands has, such as a member's new settings during a removal.
-    @Test(arguments: [3099, 3495, 4139, 7610, 7862, 10361, 13897, 15646, 34072, 1_798_353_051_095] as [UInt64])
+    @Test(
+        arguments: [3099, 3495, 4139, 7610, 7862, 10361, 13897, 15646, 34072, 36175, 38352, 1_798_353_051_095]
+            as [UInt64])
     func rareSeedPasses(_ seed: UInt64) {
         let report = BackupSimulation.run(seed: seed)
         #expect(report.violation == nil, "\(report.failureText ?? "")")

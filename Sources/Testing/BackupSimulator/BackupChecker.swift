@@ -68,6 +68,7 @@ struct BackupChecker {
             process.shownTerm == process.term
         else { return }
         let restorable = restorable(by: leader, process)
+        if restorable.index == .zero { process.emptyAt = world.now }
         if let debt = leader.debt, restorable.index >= debt.index { leader.debt = nil }
         guard let index = firstLostWrite(of: leader, process) else { return }
         let lag = lagMilliseconds(process)
@@ -85,7 +86,11 @@ struct BackupChecker {
         guard process.chainTerm == process.term else { return try require(since: world.now, "which it has looked for") }
         if lag > 0, location.mayHideExtent(at: world.now) { return }
         // No member can know more than the names at the location say, or than it has seen since it serves.
-        let known = restorable.index == .zero ? process.servingTime : restorable.seconds * 1000
+        var known = restorable.seconds * 1000
+        // The first snapshot may be a clone's, which the member finds only with its next listing.
+        if let emptyAt = process.emptyAt, world.now <= emptyAt + location.reviewMilliseconds {
+            known = restorable.index == .zero ? process.servingTime : max(known, process.servingTime)
+        }
         try require(since: max(cluster.log[index].time, known), "which was written")
     }
 

@@ -153,6 +153,8 @@ final class SimulatedProcess {
     var debt: SimulatedMember.Debt?
     /// What the location restores, with the location's version.
     var restorable: (version: Int, state: BackupChecker.Restorable)?
+    /// The last time at which the location restored nothing of its branch.
+    var emptyAt: Int?
 
     init(number: Int, schedule: BackupSchedule, backlog: ChangeBacklog, startTime: Int, clockErrorSeconds: Int) {
         self.number = number

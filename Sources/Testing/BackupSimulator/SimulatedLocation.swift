@@ -66,6 +66,9 @@ final class SimulatedLocation {
         time <= reviewDeadline + listingMilliseconds(namesMax)
     }
 
+    /// The time that the manual allows for a new listing of the whole location.
+    var reviewMilliseconds: Int { noticeMilliseconds + listingMilliseconds(namesMax) }
+
     func stored(_ name: BackupName) -> Stored? { files.first { !$0.file.isPart && $0.name.text == name.text } }
 
     func change(_ body: (inout [Stored]) -> Void) {
