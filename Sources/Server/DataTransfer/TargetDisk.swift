@@ -28,7 +28,8 @@ package struct TargetDisk {
 
     /// Throws unless the disk has that much room.
     package func checkRoom(for bytes: Int) throws {
-        guard let free = try? SystemFileSystem().freeBytes(folder), free < bytes else { return }
+        let free = freeBytes
+        guard free < bytes else { return }
         throw full("it has \(free / 1000) kB free, and needs at least \(bytes / 1000) kB")
     }
 

@@ -86,7 +86,7 @@ package struct BackupRetention {
         let firsts =
             Self.firstOfEach(thinned, periodDays: 1, count: counts.daily)
             + Self.firstOfEach(thinned, periodDays: 7, count: counts.weekly)
-        let chained = preceding.filter { $0.chain != nil && $0.chain == live ?? $0.chain }
+        let chained = preceding.filter { live == nil ? $0.chain != nil : $0.chain == live }
         let needed = BackupChain.newestState(among: chained.filter { !doubted.contains($0.text) })
         let kept = Set((firsts + needed + estates.flatMap(\.leftOut)).map(\.text))
         let pieces = (estates.flatMap(\.files) + past).filter {

@@ -23,8 +23,9 @@ package enum ChainSuccession: Equatable, Sendable {
     ) {
         let related = chains.filter { $0.id?.history == history }
         let latest = related.flatMap(\.snapshots).filter { !isForked($0) }.map(\.end.index).max() ?? .zero
-        if broken == nil, let own = related.last, let id = own.id, own.snapshots.last?.end.index ?? latest >= latest,
-            own.spans.last?.gap == nil, continues(own.head.entry), continues(own.end.entry)
+        let isOvertaken = related.last?.snapshots.last.map { $0.end.index < latest } ?? false
+        if broken == nil, !isOvertaken, let own = related.last, let id = own.id, own.spans.last?.gap == nil,
+            continues(own.head.entry), continues(own.end.entry)
         {
             self = .resume(id, after: own.head.index, hasSnapshot: !own.snapshots.isEmpty)
         } else {

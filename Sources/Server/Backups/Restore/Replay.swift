@@ -25,7 +25,7 @@ final class Replay {
     var store: Store { state.store }
 
     var memberNames: [String] {
-        let members = store.metaEntries(prefix: MetaKeys.memberPrefix).compactMap { try? MemberCodec.decode($0.value) }
+        let members = (try? StateMachine.members(in: store))?.members ?? []
         return members.map { $0.name.isEmpty ? "\($0.id)" : $0.name }.sorted()
     }
 
