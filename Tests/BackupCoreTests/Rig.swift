@@ -14,6 +14,7 @@ final class Rig {
     var files: [BackupFile] = []
     var answers: [StanceAnswer] = []
     var isDown = false
+    var isFull = false
     var peersNote = BackupNote.missing
     var lagNote = BackupNote.missing
     private(set) var status = BackupStatus.idle
@@ -125,6 +126,7 @@ final class Rig {
     }
 
     private func put(_ name: BackupName, bytes: Int) -> BackupEvent {
+        if isFull { return .failed(BackupFailure(.full, "no room")) }
         uploadedBytes += bytes
         files.append(BackupFile(name, sizeBytes: bytes))
         return .written(BackupReceipt(name: name, sizeBytes: bytes, sha256: []))

@@ -63,6 +63,17 @@ import Testing
         #expect(rig.lagSeconds == 0 && rig.lagNote == .missing && rig.snapshotCount == 2)
     }
 
+    @Test func refusedSnapshotIsRepeatedAsSoonAsChangesAreTakenAgain() {
+        let rig = Rig()
+        rig.isFull = true
+        rig.start()
+        rig.run(seconds: 40)
+        #expect(rig.files.isEmpty && rig.lagSeconds > 0)
+        rig.isFull = false
+        rig.run(seconds: 10)
+        #expect(rig.snapshotCount == 1 && rig.lagSeconds == 0)
+    }
+
     @Test func nextLeaderGoesOnFromItsLeadersLag() {
         let rig = pair()
         let term = rig.member.leadingTerm.take()

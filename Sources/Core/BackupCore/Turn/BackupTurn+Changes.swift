@@ -61,6 +61,8 @@ extension BackupTurn {
             takeOver(among: files, term: term)
             return sendNext()
         case (.send, .written(let receipt)):
+            // The location takes writes again, so a snapshot that it has refused need not wait for its next attempt.
+            effects.wakesOtherLane = changes.link?.refusal != nil
             changes.link?.refusal = nil
             if snapshots.refusal == nil { snapshots.hasTriedRoom = false }
             ledger.note(receipt, member)
