@@ -25,7 +25,7 @@ RELEASE_BUILD := $(SWIFT_BUILD)
 else ifeq ($(HOST_ARCH) $(ARCH),amd64 arm64)
 $(if $(filter-out build package image,$(or $(MAKECMDGOALS),run)),$(error ARCH=arm64 works here with build, package and image))
 SCRATCH       := .build-arm64
-RELEASE_BUILD := SWIFT_DETERMINISTIC_HASHING=1 ./scripts/arm64-swift build
+RELEASE_BUILD := SWIFT_DETERMINISTIC_HASHING=1 ./packaging/arm64-swift build
 CROSS_CFLAGS  := -DCROSS_BUILD --target=aarch64-linux-gnu --sysroot=$(SCRATCH)/target
 CROSS_TOOLS   := qemu-user-static binutils-aarch64-linux-gnu
 else
@@ -65,8 +65,8 @@ libraries:
 
 # The linker finds three libraries in $(LINK) first, where a line of text leads it to the static one.
 # SwiftPM does not know these inputs, so the programs are removed for it to link them again.
-$(LINK)/replacements.o: scripts/link/replacements.c | libraries
-	@$(if $(CROSS_CFLAGS),./scripts/arm64-swift --prepare)
+$(LINK)/replacements.o: packaging/link/replacements.c | libraries
+	@$(if $(CROSS_CFLAGS),./packaging/arm64-swift --prepare)
 	@mkdir -p $(LINK)
 	@for name in lmdb nghttp2 yaml; do echo "INPUT(-l:lib$$name.a)" >$(LINK)/lib$$name.so; done
 	@rm -f $(addprefix $(SCRATCH)/release/,martlet martletctl martlet-bench martlet-conformance)
@@ -79,18 +79,18 @@ install: build bench-program
 # A Debian package, a tarball and an image in .build/packages, or from a cross build in .build-arm64/packages.
 package: build bench-program
 	@./scripts/dependencies build-essential debhelper help2man python3 $(CROSS_TOOLS)
-	@./scripts/package $(SCRATCH)/packages $(ARCH)
+	@./packaging/package $(SCRATCH)/packages $(ARCH)
 
 # The conformance suite with its cases, as a Debian package and a tarball in .build/packages/conformance.
 .PHONY: package-conformance
 package-conformance: libraries $(LINK)/replacements.o
 	$(BUILD) martlet-conformance
 	@./scripts/dependencies dpkg-dev binutils
-	@./scripts/package-conformance $(RELEASE)/martlet-conformance .build/packages/conformance
+	@./packaging/package-conformance $(RELEASE)/martlet-conformance .build/packages/conformance
 
 image: build
 	@./scripts/dependencies umoci skopeo libcurl4 ca-certificates $(CROSS_TOOLS)
-	@./scripts/image $(SCRATCH)/packages $(ARCH)
+	@./packaging/image $(SCRATCH)/packages $(ARCH)
 
 # All files of a download, and their checksums, in .build/download. ARCHES=amd64 leaves the cross build out.
 ARCHES := amd64 arm64
@@ -98,7 +98,7 @@ ARCHES := amd64 arm64
 release:
 	for arch in $(ARCHES); do $(MAKE) --no-print-directory package image ARCH=$$arch || exit; done
 	@$(MAKE) --no-print-directory package-conformance
-	./scripts/collect-release .build/download $(ARCHES)
+	./packaging/collect-release .build/download $(ARCHES)
 
 # Checks the files in .github/workflows.
 .PHONY: lint-workflows
@@ -245,7 +245,7 @@ bench-program: $(LINK)/replacements.o
 .PHONY: bench-kubernetes
 bench-kubernetes: reference build
 	@./scripts/dependencies openssl python3 iproute2 e2fsprogs strace
-	./scripts/bench-kubernetes --martlet $(RELEASE)/martlet --etcd $(ETCD) $(if $(KINE),--kine $(KINE))
+	./benchmarks/bench-kubernetes --martlet $(RELEASE)/martlet --etcd $(ETCD) $(if $(KINE),--kine $(KINE))
 
 bench: reference build bench-program
 	$(BENCH) compare $(BENCHED) --samples manifests/samples
@@ -257,17 +257,17 @@ bench-cluster: reference build bench-program
 .PHONY: profile
 profile: build bench-program
 	@./scripts/dependencies linux-perf curl iproute2
-	./scripts/profile $(RELEASE) .build/bench
+	./benchmarks/profile $(RELEASE) .build/bench
 
 .PHONY: bench-backup
 bench-backup: build bench-program
 	@./scripts/dependencies python3 age
-	./scripts/bench-backup $(RELEASE) .build/bench
+	./benchmarks/bench-backup $(RELEASE) .build/bench
 
 .PHONY: bench-undelete
 bench-undelete: build bench-program
 	@./scripts/dependencies python3 age
-	./scripts/bench-undelete $(RELEASE) .build/bench
+	./benchmarks/bench-undelete $(RELEASE) .build/bench
 
 # An older etcd, from Debian's package, for the conformance report.
 $(OLD_REFERENCE)/usr/bin/etcd:

@@ -40,8 +40,8 @@ class Files(Case):
     def test_tarball_on_a_bare_host(self):
         host = Host(self, NAMES[0])
         run(f"tar -C {host.home} --strip-components 1 -xf {PACKAGES}/*.tar.gz")
-        self.assertEqual((host.home / "README.md").read_text(), (ROOT / "scripts/tarball-readme.md").read_text())
-        [install] = blocks("scripts/tarball-readme.md", "Install")
+        self.assertEqual((host.home / "README.md").read_text(), (ROOT / "packaging/tarball-readme.md").read_text())
+        [install] = blocks("packaging/tarball-readme.md", "Install")
         host.run("rm -f /usr/lib/*/lib{lmdb,nghttp2,yaml}*\n" + install)
         self.assertEqual(host.run("martletctl get --print-value-only /hello"), "world")
 

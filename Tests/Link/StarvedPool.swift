@@ -1,5 +1,5 @@
 // Blocks every thread of libdispatch's pool while a task waits and no file can be opened. The pool must grow and run that
-// task. Without the replacement of `open` in scripts/link/replacements.c, libdispatch traps instead.
+// task. Without the replacement of `open` in packaging/link/replacements.c, libdispatch traps instead.
 import Dispatch
 import Glibc
 

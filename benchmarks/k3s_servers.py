@@ -53,6 +53,7 @@ class Setup:
     is_tended: bool = False
     # `setup` takes a snapshot this often if the backups lie on the store's card. None then falls into a run of an hour.
     snapshot_interval: str = "6h"
+    snapshots_kept: int = 4
 
 
 IN_MEMORY = ["socket", "one-server", "volatile"]
@@ -116,7 +117,8 @@ class K3sServer:
         else:
             store.more_flags = [f"--listen-client-urls={store.clients[0]},{socket}"]
         if setup.is_tended:
-            store.more_flags += [*BACKUP_FLAGS, f"--backup-interval={setup.snapshot_interval}"]
+            store.more_flags += [*BACKUP_FLAGS, f"--backup-interval={setup.snapshot_interval}",
+                                 f"--backup-keep={setup.snapshots_kept}"]
         store.start([])
         return store
 
