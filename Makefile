@@ -2,8 +2,9 @@
 
 PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
-TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3-yaml curl iproute2 procps mmdebstrap \
-    systemd-container age sqlite3 $(CONSOLE_PACKAGES)
+TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3-yaml curl iproute2 procps age sqlite3 \
+    libfaketime
+SYSTEM_PACKAGES := mmdebstrap systemd-container $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
 OLD_VERSION    := 3.4.23
 REFERENCE      := .build/reference
@@ -49,8 +50,7 @@ endif
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
 BUILD := $(RELEASE_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) $(PORTABLE) --product
 
-run: libraries $(LINK)/replacements.o
-	$(BUILD) martlet
+run: build
 	@./scripts/start
 
 build: libraries $(LINK)/replacements.o
@@ -117,37 +117,53 @@ kubernetes: build
 	@./scripts/dependencies openssl python3
 	@./scripts/kubernetes --members $(MEMBERS) $(if $(CHECK),--check)
 
-# The S3 server for the test of backups comes from conda-forge. Without micromamba, that test is skipped.
-MINIO := $(if $(shell command -v micromamba),$(CURDIR)/.build/minio/bin/minio)
-$(CURDIR)/.build/minio/bin/minio:
-	micromamba create --quiet -y -p $(CURDIR)/.build/minio -c conda-forge minio-server
+# A test's target decides its tier. These targets open sockets or start servers, and `test-servers` runs them. Their groups run
+# one after another, so that tests that compute do not slow down those that wait for sockets, processes and disks.
+NETWORK := TransportTests TransportSecurityTests PeersTests BenchCommandTests ReleaseTests
+SUITES  := ConformanceTests ResourceStoreTests EmbeddedStoreTests
+SERVERS := ServerTests ClusterTests
+# `test` runs all other targets: those of the programs' own code, the one that starts debug programs, and those that compute.
+UNITS       := ClientTests BenchTests ServerUnitTests ConformanceUnitTests ResourceCodecTests HistoriesTests
+FIRST_STEPS := FirstStepsTests
+COMPUTING   := $(filter-out $(NETWORK) $(SUITES) $(SERVERS) $(UNITS) $(FIRST_STEPS),$(notdir $(wildcard Tests/*Tests)))
 
-# Groups run one after another, so that tests that compute for minutes do not slow down those that wait for sockets,
-# processes and disks.
-NETWORK := TransportTests|TransportSecurityTests|PeersTests|ClientTests|BenchTests|ReleaseTests
-SUITES  := ConformanceTests|ResourceStoreTests|EmbeddedStoreTests
-SERVERS := ServerTests|ClusterTests
-# The suites of these targets that start no server, with those of martletctl's own code and of the repository's rules.
-UNITS := ClientTests\.|BenchTests\.(?!CommandTests)|ClusterTests\.(?!ClusterTests)|ServerTests\.(?!ServerTests|LargeMachine)
-UNITS := $(UNITS)|\w+\.\w+/((BackupChoice|ChainSuccession|Chain|Retention|Checker|Format|Report)Tests|Layout|Texts)/
+comma := ,
+joined = $(subst $() ,$1,$(strip $2))
+only   = --filter '^($(call joined,|,$1))\.'
 # Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
 PRODUCTS = martletPackageTests martlet-bench martlet-simulate
 PROGRAMS = for product in $(PRODUCTS); do \
     $(SWIFT_BUILD) -debug-info-format none -Xswiftc -use-ld=lld --product $$product || exit; done
+MINIO   := $(CURDIR)/.build/minio/bin/minio
 TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
 
 # The core's random tests compute: see Package.swift.
-check quick test soak upgrade: export MARTLET_OPTIMISE := 1
-COMPUTING = computing --skip '^($(NETWORK)|$(SUITES)|$(SERVERS))\.'
+check quick test test-servers test-system soak upgrade: export MARTLET_OPTIMISE := 1
 
-# The format, and all tests that need no server.
+# All tiers, or those in TIERS, with their times.
+TIERS := test lint test-servers test-system
+.PHONY: test-all test-servers test-system
+test-all:
+	@./scripts/tiers $(TIERS)
+
+# One debug build, all tests without a server, the conformance suite, and the README's commands on one member and on three.
+check test: export MARTLET_TESTS := $(call joined,$(comma),$(COMPUTING) $(UNITS) $(FIRST_STEPS))
+test: PRODUCTS = martletPackageTests martlet-simulate martlet martletctl martlet-conformance
+test: libraries
+	@./scripts/dependencies openssl
+	@$(PROGRAMS)
+	@./scripts/test units --no-parallel $(call only,$(UNITS))
+	@./scripts/test computing $(call only,$(COMPUTING))
+	@MARTLET_BIN=.build/debug ./scripts/test first-steps $(call only,$(FIRST_STEPS))
+
+# The format, and the tests that need no server.
 check: PRODUCTS = martletPackageTests martlet-simulate
 check: libraries format
-	$(PROGRAMS)
-	./scripts/test units --no-parallel --filter '^($(UNITS))'
-	./scripts/test $(COMPUTING)
+	@$(PROGRAMS)
+	@./scripts/test units --no-parallel $(call only,$(UNITS))
+	@./scripts/test computing $(call only,$(COMPUTING))
 
-# Only the test targets in T, such as T=MVCCTests,WatchTests. The flags are those of `check`, so the two share their modules.
+# Only the test targets in T, such as T=MVCCTests,WatchTests. The flags are those of `test`, so the two share their modules.
 .PHONY: quick
 quick: PRODUCTS = martletPackageTests
 quick: export MARTLET_TESTS := $(T)
@@ -156,19 +172,35 @@ quick:
 	$(PROGRAMS)
 	./scripts/test quick
 
-# The minute of new seeds lasts a minute however busy the machine is, so the conformance suite is built beside it.
-test: check lint reference
-	@./scripts/dependencies $(PACKAGES) $(TEST_PACKAGES)
-	@./scripts/clients .build/clients
-	@$(MAKE) --no-print-directory --jobs 2 test-programs downloads PRODUCTS=martlet-bench
-	@$(MAKE) --no-print-directory package image
+# The optimised server under real clients, beside etcd, and on failing disks. Downloads wait, so they run beside the build.
+test-servers: export MARTLET_TESTS := $(call joined,$(comma),$(NETWORK) $(SUITES) $(SERVERS))
+test-servers: libraries
+	@$(MAKE) --no-print-directory --jobs 2 test-programs server-downloads PRODUCTS="martletPackageTests martlet-bench"
 	./scripts/surface check $(TESTED)
 	@$(MAKE) --no-print-directory test-link
-	@$(MAKE) --no-print-directory --jobs 2 new-seeds package-conformance
-	$(TEST) network --no-parallel --filter '^($(NETWORK))\.' --skip '^($(UNITS))'
-	$(TEST) suites --filter '^($(SUITES))\.' --skip '^($(UNITS))'
-	$(TEST) servers --filter '^($(SERVERS))\.' --skip '^($(UNITS))'
+	@$(TEST) network --no-parallel $(call only,$(NETWORK))
+	@$(TEST) suites $(call only,$(SUITES))
+	@$(TEST) servers $(call only,$(SERVERS))
+	./scripts/cluster --check
+
+# The packages and the image on booted hosts, the console in a browser, lives, and real control planes.
+test-system: libraries
+	@$(MAKE) --no-print-directory --jobs 2 test-packages downloads
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-installation test-operation
+
+.PHONY: test-packages server-downloads
+test-packages:
+	@$(MAKE) --no-print-directory --jobs 1 package image package-conformance
+
+server-downloads: reference
+	@./scripts/dependencies $(TEST_PACKAGES)
+	@./scripts/clients .build/clients
+	@./scripts/conda-install .build/minio minio-server
+
+downloads: reference
+	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
+	@./scripts/kubernetes --prepare
+	@if ./scripts/rights mounts; then ./scripts/test-installation --prepare; fi
 
 # These two mostly wait, and the first has namespaces of its own, so they run side by side.
 .PHONY: test-installation test-operation
@@ -186,7 +218,7 @@ test-operation:
 .PHONY: test-k3s
 test-k3s: package
 	@test -x "$(K3S)" || { echo "name a k3s program: make test-k3s K3S=PATH"; exit 2; }
-	@./scripts/dependencies $(TEST_PACKAGES)
+	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk
 
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
@@ -198,12 +230,9 @@ test-link: $(LINK)/replacements.o
 # Lives mostly wait, so three run side by side.
 .PHONY: fixed-lives
 fixed-lives:
-	xargs --arg-file Tests/Life/fixed-lives.txt --max-lines=1 --max-procs 3 ./scripts/life $(TESTED)
-
-.PHONY: new-seeds
-new-seeds:
-	@first=$$(date +%s)000; echo "a minute of new seeds, from $$first"; \
-	    .build/debug/martlet-simulate --seeds $$first.. --jobs 2 --seconds 60
+	@if ./scripts/rights namespaces; then \
+	    xargs --arg-file Tests/Life/fixed-lives.txt --max-lines=1 --max-procs 3 ./scripts/life $(RELEASE); \
+	else echo "SKIPPED: the lives need the right to make namespaces"; [ "$$MARTLET_STRICT" != 1 ]; fi
 
 # Runs the browser test with two minutes of load, and keeps its pictures.
 screenshots: build
@@ -215,9 +244,6 @@ test-programs: build
 	$(PROGRAMS)
 	@mkdir -p $(TESTED)
 	@ln -sfr $(RELEASE)/martlet $(RELEASE)/martletctl .build/debug/martlet-bench $(TESTED)
-
-downloads: $(MINIO)
-	@./scripts/test-installation --prepare
 
 lint: format
 	./scripts/lint
@@ -303,7 +329,7 @@ conformance-arm64: build
 	./scripts/arm64-conformance $(RELEASE)
 
 # A cluster of the previous release is upgraded one member at a time. Building that release takes minutes.
-PREVIOUS_COMMIT := 49d8a1d
+PREVIOUS_COMMIT := d5583b38
 PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
 .build-previous/$(PREVIOUS_COMMIT)/.build/release/martlet: | $(LINK)/replacements.o
 	mkdir -p .build-previous/$(PREVIOUS_COMMIT)
@@ -320,23 +346,33 @@ sanitize: build bench-program
 	    --product martlet
 	./scripts/sanitize .build-sanitize/debug/martlet $(RELEASE)
 
-# Until a failure or Ctrl-C: the long forms of the random tests, kill -9 and faults with real processes for hours, then
-# simulated clusters from new seeds.
+# All that is long or draws new faults. The simulator's new seeds come last, until a failure or Ctrl-C. SOAK_MINUTES=10 limits
+# them, the fuzzer, and each of the tests that kill and damage real members, to that time.
+SOAK_MINUTES :=
+SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
 soak: TESTED := $(RELEASE)
 soak: export MARTLET_SOAK := 1
-soak: reference build bench-program upgrade sanitize
-	$(BUILD) martlet-simulate
+soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
+soak: server-downloads downloads build bench-program upgrade sanitize
 	$(PROGRAMS)
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
 	$(TEST) timed --no-parallel --filter InRealTime
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
 	$(TEST) soak --filter 'KillSoak|ClusterSoak|MigrationSoak'
 	./scripts/damage $(RELEASE)/martlet 100
-	@./scripts/dependencies $(CONSOLE_PACKAGES)
-	./scripts/life $(RELEASE) --total 2000
+	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
 	./scripts/test-console -k test_troubled_cluster
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete
-	$(RELEASE)/martlet-simulate --seeds $$(date +%s)000.. --jobs 2
+	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(SOAK_SECONDS),3600)
+	@$(MAKE) --no-print-directory new-seeds SEED_SECONDS=$(SOAK_SECONDS)
+
+# Simulated clusters from seeds that have never run, for SEED_SECONDS. If that is empty, until a failure or Ctrl-C.
+SEED_SECONDS := 60
+.PHONY: new-seeds
+new-seeds: libraries $(LINK)/replacements.o
+	$(BUILD) martlet-simulate
+	@first=$$(date +%s)000; echo "new seeds, from $$first"; \
+	    $(RELEASE)/martlet-simulate --seeds $$first.. --jobs 2 $(if $(SEED_SECONDS),--seconds $(SEED_SECONDS))
 
 # Coverage-guided fuzzing of codecs, connections and files. FUZZ_SECONDS=60 limits it; else until Ctrl-C.
 FUZZ_SECONDS := 0

@@ -318,6 +318,8 @@ let package = Package(
         tests(
             "ConformanceTests",
             ["Conformance", "Client", "Transport", "Wire", "EtcdAPI", "Primitives", nio, posix, protobuf]),
+        tests("ConformanceUnitTests", ["Conformance", "Primitives"]),
+        tests("ResourceCodecTests", ["RemoteStore", "Primitives", "YAML"]),
         tests(
             "ResourceStoreTests",
             [
@@ -346,7 +348,9 @@ let package = Package(
                 "DataTransfer", "Diagnosis", "Undelete", arguments, protobuf,
             ]),
         tests(
-            "BenchTests",
+            "BenchTests", ["martlet-bench", "ToolSupport", "RemoteStore", "EtcdAPI", "Primitives", arguments, protobuf]),
+        tests(
+            "BenchCommandTests",
             [
                 "martlet-bench", "TestSupport", "ServerProcesses", "ToolSupport", "RemoteStore", "Client", "EtcdAPI",
                 "Primitives", arguments, protobuf, nio,
@@ -355,6 +359,12 @@ let package = Package(
         library(
             "TestSupport", ["ServerProcesses", "Client", "Transport", "EtcdAPI", nio, posix, concurrencyHelpers],
             in: "Tests"),
+        tests(
+            "ServerUnitTests",
+            [
+                "Backups", "Diagnosis", "EtcdAPI", "MemberCore", "Peers", "Primitives", "Server", "ServerProcesses",
+                "StateMachine", "TestSupport", "Transport", "YAML", nio, posix, logging, concurrencyHelpers, protobuf,
+            ]),
         tests(
             "ServerTests",
             [
@@ -367,11 +377,14 @@ let package = Package(
             "ReleaseTests",
             ["TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", "Versioning", nio, protobuf],
             resources: [.copy("Data")]),
+        // What the clients of a cluster have seen, and the check that it is linearizable.
+        library("Histories", ["EtcdAPI", concurrencyHelpers], in: "Tests"),
+        tests("HistoriesTests", ["Histories", "EtcdAPI"]),
         tests(
             "ClusterTests",
             [
                 "TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", "Primitives", "Wire", nio, posix,
-                "MemberCore", concurrencyHelpers, protobuf,
+                "MemberCore", "Histories", concurrencyHelpers, protobuf,
             ]),
     ]
 )

@@ -21,5 +21,4 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends make curl ca-certificates
       - uses: actions/checkout@v4
       - run: make lint-workflows
-      - run: make test
-      - run: make cluster CHECK=1
+      - run: .ci/run

@@ -5,6 +5,8 @@ import NIOCore
 import Primitives
 import TestSupport
 
+@testable import Histories
+
 /// A client that compacts the history and checks the effect on watches.
 extension ChaosClients {
     /// A compaction is at most this many revisions behind the slowest watcher.

@@ -5,6 +5,8 @@ import NIOCore
 import Primitives
 import TestSupport
 
+@testable import Histories
+
 /// Clients that hold leases. Each attaches keys to a lease and renews it at any member. After some time it stops
 /// renewing or revokes the lease.
 extension ChaosClients {

@@ -8,6 +8,11 @@ import Primitives
 import TestSupport
 import Transport
 
+@testable import Histories
+
+/// Foundation has a type of this name too.
+typealias Operation = Histories.Operation
+
 /// Clients that write, read and watch at any running member, and record what they see.
 struct ChaosClients: Sendable {
     static let writers = 8

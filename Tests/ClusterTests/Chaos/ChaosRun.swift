@@ -5,6 +5,8 @@ import NIOConcurrencyHelpers
 import TestSupport
 import Testing
 
+@testable import Histories
+
 /// A run of the chaos test: one cluster, one schedule of faults, one history.
 struct ChaosRun {
     /// The seed of the schedule. A failure names it, and `MARTLET_CHAOS_SEED` repeats it.

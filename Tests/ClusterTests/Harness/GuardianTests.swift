@@ -27,7 +27,7 @@ extension ClusterTests {
 
         @Test(
             "file systems are unmounted when the program ends, even frozen ones",
-            .enabled(if: TestDisk.isAvailable, "mounting needs root"))
+            .needsMounts)
         func mounts() async throws {
             let folder = try TemporaryFolder("guardian")
             let disk = try await TestDisk(in: folder)

@@ -8,8 +8,6 @@ struct TestDisk: Sendable {
     /// The disk thaws after this time even if the test has died.
     private static let stallSecondsMax = 120
 
-    static var isAvailable: Bool { geteuid() == 0 }
-
     let directory: String
     private let image: String
 

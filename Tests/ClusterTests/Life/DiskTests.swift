@@ -9,7 +9,7 @@ extension ClusterTests {
         /// Only root can freeze a file system. `make test` and CI run as root.
         @Test(
             "a leader whose disk stalls gives up leadership, and recovers later",
-            .enabled(if: TestDisk.isAvailable, "freezing a file system needs root"))
+            .needsMounts)
         func stalledLeader() async throws {
             try await withCluster(3, hasDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
@@ -31,7 +31,7 @@ extension ClusterTests {
 
         @Test(
             "a member with a full disk keeps running, and catches up when there is room",
-            .enabled(if: TestDisk.isAvailable, "filling a file system needs root"))
+            .needsMounts)
         func fullDisk() async throws {
             try await withCluster(3, hasDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()

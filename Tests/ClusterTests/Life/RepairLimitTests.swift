@@ -54,7 +54,7 @@ extension ClusterTests {
 
         @Test(
             "a full disk gets three transfers, none after a restart, and the next when it has room",
-            .enabled(if: TestDisk.isAvailable, "mounting a file system needs root"))
+            .needsMounts)
         func fullDisk() async throws {
             try await withCluster(3, hasDisks: true) { cluster in
                 for number in 0..<8 {

@@ -72,12 +72,20 @@ extension ServerTests {
             await server.discard()
         }
 
+        private static func parse(_ flags: [String], environment: [String: String]) throws -> ServerConfiguration {
+            let command = try ServerCommand(arguments: flags, environment: environment) {
+                (path) throws(ConfigurationError) in throw ConfigurationError("\(path): no such file")
+            }
+            guard case .run(let configuration) = command else { throw TestFailure("\(flags) start no member") }
+            return configuration
+        }
+
         @Test("the log and the report say when a client can pass for a member")
         func gaps() async throws {
             let other = try await Certificates()
             defer { other.folder.remove() }
             func gap(_ changes: [String: String]) throws -> PeerPortGap? {
-                let configuration = try FlagTests.parse([], environment: settings().merging(changes) { $1 })
+                let configuration = try Self.parse([], environment: settings().merging(changes) { $1 })
                 let isLogged = configuration.warnings.contains { $0.hasPrefix("the peer port") }
                 #expect(isLogged == (configuration.peerPortGap != nil))
                 return configuration.peerPortGap
@@ -121,7 +129,7 @@ extension ServerTests {
             defer { other.folder.remove() }
             func check(_ url: String, _ flags: [String] = [], members: Int = 3) -> String {
                 do {
-                    let configuration = try FlagTests.parse(flags, environment: settings())
+                    let configuration = try Self.parse(flags, environment: settings())
                     return "passed \(try OwnCertificates.check(configuration, peerURLs: [url], memberCount: members))"
                 } catch { return "refused: \(error)" }
             }

@@ -11,7 +11,7 @@ struct WornDisk {
 
     /// Runs `body` with a disk and a server, not yet started, whose data directory `data` is on it.
     static func withServer(_ body: (TestServer, WornDisk) async throws -> Void) async throws {
-        guard geteuid() == 0 else { try Binaries.lack("needs root for a loop device") }
+        guard await Rights.mayMount.value else { try Binaries.lack("needs root for a loop device") }
         let disk = WornDisk(folder: try TemporaryFolder("worn"))
         let source = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../later-clock.c"
         Guardian.shared.watch(mount: disk.directory)

@@ -43,7 +43,7 @@ extension ServerTests {
         }
 
         /// In the hosts file of Debian and Docker, getaddrinfo returns `::1` first.
-        @Test("localhost may resolve to IPv6 first", .enabled(if: getuid() == 0, "needs a mount namespace"))
+        @Test("localhost may resolve to IPv6 first", .needsMounts)
         func hosts() async throws {
             let folder = try TemporaryFolder("hosts")
             try "127.0.0.1 localhost\n::1 localhost ip6-localhost\n"

@@ -119,7 +119,7 @@ extension ServerTests {
             }
         }
 
-        @Test("Members, the tool and the gateway read SRV records", .enabled(if: getuid() == 0, "needs port 53"))
+        @Test("Members, the tool and the gateway read SRV records", .needsMounts)
         func records() async throws {
             let ports = try (0..<3).map { _ in try FreePorts.next(2) }
             try await serveNames(
@@ -139,7 +139,7 @@ extension ServerTests {
             await expectEnd(try gateway(flags), "no endpoints found")
         }
 
-        @Test("Secure discovery demands a certificate for the domain", .enabled(if: getuid() == 0, "needs port 53"))
+        @Test("Secure discovery demands a certificate for the domain", .needsMounts)
         func certificates() async throws {
             let files = try await Certificates()
             defer { files.folder.remove() }

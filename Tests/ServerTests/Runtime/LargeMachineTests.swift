@@ -8,7 +8,7 @@ import Testing
 
 /// Tests limits that show only with many processors, long passwords or many users.
 @Suite struct LargeMachineTests {
-    @Test("a member serves on a machine with 384 processors", .besideOthers, .enabled(if: getuid() == 0))
+    @Test("a member serves on a machine with 384 processors", .besideOthers, .needsMounts)
     func manyProcessors() async throws {
         let folder = try TemporaryFolder("processors")
         defer { folder.remove() }

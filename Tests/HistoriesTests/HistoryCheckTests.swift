@@ -2,6 +2,11 @@ import EtcdAPI
 import Foundation
 import Testing
 
+@testable import Histories
+
+/// Foundation has a type of this name too.
+typealias Operation = Histories.Operation
+
 /// Tests the checker of the chaos test. For every check there is a history with one error that the check must find.
 @Suite("checker of histories") struct HistoryCheckTests {
     @Test("a correct history is accepted") func soundHistory() {

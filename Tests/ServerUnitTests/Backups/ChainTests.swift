@@ -2,7 +2,7 @@ import Backups
 import Primitives
 import Testing
 
-extension ServerTests {
+extension ServerUnitTests {
     @Suite("names and choice of backups") struct ChainTests {
         /// A file whose revisions and times count like its indexes.
         private func file(

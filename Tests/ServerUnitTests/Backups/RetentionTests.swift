@@ -32,7 +32,7 @@ enum Names {
     }
 }
 
-extension ServerTests {
+extension ServerUnitTests {
     @Suite("what retention removes") struct RetentionTests {
         /// The last name is the snapshot that was just made.
         private func expired(

@@ -3,7 +3,7 @@ import Testing
 
 @testable import RemoteStore
 
-extension ResourceStoreTests {
+extension ResourceCodecTests {
     /// Tests the keys of objects, their headers, and selectors.
     @Suite("layout") struct Layout {
         /// Source: the keys in the store of a kube-apiserver.

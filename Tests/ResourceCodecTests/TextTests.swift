@@ -5,7 +5,7 @@ import YAML
 
 @testable import RemoteStore
 
-extension ResourceStoreTests {
+extension ResourceCodecTests {
     /// Tests for reading and writing JSON and YAML.
     @Suite("texts") struct Texts {
         private static let awkward = [

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Conformance
 
-extension ConformanceTests {
+extension ConformanceUnitTests {
     @Suite("checkers") struct CheckerTests {
         private func operation(_ kind: RegisterOperation.Kind, _ start: UInt64, _ end: UInt64?) -> RegisterOperation {
             RegisterOperation(kind, start: start, end: end)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Conformance
 
-extension ConformanceTests {
+extension ConformanceUnitTests {
     @Suite("reports") struct ReportTests {
         private func makeReport() -> RunReport {
             var report = RunReport(endpoints: ["http://x:1"], version: "3.5.1", level: .v35, memberCount: 1)
@@ -71,9 +71,9 @@ extension ConformanceTests {
 
         @Test("the known deviations name cases that exist")
         func deviations() throws {
-            let file = ConformanceTests.casesFolder + "/../deviations.yaml"
+            let file = ConformanceUnitTests.casesFolder + "/../deviations.yaml"
             let root = try Value(yaml: try String(contentsOfFile: file, encoding: .utf8), file: file)
-            let ids = Set(try Suite.load(folder: ConformanceTests.casesFolder).map(\.id))
+            let ids = Set(try Suite.load(folder: ConformanceUnitTests.casesFolder).map(\.id))
             // One list names tests of etcd, which are not in this repository.
             for server in root.fields ?? [] where server.name != "martlet-in-etcd-tests" {
                 for entry in server.value.list ?? [] {

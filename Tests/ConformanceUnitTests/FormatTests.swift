@@ -3,7 +3,7 @@ import Testing
 
 @testable import Conformance
 
-extension ConformanceTests {
+extension ConformanceUnitTests {
     @Suite("case format") struct FormatTests {
         private let scope = Scope(
             prefix: "p/",
@@ -90,7 +90,7 @@ extension ConformanceTests {
 
         @Test("every case has its documentation")
         func cases() throws {
-            let cases = try Suite.load(folder: ConformanceTests.casesFolder)
+            let cases = try Suite.load(folder: ConformanceUnitTests.casesFolder)
             #expect(cases.count >= 300)
             #expect(Set(cases.map(\.area)) == Set(Suite.areas), "an area without cases")
             for item in cases {

@@ -1,0 +1,7 @@
+import Foundation
+import Testing
+
+/// Tests the conformance suite's checkers, case format and reports. `ConformanceTests` runs it against servers.
+@Suite("Parts of the conformance suite") enum ConformanceUnitTests {
+    static let casesFolder = URL(fileURLWithPath: #filePath + "/../../../conformance/cases").standardized.path
+}
