@@ -217,30 +217,51 @@ let package = Package(
             [
                 "SystemIO", "IOInterfaces", "Primitives", "Wire", "MVCC", "Leasing", "StateMachine", "MemberCore",
                 "DataTransfer", "Diagnosis", "Client", "EtcdAPI", "Transport", "TransportSecurity",
-            ], in: "Sources/Libraries"),
+            ], in: "Sources/Operations"),
         library(
             "Undelete",
             ["Primitives", "MVCC", "DataTransfer", "Backups", "Client", "EtcdAPI", "RemoteStore", "Transport"],
-            in: "Sources/Libraries"),
+            in: "Sources/Operations"),
         library("ResourceStore", ["RemoteStore", "EmbeddedStore"], in: "Sources/Libraries"),
         library(
             "ServerProcesses", ["SystemIO", "IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
             in: "Sources/Testing"),
         library(
-            "ToolSupport", ["Primitives", "RemoteStore", "Transport", "YAML", arguments], in: "Sources/Programs"),
-        library("HostRecords", [], in: "Sources/Programs"),
-        library("HostPlans", ["HostRecords", "Primitives"], in: "Sources/Programs"),
+            "ToolSupport", ["Primitives", "RemoteStore", "Transport", "YAML", arguments], in: "Sources/Operations"),
+        library("HostPlans", ["Primitives"], in: "Sources/Operations"),
         library(
-            "HostSetup",
+            "Host",
             [
-                "HostPlans", "HostRecords", "Backups", "Client", "DataTransfer", "EtcdAPI", "IOInterfaces",
-                "MemberCore", "MVCC", "Peers", "Primitives", "StateMachine", "SystemIO", "ToolSupport", "Transport",
-                "TransportSecurity", "YAML", nio, posix, protobuf,
-            ], in: "Sources/Programs"),
+                "HostPlans", "Backups", "Client", "DataTransfer", "EtcdAPI", "IOInterfaces", "Kine", "MemberCore",
+                "MVCC",
+                "Primitives", "RemoteStore", "StateMachine", "SystemIO", "ToolSupport", "Transport",
+                "TransportSecurity", "Wire", "YAML", "COpenSSL", nio, posix, protobuf,
+            ], in: "Sources/Operations"),
+        library(
+            "Restore",
+            [
+                "Host", "HostPlans", "Backups", "Client", "DataTransfer", "IOInterfaces", "MemberCore", "MVCC",
+                "Primitives", "RemoteStore", "StateMachine", "SystemIO", "ToolSupport", "Transport",
+                "TransportSecurity", nio, posix,
+            ], in: "Sources/Operations"),
+        library(
+            "Doctor",
+            [
+                "Host", "HostPlans", "Client", "DataTransfer", "Diagnosis", "EtcdAPI", "IOInterfaces", "Leasing",
+                "LMDBStore", "MemberCore", "MVCC", "Primitives", "RemoteStore", "StateMachine", "SystemIO",
+                "ToolSupport", "Transport", "TransportSecurity", "WriteAheadLog", nio, posix, concurrencyHelpers,
+            ], in: "Sources/Operations"),
+        library(
+            "HostSteps",
+            [
+                "Doctor", "Host", "HostPlans", "Restore", "Backups", "Client", "DataTransfer", "EtcdAPI",
+                "IOInterfaces", "Kine", "MemberCore", "Peers", "Primitives", "SystemIO", "ToolSupport", "Transport",
+                "TransportSecurity", nio, protobuf,
+            ], in: "Sources/Operations"),
         executable(
             "martletctl",
             [
-                "HostRecords", "HostPlans", "HostSetup", "Undelete",
+                "Host", "HostPlans", "HostSteps", "Restore", "Doctor", "Undelete",
                 "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
                 "TransportSecurity", "MemberCore", "Versioning", "Kine",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
@@ -285,7 +306,7 @@ let package = Package(
             ["Fakes", "SystemIO", "DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
         tests("FileFuzzingTests", ["FileFuzzing", "Primitives"]),
         tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
-        tests("HostPlansTests", ["HostPlans", "HostRecords"]),
+        tests("HostPlansTests", ["HostPlans"]),
         tests("BackupCoreTests", ["BackupCore", "BackupSimulator", "Primitives", "StateMachine"]),
         tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),
@@ -345,7 +366,7 @@ let package = Package(
             "ClientTests",
             [
                 "martletctl", "ToolSupport", "Client", "RemoteStore", "Transport", "EtcdAPI", "Primitives",
-                "DataTransfer", "Diagnosis", "Undelete", arguments, protobuf,
+                "DataTransfer", "Diagnosis", "Undelete", "Doctor", "Host", "HostPlans", "Restore", arguments, protobuf,
             ]),
         tests(
             "BenchTests", ["martlet-bench", "ToolSupport", "RemoteStore", "EtcdAPI", "Primitives", arguments, protobuf]),

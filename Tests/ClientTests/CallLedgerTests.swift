@@ -3,7 +3,7 @@ import Primitives
 import Testing
 import ToolSupport
 
-@testable import martletctl
+@testable import Doctor
 
 /// Which messages a series of verdicts causes. The runs are two minutes apart.
 @Suite struct CallLedgerTests {
@@ -15,7 +15,7 @@ import ToolSupport
         /// Returns the first lines of the new messages.
         mutating func run(_ findings: Finding..., change: (inout Verdict.Coverage) -> Void = { _ in }) -> [String] {
             var verdict = Verdict(findings: findings)
-            verdict.coverage = Verdict.Coverage(isWhole: true, memberNames: ["pi1", "pi2"])
+            verdict.coverage = Verdict.Coverage(isWhole: true)
             change(&verdict.coverage)
             now += 120
             return ledger.note(verdict, ignoring: ignored, host: "h", now: now, patience: 180).map {
@@ -27,9 +27,10 @@ import ToolSupport
     }
 
     private static func finding(
-        _ problem: String, rule: String = "disk-space", _ severity: Finding.Severity = .warning
+        _ problem: String, rule: String = "disk-space", _ severity: Finding.Severity = .warning,
+        of member: String = "pi1"
     ) -> Finding {
-        Finding(severity, rule, problem, why: "It hurts.", remedy: "Run:", command: "mend")
+        Finding(severity, rule, problem, why: "It hurts.", remedy: "Run:", command: "mend", member: member)
     }
 
     private let low = Self.finding("The disk of pi1 has only 400 MB free.")
@@ -60,7 +61,7 @@ import ToolSupport
     func news() {
         var timer = Timer()
         _ = timer.announce(low)
-        let other = Self.finding("The disk of pi2 has only 1 MB free.")
+        let other = Self.finding("The disk of pi2 has only 1 MB free.", of: "pi2")
         #expect(timer.run(low, other) + timer.run(low, other) + timer.run(low, other) == ["WARNING: " + other.problem])
         let full = Self.finding("The disk of pi1 is full.", .critical)
         #expect(timer.run(full, other) == ["CRITICAL: " + full.problem])

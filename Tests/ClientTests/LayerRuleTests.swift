@@ -4,7 +4,9 @@ import Testing
 /// Checks the rules of docs/internals/architecture.md for the folders of `Sources`.
 @Suite struct LayerRuleTests {
     /// A layer imports only its own targets, those of the layers before it, and the C libraries.
-    private static let layers = ["Core", "System", "Network", "Server", "Libraries", "Testing", "Programs"]
+    private static let layers = [
+        "Core", "System", "Network", "Server", "Libraries", "Operations", "Testing", "Programs",
+    ]
 
     private let sources = DocumentTests.root.path + "/Sources/"
 

@@ -2,6 +2,8 @@ import Diagnosis
 import Foundation
 import Testing
 
+@testable import Doctor
+@testable import Host
 @testable import martletctl
 
 /// What martletctl takes from the files of its host.
@@ -131,7 +133,7 @@ import Testing
 
     @Test("no finding cites a page of the manual, which the package does not have")
     func noCitations() throws {
-        for folder in ["Server/Diagnosis", "Server/Server/Volatile", "Programs/martletctl/Doctor"] {
+        for folder in ["Server/Diagnosis", "Server/Server/Volatile", "Operations/Doctor"] {
             let path = DocumentTests.root.path + "/Sources/\(folder)/"
             for file in try FileManager.default.subpathsOfDirectory(atPath: path) where file.hasSuffix(".swift") {
                 let lines = try String(contentsOfFile: path + file, encoding: .utf8).split(separator: "\n")

@@ -4,6 +4,7 @@ import Primitives
 import Testing
 import ToolSupport
 
+@testable import Doctor
 @testable import martletctl
 
 struct TopTests {

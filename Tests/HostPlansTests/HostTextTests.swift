@@ -1,5 +1,4 @@
 import Foundation
-import HostRecords
 import Testing
 
 @testable import HostPlans

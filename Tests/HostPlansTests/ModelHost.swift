@@ -1,5 +1,3 @@
-import HostRecords
-
 @testable import HostPlans
 
 /// A host on which steps act as they do on a real one. It knows which cluster's data are where.

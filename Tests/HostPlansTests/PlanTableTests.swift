@@ -1,4 +1,3 @@
-import HostRecords
 import Testing
 
 @testable import HostPlans

@@ -1,6 +1,6 @@
 import Client
 import Glibc
-import HostRecords
+import HostPlans
 import NIOConcurrencyHelpers
 import ToolSupport
 

@@ -10,7 +10,7 @@ import Transport
 /// A missing flag takes its value from the environment: `ETCDCTL_` and the flag's name in capitals, with `_` for `-`.
 /// `checkRefused` rejects values that are out of range. `martletctl options` lists these flags; the help of single
 /// commands does not.
-struct GlobalOptions: ParsableArguments {
+struct GlobalOptions: ParsableArguments, Sendable {
     @Option(help: .global("Endpoints, separated by commas; may be repeated."))
     var endpoints = "127.0.0.1:2379"
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import Host
 import ToolSupport
 import Transport
 

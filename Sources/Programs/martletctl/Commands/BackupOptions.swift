@@ -1,6 +1,6 @@
 import ArgumentParser
 import Backups
-import Glibc
+import Restore
 import ToolSupport
 
 /// The public keys that a file is encrypted for.
@@ -88,12 +88,7 @@ struct PlaceOptions: ParsableArguments {
 
     func openPlace(_ address: String) throws(CommandError) -> any BackupPlace {
         for warning in settings(address).warnings { Output.error("Warning: \(warning)") }
-        return try failingCommand {
-            try settings(address).open(createsFolder: false) { milliseconds in
-                usleep(UInt32(milliseconds) * 1000)
-                return false
-            }
-        }
+        return try failingCommand { try settings(address).openWaiting() }
     }
 
     func open(_ address: String) throws(CommandError) -> BackupArchive {

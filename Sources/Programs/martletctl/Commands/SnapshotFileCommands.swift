@@ -10,11 +10,6 @@ enum SnapshotFormatName: String, CaseIterable, ExpressibleByArgument {
     case martlet, etcd
 }
 
-/// Turns any error of `body` into the failure of the command.
-func failingCommand<R>(_ body: () throws -> R) throws(CommandError) -> R {
-    do { return try body() } catch { throw .failure("\(error)") }
-}
-
 struct SnapshotConvertCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "convert", abstract: "Convert a snapshot between Martlet's format and etcd's",

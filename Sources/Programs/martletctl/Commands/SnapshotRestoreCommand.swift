@@ -1,34 +1,13 @@
 import ArgumentParser
 import Backups
 import DataTransfer
-import Glibc
-import IOInterfaces
-import MemberCore
 import Primitives
-import StateMachine
-import SystemIO
+import Restore
 import ToolSupport
-import Transport
-import TransportSecurity
 
 struct SnapshotRestoreCommand: ParsableCommand {
     /// The default revision bump, which is more than a cluster writes between two backups. etcdutl's default is 0.
     private static let revisionBump: UInt64 = standsInForEtcd ? 0 : UInt64(BackupRetention.revisionBump)
-
-    /// What a restore has made. Nothing is printed before the work is done, because a closed pipe ends the process.
-    struct Outcome {
-        var memberID: MemberID
-        let result: DataDirectoryRestore.Result
-        /// The lines about the source.
-        var report = ""
-        /// The lines that say what is left to do.
-        var notes: [String] = []
-        /// True if the source is the newest state of a backup location, and the operator has named no moment.
-        var isNewestOfLocation = false
-    }
-
-    static let defaultName = "default"
-    static let defaultPeerURL = "http://localhost:2380"
 
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Make a data directory from a snapshot, or from a backup location",
@@ -71,7 +50,9 @@ struct SnapshotRestoreCommand: ParsableCommand {
     var replace = false
 
     @Option(
-        help: "The member's name. Without it, --replace keeps the old name; otherwise it is \"\(Self.defaultName)\".")
+        help:
+            "The member's name. Without it, --replace keeps the old name; otherwise it is \"\(SnapshotRestore.defaultName)\"."
+    )
     var name: String?
 
     @Option(help: "The names and peer URLs of all members of the new cluster, as NAME=URL,...")
@@ -83,7 +64,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(
         name: .customLong("initial-advertise-peer-urls"),
         help:
-            "List of this member's peer URLs to advertise to the rest of the cluster; \(Self.defaultPeerURL) unless given or kept by --replace."
+            "List of this member's peer URLs to advertise to the rest of the cluster; \(SnapshotRestore.defaultPeerURL) unless given or kept by --replace."
     )
     var initialAdvertisePeerURLs: String?
 
@@ -126,7 +107,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         guard words.count == 1 else {
             throw CommandError.badArguments("snapshot restore requires exactly one argument")
         }
-        let name = name ?? Self.defaultName
+        let name = name ?? SnapshotRestore.defaultName
         // An unset variable in `--name $NAME` makes the next flag the name.
         guard !name.hasPrefix("--") else {
             throw CommandError.badArguments("--name has no value: \(name) is another flag")
@@ -139,105 +120,40 @@ struct SnapshotRestoreCommand: ParsableCommand {
             throw CommandError.badArguments("--mark-compacted required if --revision-bump > 0")
         }
         guard let bump = Int64(exactly: bump) else { throw CommandError.badArguments("--bump-revision is too large") }
-        var random = SystemRandomNumberGenerator()
-        var plan = DataDirectoryRestore.Plan(
-            dataDirectory: Self.withoutSlashes(dataDir), members: [], memberID: .none, revisionBump: bump,
-            marksCompacted: marks, salt: random.next())
-        plan.walDirectory = Self.withoutSlashes(walDir)
-        plan.ending.endsRestored = endHistory
         guard replace || !ignoreRunningMembers else {
             throw CommandError.badArguments("--ignore-running-members needs --replace")
         }
-        if !replace {
-            let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
-            UnfinishedStore.removeOnSignal(DataLayout(plan.dataDirectory), logDirectory: directory.log)
-            (plan.members, plan.memberID) = try members(
-                initialCluster.isEmpty ? "\(name)=\(Self.defaultPeerURL)" : initialCluster, own: name,
-                advertised: initialAdvertisePeerURLs ?? Self.defaultPeerURL)
-        }
+        var restore = SnapshotRestore(source: place.settings(words[0]), dataDirectory: Self.withoutSlashes(dataDir))
+        restore.logDirectory = Self.withoutSlashes(walDir)
+        restore.revisionBump = bump
+        restore.target = try target()
+        restore.isTimeRelative = toTime.map { UTCTime.parse($0) == nil } ?? false
+        restore.history = place.history
+        restore.chain = place.chain
+        restore.identities = salvage ? [] : try place.keys.read()
+        restore.checksHash = !skipHashCheck
+        restore.replaces = replace
+        restore.salvages = salvage
+        restore.salvageLogDirectory = salvageWalDir
+        restore.name = self.name
+        restore.initialCluster = initialCluster
+        restore.initialClusterToken = initialClusterToken
+        restore.peerURLs = initialAdvertisePeerURLs
+        restore.endsHistory = endHistory
+        restore.ignoresRunningMembers = ignoreRunningMembers
         let outcome = try global.showingProgress { progress in
-            replace ? try replaceData(from: words[0], plan, progress) : try restore(words[0], plan, progress)
+            try restore.run(progress: progress.transfer) { Output.error("Warning: \($0)") }
         }
+        if let replacement = outcome.replacement { Output.error(replacement) }
+        for warning in outcome.warnings { Output.error("Warning: \(warning)") }
         let result = outcome.result
         var text =
-            "Snapshot restored to \(plan.dataDirectory): member \(outcome.memberID.rawValue.hex()) of cluster "
+            "Snapshot restored to \(Self.withoutSlashes(dataDir)): member \(outcome.memberID.rawValue.hex()) of cluster "
             + "\(result.clusterID.hex()), revision \(result.currentRevision)"
         if result.compactRevision > 0 { text += ", compacted at \(result.compactRevision)" }
         Output.write(text: outcome.report)
         Output.write(Array((text + "\n").utf8))
         for note in outcome.notes { Output.write(text: note + "\n") }
-    }
-
-    /// The members of `--initial-cluster`, and the ID of this one.
-    ///
-    /// - Parameter advertised: Nil for the URLs that the list has for this member.
-    func members(_ list: String, own name: String, advertised: String?) throws -> ([ClusterMember], MemberID) {
-        let cluster = try InitialCluster(parsing: list)
-        try cluster.validate(
-            own: name, advertised: advertised.map { try ServerURL.list($0) } ?? cluster.urls(of: name) ?? [])
-        func member(_ name: String, _ urls: [ServerURL]) -> ClusterMember {
-            let urls = urls.map(\.description).sorted()
-            let id = ClusterIdentity.memberID(peerURLs: urls, token: initialClusterToken, sha1: Digest.sha1)
-            return ClusterMember(id: id, name: name, peerURLs: urls)
-        }
-        return (cluster.members.map(member), member(name, cluster.urls(of: name) ?? []).id)
-    }
-
-    /// - Parameter complete: Can change the plan once the snapshot is open.
-    func restore(
-        _ source: String, _ plan: DataDirectoryRestore.Plan, _ progress: ProgressDisplay,
-        complete: (SavedSnapshot, inout DataDirectoryRestore.Plan) throws -> Void = { _, _ in }
-    ) throws -> Outcome {
-        let target = try target()
-        // The system's folder for temporary files may be small, or in memory.
-        let parent = parentDirectory(of: plan.dataDirectory)
-        let scratch = Environment.value("TMPDIR") == nil && access(parent, W_OK) == 0 ? parent : nil
-        let log = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory).log
-        try failingCommand { try TargetDisk(log).checkRoom(for: TargetDisk.logBytesMin) }
-        if salvage { return try rescue(source, plan, scratch: scratch, progress, complete: complete) }
-        guard salvageWalDir.isEmpty else { throw CommandError.badArguments("--salvage-wal-dir needs --salvage") }
-        guard place.settings(source).isURL || (try? SystemFileSystem().isDirectory(source)) == true else {
-            guard target == .newest, place.chain == nil, place.history == nil else {
-                throw CommandError.badArguments(
-                    "--to-revision, --to-time, --chain and --history need a backup location (a folder or a bucket), "
-                        + "not a single file")
-            }
-            return try place.keys.withContent(of: source, in: scratch) {
-                let saved = try SavedSnapshot(path: $0, checksHash: !skipHashCheck, progress: progress.transfer)
-                if let reason = saved.reasonForGap {
-                    Output.error(
-                        "Warning: the store \(source) ends at revision \(saved.image.currentRevision), and may lack "
-                            + "up to a minute of writes: \(reason)")
-                }
-                var plan = plan
-                try complete(saved, &plan)
-                return Outcome(memberID: plan.memberID, result: try saved.restore(plan))
-            }
-        }
-        let store = DataLayout(source).store
-        if access(store, F_OK) == 0, (try? place.open(source)) == nil {
-            throw CommandError.failure(
-                "\(source) is a data directory: give \(store) and --skip-hash-check, or --salvage if it is damaged")
-        }
-        let archive = try place.open(source)
-        try PlaceOptions.checkClock(for: toTime, against: archive)
-        (archive.scratchParent, archive.progress) = (scratch, progress.transfer)
-        if place.chain == nil, place.history == nil, let old = plan.ending.replaced {
-            archive.replacedHistories = (old.history.map { [$0] } ?? []) + old.ancestors.map(\.history)
-        }
-        return try failingCommand {
-            try archive.withState(at: target, warn: { Output.error("Warning: \($0)") }) { saved, moment, title in
-                var plan = plan
-                plan.ending.locationEnds = archive.ends
-                // Clients may have seen the revisions after the restored one.
-                let later = plan.revisionBump > 0 ? max(0, archive.newestRevision - moment.revision) : 0
-                plan.revisionBump = min(plan.revisionBump, .max - later) + later
-                try complete(saved, &plan)
-                return Outcome(
-                    memberID: plan.memberID, result: try saved.restore(plan),
-                    report: "Restored \(moment) from \(title)\n", isNewestOfLocation: target == .newest)
-            }
-        }
     }
 
     private func target() throws(CommandError) -> BackupTarget {

@@ -258,9 +258,3 @@ private enum EventCommand {
         }
     }
 }
-
-/// The process's environment.
-enum Environment {
-    /// The value of a variable; nil when it is not set.
-    static func value(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
-}

@@ -53,10 +53,7 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
         do {
             let copy = KineImport(try await openSource(progress.kine))
             let result = try copy.run(plan, progress: progress.kine)
-            progress.print(
-                "\(plan.dataDirectory) has kine's \(copy.keyCount) keys, \(copy.expiringKeyCount) of them with a time "
-                    + "to live, at revision \(result.currentRevision).\n"
-                    + "Start martlet with --data-dir \(plan.dataDirectory)\n")
+            progress.print(copy.account(of: plan, result) + "\nStart martlet with --data-dir \(plan.dataDirectory)\n")
             if let warning = copy.warningOfLargeObjects { Output.error(warning) }
         } catch {
             throw error as? CommandError ?? CommandError.failure("\(error)")

@@ -56,10 +56,7 @@ struct MigrateToKineCommand: AsyncParsableCommand {
             result = try await exportRunningStore()
         }
         for warning in result.warnings { Output.error(warning) }
-        Output.write(
-            text: "\(file) has the store's \(result.keyCount) keys, \(result.expiringKeyCount) of them with a time to "
-                + "live, at revision \(result.revision).\n")
-        if let kept = result.keptDirectory { Output.write(text: "The old files are in \(kept)\n") }
+        for line in result.account(of: file) { Output.write(text: line + "\n") }
     }
 
     /// - Parameter opened: Called when the file's name is no longer needed.

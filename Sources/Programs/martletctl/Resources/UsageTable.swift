@@ -1,5 +1,6 @@
 import Client
 import Diagnosis
+import Doctor
 import EtcdAPI
 import Primitives
 import RemoteStore

@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import HostPlans
-import HostSetup
+import HostSteps
 import Primitives
 import ToolSupport
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Client
+import Doctor
 import Glibc
 import Primitives
 import ToolSupport

@@ -1,4 +1,5 @@
 import Diagnosis
+import Doctor
 import EtcdAPI
 import Primitives
 import ToolSupport

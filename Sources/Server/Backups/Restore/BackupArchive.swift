@@ -79,11 +79,20 @@ package final class BackupArchive {
     package func withState<Result>(
         at target: BackupTarget, warn: (String) -> Void, _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
     ) throws -> Result {
-        try describingHistories { try withChosenState(at: target, warn: warn, body) }
+        try withState(at: target, doubt: { warn($0.text) }, body)
+    }
+
+    /// The same for a caller that decides by the doubts.
+    package func withState<Result>(
+        at target: BackupTarget, doubt: (BackupDoubt) -> Void,
+        _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
+    ) throws -> Result {
+        try describingHistories { try withChosenState(at: target, warn: { doubt(BackupDoubt($0, $1)) }, body) }
     }
 
     private func withChosenState<Result>(
-        at target: BackupTarget, warn: (String) -> Void, _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
+        at target: BackupTarget, warn: (BackupDoubt.Kind, String) -> Void,
+        _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
     ) throws -> Result {
         // Without the key, the revisions of earlier releases' snapshots are unknown.
         if identities.isEmpty, chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) && !$0.snapshots.isEmpty }) {
@@ -94,7 +103,7 @@ package final class BackupArchive {
         let chain = choice.chain
         var problem = "\(chain.title) has no snapshot"
         for (place, snapshot) in choice.snapshots.enumerated() {
-            if place > 0 { warn("\(problem); trying the snapshot before it") }
+            if place > 0 { warn(.badSnapshot, "\(problem); trying the snapshot before it") }
             var replay: Replay?
             do { replay = try open(snapshot) } catch let error as TargetDiskFailure { throw error } catch {
                 problem = "\(error)"
@@ -104,7 +113,7 @@ package final class BackupArchive {
             }
             return try body(saved, moment, chain.title)
         }
-        for warning in try choice.warnings(ancestors: []) { warn(warning) }
+        for warning in try choice.warnings(ancestors: []) { warn(.choice, warning) }
         let earlier = choice.history.chains.filter { $0.title != chain.title && $0.end.index <= chain.end.index }
         let ends =
             (earlier.flatMap(\.spans) + chain.spans.filter { $0.start.index < choice.snapshots.last?.first ?? .zero })
@@ -113,15 +122,16 @@ package final class BackupArchive {
 
     /// The replay's key index is released on return, before the caller opens its copy of the store.
     private func finish(
-        _ replay: Replay, _ choice: BackupChoice, at target: BackupTarget, _ warn: (String) -> Void
+        _ replay: Replay, _ choice: BackupChoice, at target: BackupTarget, _ warn: (BackupDoubt.Kind, String) -> Void
     ) throws -> (SavedSnapshot, BackupMoment) {
         for warning in try choice.warnings(ancestors: Ancestor.list(replay.store.meta(Ancestor.metaKey))) {
-            warn(warning)
+            warn(.choice, warning)
         }
         try advance(replay, in: choice.chain, to: target, certain: choice.certain)
         let lineage = BackupLineage(at: replay.moment.entry) { replay.store.meta($0) }
         if let own = replacedHistories.first, let history = lineage.history, !replacedHistories.contains(history) {
             warn(
+                .otherHistory,
                 "the data to replace belong to history \(own.hex(width: 16)), but this backup is of "
                     + "\(choice.history.title), with the members \(replay.memberNames.joined(separator: ", ")). If "
                     + "that is another cluster, restore again with the right location or --history. The replaced data "
@@ -131,6 +141,7 @@ package final class BackupArchive {
         let forked = files.filter { lineage.branch.contradicts($0) }
         if let files = Branch.describe(forked) {
             warn(
+                .forked,
                 "this history has forked, as after a start from a clone or an old copy of a disk. The state of "
                     + "\(choice.chain.title) lacks the changes of the other branch, which has \(files). To take that "
                     + "branch, choose its chain with --chain, or name its snapshot's file")

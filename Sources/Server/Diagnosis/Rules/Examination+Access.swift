@@ -14,10 +14,12 @@ extension Examination {
                     client, of: "the client \"\(client.name)\"\(place)", hasOwnAuthority: report.access.hasOwnAuthority,
                     now: report.time)
             }
-            checkRenewal(member, report)
-            if !checkPeerURLs(member) { checkPart(member, report) }
+            about(member) {
+                $0.checkRenewal(member, report)
+                if !$0.checkPeerURLs(member) { $0.checkPart(member, report) }
+            }
         }
-        checkSilentMove()
+        about(cluster.members.first { !$0.answers }) { $0.checkSilentMove() }
     }
 
     // MARK: Certificates
@@ -165,36 +167,42 @@ extension Examination {
     package mutating func checkRecordedURLs(failures: [String: String], reached: Set<String>) {
         let reachesClients = cluster.members.contains { $0.clientURLs.contains(where: reached.contains) }
         for member in cluster.members where member.answers {
-            for url in member.clientURLs {
-                guard let reason = failures[url] else { continue }
-                let restart = (
-                    remedy: "Unless a firewall is the cause, correct --advertise-client-urls on its host, and run:",
-                    command: "systemctl restart \(service)"
+            about(member) { $0.checkRecordedURLs(of: member, failures: failures, reachesClients: reachesClients) }
+        }
+    }
+
+    private mutating func checkRecordedURLs(
+        of member: ObservedMember, failures: [String: String], reachesClients: Bool
+    ) {
+        for url in member.clientURLs {
+            guard let reason = failures[url] else { continue }
+            let restart = (
+                remedy: "Unless a firewall is the cause, correct --advertise-client-urls on its host, and run:",
+                command: "systemctl restart \(service)"
+            )
+            let advice = isForeign(url, to: member) ? Self.newAddress : restart
+            add(
+                reachesClients ? .warning : .note, "client-url-dead",
+                "The recorded client URL of \(member.title), \(url), takes no connection from this host: \(reason).",
+                why: "Commands with --cluster, and clients that follow the list of members, fail there.",
+                remedy: advice.remedy, command: advice.command)
+        }
+        let problem = "The recorded peer URL of \(member.title), "
+        guard !findings.contains(where: { $0.rule == "peer-url-dead" && $0.member == member.title }) else { return }
+        for url in member.peerURLs where !isDialled(url, of: member) {
+            guard let reason = failures[url] else { continue }
+            if hasMoved(member) || isForeign(url, to: member) && cluster.members.count > 1 {
+                addDeadPeerURL(url, of: member, "It takes no connection from this host: \(reason)")
+            } else if cluster.members.count > 1 || member.report?.access.givenPeerURLs.isEmpty == false {
+                let update = (
+                    remedy: "Unless a firewall is the cause, record a peer URL that works, in place of URL:",
+                    command: "martletctl member update \(member.id) --peer-urls=URL"
                 )
-                let advice = isForeign(url, to: member) ? Self.newAddress : restart
+                let advice = isForeign(url, to: member) ? Self.newAddress : update
                 add(
-                    reachesClients ? .warning : .note, "client-url-dead",
-                    "The recorded client URL of \(member.title), \(url), takes no connection from this host: \(reason).",
-                    why: "Commands with --cluster, and clients that follow the list of members, fail there.",
-                    remedy: advice.remedy, command: advice.command)
-            }
-            let problem = "The recorded peer URL of \(member.title), "
-            guard !findings.contains(where: { $0.problem.hasPrefix(problem) }) else { continue }
-            for url in member.peerURLs where !isDialled(url, of: member) {
-                guard let reason = failures[url] else { continue }
-                if hasMoved(member) || isForeign(url, to: member) && cluster.members.count > 1 {
-                    addDeadPeerURL(url, of: member, "It takes no connection from this host: \(reason)")
-                } else if cluster.members.count > 1 || member.report?.access.givenPeerURLs.isEmpty == false {
-                    let update = (
-                        remedy: "Unless a firewall is the cause, record a peer URL that works, in place of URL:",
-                        command: "martletctl member update \(member.id) --peer-urls=URL"
-                    )
-                    let advice = isForeign(url, to: member) ? Self.newAddress : update
-                    add(
-                        .note, "peer-url-dead", problem + "\(url), takes no connection from this host: \(reason).",
-                        why: "Other members may be unable to dial it there.", remedy: advice.remedy,
-                        command: advice.command)
-                }
+                    .note, "peer-url-dead", problem + "\(url), takes no connection from this host: \(reason).",
+                    why: "Other members may be unable to dial it there.", remedy: advice.remedy,
+                    command: advice.command)
             }
         }
     }

@@ -25,10 +25,12 @@ extension Examination {
                     + "no such majority, restore a snapshot or a backup location (BACKUP) into an empty folder (NEW):"
                 command = "martletctl snapshot restore BACKUP --data-dir NEW"
             }
-            add(
-                .critical, "corrupt", "The alarm CORRUPT names \(member?.title ?? "no current member").",
-                why: "A member with this alarm may have other data than the majority, and refuses its clients.",
-                remedy: remedy, command: command)
+            about(member) {
+                $0.add(
+                    .critical, "corrupt", "The alarm CORRUPT names \(member?.title ?? "no current member").",
+                    why: "A member with this alarm may have other data than the majority, and refuses its clients.",
+                    remedy: remedy, command: command)
+            }
         }
     }
 

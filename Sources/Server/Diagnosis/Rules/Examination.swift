@@ -10,6 +10,8 @@ package struct Examination {
     /// True on a host that `martletctl setup` has made, where the commands know the backups and manage the members.
     package var isSetUp = false
     private var found: [Finding] = []
+    /// See `about`.
+    private var subject = ""
 
     package init(_ cluster: ClusterReport, usage: UsageReport? = nil, isEtcd: Bool = false) {
         self.cluster = cluster
@@ -26,16 +28,26 @@ package struct Examination {
     package mutating func add(
         _ severity: Finding.Severity, _ rule: String, _ problem: String, why: String, remedy: String, command: String
     ) {
-        found.append(Finding(severity, rule, problem, why: why, remedy: remedy, command: command))
+        found.append(Finding(severity, rule, problem, why: why, remedy: remedy, command: command, member: subject))
+    }
+
+    /// Applies rules whose findings are about one member.
+    mutating func about(_ member: ObservedMember?, _ rules: (inout Examination) -> Void) {
+        let outer = subject
+        subject = member?.title ?? ""
+        rules(&self)
+        subject = outer
     }
 
     /// Applies all rules for a running cluster.
     package mutating func checkCluster() {
         // A recovery comes first, because it can be why there is no leader.
-        for member in cluster.members { member.report.map { checkRecovery(member, $0) } }
-        checkReplication()
-        checkQuorum()
-        checkLinks()
+        for member in cluster.members {
+            if let report = member.report { about(member) { $0.checkRecovery(member, report) } }
+        }
+        about(cluster.members.first { $0.report?.isCommitStalled == true }) { $0.checkReplication() }
+        about(cluster.members.first { !$0.answers }) { $0.checkQuorum() }
+        about(brokenLinks.first { $0.to.answers }?.from) { $0.checkLinks() }
         checkData()
         checkElections()
         checkClocks()
@@ -43,14 +55,18 @@ package struct Examination {
         checkAccess()
         for member in cluster.members {
             guard let report = member.report else { continue }
-            checkCertificates(report.certificates, of: member.title, now: report.time)
-            checkPeerPort(member, report)
-            checkStart(member, report)
-            checkLag(member, report)
-            checkWatches(member, report)
-            checkBackups(member, report)
-            checkBackupPlace(member, report)
+            about(member) { $0.checkMember(member, report) }
         }
+    }
+
+    private mutating func checkMember(_ member: ObservedMember, _ report: MemberReport) {
+        checkCertificates(report.certificates, of: member.title, now: report.time)
+        checkPeerPort(member, report)
+        checkStart(member, report)
+        checkLag(member, report)
+        checkWatches(member, report)
+        checkBackups(member, report)
+        checkBackupPlace(member, report)
     }
 
     /// Applies the rules that also hold for a stopped member.
@@ -60,8 +76,10 @@ package struct Examination {
         checkQuota(newest)
         for member in cluster.members {
             guard let report = member.report else { continue }
-            checkDiskSpace(member, report.disk)
-            checkDiskSpeed(member, report)
+            about(member) {
+                $0.checkDiskSpace(member, report.disk)
+                $0.checkDiskSpeed(member, report)
+            }
         }
         checkCompaction(newest)
         checkLeases(newest.store)

@@ -16,13 +16,16 @@ package struct Finding: Report {
     package var remedy = ""
     /// A shell command. It never contains text that a client has chosen.
     package var command = ""
+    /// The title of the member that it is about; empty for the whole cluster, a client or this host.
+    package var member = ""
 
     package init() {}
 
     package init(
         _ severity: Severity, _ rule: String, _ problem: String, why consequence: String, remedy: String,
-        command: String
+        command: String, member: String = ""
     ) {
+        self.member = member
         self.severity = severity
         self.rule = rule
         self.problem = problem
@@ -39,6 +42,7 @@ package struct Finding: Report {
         field("consequence", &consequence)
         field("remedy", &remedy)
         field("command", &command)
+        field("member", &member)
         severity = Severity(rawValue: name) ?? .note
     }
 }

@@ -1,0 +1,42 @@
+import Diagnosis
+import Glibc
+import NIOCore
+import NIOPosix
+import Primitives
+import Transport
+
+/// Tries the URLs that a cluster records for its members. It only opens a TCP connection, because the peer port would
+/// refuse a client's certificate, and log that.
+struct AddressVisit {
+    /// The reason for each URL that takes no connection.
+    private(set) var failures: [String: String] = [:]
+    private(set) var reached: Set<String> = []
+
+    init(_ cluster: ClusterReport, _ global: any ClientOptions) async {
+        let timeout = TimeAmount.nanoseconds(max(global.dialTimeout.nanoseconds, global.commandTimeout.nanoseconds))
+        // A loopback URL means the member's machine, which is this one only if the endpoints say so.
+        let isLocal = global.namesThisMachine
+        var dials: [(url: String, failure: Task<String?, Never>)] = []
+        for text in cluster.members.filter(\.answers).flatMap({ $0.clientURLs + $0.peerURLs }) {
+            guard let url = try? ServerURL(text), url.host != nil, isLocal || !url.isLoopback else { continue }
+            let loop = global.eventLoops.next()
+            dials.append((text, Task { await Self.failure(of: url, on: loop, timeout: timeout) }))
+        }
+        for (url, failure) in dials {
+            failures[url] = await failure.value
+            if failures[url] == nil { reached.insert(url) }
+        }
+    }
+
+    private static func failure(of url: ServerURL, on loop: any EventLoop, timeout: TimeAmount) async -> String? {
+        do {
+            let channel = try await OutgoingChannel.connect(to: url.address, on: loop, timeout: timeout) { _ in }
+            channel.close(promise: nil)
+            return nil
+        } catch {
+            if case .connectTimeout = error as? ChannelError { return "timed out" }
+            let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
+            return (cause as? IOError).map { String(cString: strerror($0.errnoCode)).lowercased() } ?? "\(cause)"
+        }
+    }
+}

@@ -1,0 +1,67 @@
+import Diagnosis
+import Glibc
+import Host
+import IOInterfaces
+import Primitives
+import SystemIO
+import ToolSupport
+import TransportSecurity
+
+/// A `CallLedger` and its files, which are JSON. One run at a time holds them.
+///
+/// The whole ledger is in memory, below /run, so that a quiet run writes nothing to the card, and a card that has turned
+/// read-only is still reported. Its lasting part has a copy on the disk, which is read after a reboot.
+package final class LedgerFiles {
+    private static let memoryFolder = "/run/martlet-doctor"
+    private static let diskFolder = "/var/lib/martlet-doctor"
+
+    var ledger: CallLedger
+    private let path: String
+    private let copyPath: String?
+    private let lock: Int32
+
+    static var now: Double { Double(SystemClock().now()) / 1e9 }
+
+    package var isScanDue: Bool { ledger.isScanDue(now: Self.now) }
+
+    /// - Parameters:
+    ///   - folder: takes the place of both default folders.
+    ///   - subject: the receiver and the endpoints. Each subject has a ledger of its own.
+    init(folder: String?, subject: String) throws(CommandError) {
+        let name = Array(Array(subject.utf8).withUnsafeBytes(Digest.sha256).prefix(8)).hex() + ".json"
+        let working = folder ?? Self.memoryFolder
+        mkdir(working, 0o700)
+        let descriptor = open(working + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        guard descriptor >= 0, lockf(descriptor, F_LOCK, 0) == 0 else {
+            let problem = "cannot keep the state of the messages in \(working): \(errorText(errno))"
+            throw CommandError(.io, problem + ". Run the command as root, or give --state-dir")
+        }
+        let paths = (working: "\(working)/\(name)", copy: folder == nil ? "\(Self.diskFolder)/\(name)" : nil)
+        lock = descriptor
+        path = paths.working
+        copyPath = paths.copy
+        // Without its ledger the doctor repeats messages, which is better than sending none.
+        ledger = Self.read(paths.working) ?? paths.copy.flatMap(Self.read) ?? CallLedger()
+        let boot = SettingsFile.text(at: "/proc/sys/kernel/random/boot_id")?.trimmed ?? ""
+        ledger.enter(boot: "boot " + boot, now: Self.now)
+    }
+
+    deinit { close(lock) }
+
+    /// Writes the files whose content has changed.
+    func save() throws(CommandError) {
+        if Self.read(path)?.json != ledger.json {
+            do { try SecretFile.write(ledger.json, to: path, isSecret: true) } catch {
+                throw CommandError(.io, error.message)
+            }
+        }
+        guard let copyPath, Self.read(copyPath) ?? CallLedger() != ledger.lasting else { return }
+        do {
+            mkdir(Self.diskFolder, 0o700)
+            try SecretFile.write(ledger.lasting.json, to: copyPath, isSecret: true)
+            try SystemFileSystem().syncDirectory(Self.diskFolder)
+        } catch { Output.error("Warning: a reboot may repeat or lose messages: \(error)") }
+    }
+
+    private static func read(_ path: String) -> CallLedger? { try? CallLedger(json: SecretFile.read(path)) }
+}

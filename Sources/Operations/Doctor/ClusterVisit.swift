@@ -1,0 +1,218 @@
+import Client
+import Diagnosis
+import EtcdAPI
+import FoundationEssentials
+package import Host
+import HostPlans
+import Primitives
+import RemoteStore
+package import ToolSupport
+
+/// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
+package struct ClusterVisit {
+    /// A cluster report and the client that fetched it.
+    private struct Sight {
+        var cluster: ClusterReport
+        var client: EtcdClient
+        var isEtcd = false
+        var isFromConsole = false
+        var notChecked: [String] = []
+    }
+
+    let global: any ClientOptions
+    /// Nil unless the endpoints lead to this host's service.
+    let host: OwnHost?
+    /// False to leave out the reading of all objects.
+    let scansObjects: Bool
+
+    package init(global: any ClientOptions, host: OwnHost?, scansObjects: Bool) {
+        self.global = global
+        self.host = host
+        self.scansObjects = scansObjects
+    }
+
+    package func run() async throws -> Verdict {
+        let global = self.global
+        async let endpoints = EndpointVisit.findings(global)
+        async let comparison = EndpointVisit.comparison(global)
+        var verdict = try await examine()
+        let (unreached, split) = (try await endpoints, try await comparison)
+        let critical = verdict.findings.prefix { $0.severity == .critical }.count
+        // A host's only endpoint needs no second finding.
+        if host == nil || !verdict.findings.contains(where: { $0.rule == "unreachable" }) {
+            verdict.findings.insert(contentsOf: unreached, at: critical)
+        }
+        // It comes first, because all other findings are about one of the clusters only.
+        if let split { verdict.findings.insert(split, at: 0) }
+        return verdict
+    }
+
+    private func examine() async throws -> Verdict {
+        let configuration = try global.clientConfiguration()
+        let clients = configuration.endpoints.map { endpoint in
+            var single = configuration
+            single.endpoints = [endpoint]
+            return EtcdClient(single, group: global.eventLoops)
+        }
+        var repairs: [Finding] = []
+        if let sight = await askConsoles(clients, &repairs) {
+            let verdict = await judge(sight)
+            for client in clients { await client.close() }
+            return verdict
+        }
+        for client in clients { await client.close() }
+        if !repairs.isEmpty { return Verdict(subject: "No member that serves gives a report.", findings: repairs) }
+        let sampler = try ClusterSampler(global, answerTimeout: configuration.requestTimeout)
+        let verdict: Verdict
+        do { verdict = await judge(try await askMembers(sampler)) } catch { verdict = unreachable(error) }
+        await sampler.close()
+        return verdict
+    }
+
+    private func judge(_ sight: Sight) async -> Verdict {
+        let cluster = OwnCertificate(global)?.left(outOf: sight.cluster) ?? sight.cluster
+        let addresses = await AddressVisit(cluster, global)
+        func findings(_ usage: UsageReport?) -> [Finding] {
+            var examination = Examination(cluster, usage: usage, isEtcd: sight.isEtcd)
+            examination.isSetUp = host?.record != nil
+            examination.checkCluster()
+            examination.checkRecordedURLs(failures: addresses.failures, reached: addresses.reached)
+            OwnCertificate(global)?.check(&examination)
+            return examination.findings
+        }
+        var verdict = Verdict(
+            subject: "Cluster \(cluster.id): \(cluster.answering) of \(cluster.members.count) members answer.",
+            findings: findings(nil), notChecked: sight.notChecked)
+        // Reading all keys is worth its cost only to explain a full store.
+        if verdict.findings.contains(where: { $0.rule == "quota" }) {
+            do { verdict.findings = findings(try await global.usage(through: sight.client)) } catch {
+                verdict.notChecked.append("the contents of the store (\(error))")
+            }
+        }
+        // Without a leader, reads would only wait for their timeout.
+        verdict.coverage.isWhole = !verdict.findings.contains { ["quorum-lost", "no-leader"].contains($0.rule) }
+        verdict.coverage.silentNames = cluster.members.filter { !$0.answers }.map(\.title)
+        if verdict.coverage.isWhole {
+            do { try await checkKubernetes(sight, &verdict) } catch {
+                let rules = [ObjectVisit.rule] + VolatileVisit.rules + HostChecks.rules
+                verdict.skip(rules, "whether an API server can decode its objects (\(error))")
+            }
+        }
+        for member in cluster.members where member.answers && member.report == nil {
+            verdict.notChecked.append("\(member.name), which has no console")
+        }
+        return verdict
+    }
+
+    /// Applies the rules that need the store's keys.
+    private func checkKubernetes(_ sight: Sight, _ verdict: inout Verdict) async throws {
+        // On a metrics URL the console refuses at once, while a read would wait for its timeout.
+        if sight.isFromConsole {
+            let _: KeyListing? = try await sight.client.consoleReport("keys?prefix=/registry/ranges/")
+        }
+        let store = ObjectStore(client: sight.client, prefix: "/registry")
+        let k3s = host.flatMap { K3sDatastore.read(root: $0.root) }
+        try await VolatileVisit(store: store, global: global, host: host, k3s: k3s).run(&verdict)
+        let hasAPIServer = try await store.hasAPIServer()
+        var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
+        if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
+        if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
+        guard scansObjects else { return verdict.skip([ObjectVisit.rule], "whether the objects can be decoded") }
+        guard hasAPIServer else { return }
+        var objects = ObjectVisit(store)
+        try await objects.run(&verdict)
+    }
+
+    /// The report of the member that reaches the most others; nil if no console answers.
+    ///
+    /// - Parameter repairs: gets a finding for each member that has no report, because it repairs its store.
+    private func askConsoles(_ clients: [EtcdClient], _ repairs: inout [Finding]) async -> Sight? {
+        var best: Sight?
+        for client in clients {
+            var report: ClusterReport?
+            do { report = try await client.consoleReport("cluster") } catch {
+                if error.message.hasPrefix(PeerRepair.answer) { repairs.append(repairing(error.message)) }
+            }
+            guard let cluster = report else { continue }
+            if cluster.answering > best?.cluster.answering ?? 0 {
+                best = Sight(cluster: cluster, client: client, isFromConsole: true)
+            }
+            if cluster.answering > cluster.members.count / 2 { break }
+        }
+        return best
+    }
+
+    private func repairing(_ progress: String) -> Finding {
+        Finding(
+            .critical, "repairing", progress, why: "It neither votes nor serves until it has another member's store.",
+            remedy: "Start the other members if they are stopped. Its log says what each has answered:",
+            command: "journalctl -u martlet -n 20")
+    }
+
+    private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> Sight {
+        let asked = Date().timeIntervalSince1970
+        let samples = try await sampler.sample().members
+        let answered = Date().timeIntervalSince1970
+        guard let status = samples.compactMap(\.status).first else {
+            throw .failure("no member answers on its advertised client URL: \(samples.first?.error ?? "")")
+        }
+        var sight = Sight(cluster: ClusterReport(), client: sampler.seed, isEtcd: !samples.contains(where: \.isMartlet))
+        sight.cluster.id = status.header.clusterID.hex()
+        sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
+        let leases = try? await sampler.seed.leaseLeases().leases.count
+        if leases == nil { sight.notChecked.append("leases (no answer)") }
+        for sample in samples {
+            let name = sample.member.name
+            var member = ObservedMember(id: sample.member.id.hex(), name: name, isLearner: sample.member.isLearner)
+            (member.peerURLs, member.clientURLs) = (sample.member.peerUrls, sample.member.clientUrls)
+            (member.answers, member.report) = (sample.report != nil, sample.report)
+            if sample.syncs != nil {
+                member.report?.store.leases = leases ?? 0
+            } else if member.answers {
+                sight.notChecked.append("disk, watches, leases and compactions of \(name) (no /metrics)")
+            }
+            if let time = sample.report?.time, time > 0 {
+                // An HTTP date is rounded down to a second.
+                member.compareClock(time, asked: asked - 1, answered: answered)
+            } else if member.answers {
+                sight.notChecked.append("the clock of \(name)")
+            }
+            sight.cluster.members.append(member)
+        }
+        return sight
+    }
+
+    package func unreachable(_ error: CommandError) -> Verdict {
+        global.explainFailures(before: error)
+        var examination = Examination(ClusterReport())
+        OwnCertificate(global)?.check(&examination)
+        if host?.isUnused == true {
+            examination.add(
+                .critical, "unreachable", "This host has no store, and does not start one at boot.",
+                why: "Martlet was not set up here, or the host has left its cluster. A k3s here does not use Martlet.",
+                remedy: "To examine another host's store, give --endpoints. This sets one up:",
+                command: "martletctl setup")
+            return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+        }
+        if host != nil {
+            examination.add(
+                .critical, "unreachable", "The member of this host does not answer: \(error).",
+                why: "It is stopped, has lost its files, or waits for a majority of its cluster.",
+                remedy: "If it is stopped, run systemctl start martlet. Start the other members too. Its log names "
+                    + "the cause:",
+                command: "journalctl -u martlet -n 30")
+            return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+        }
+        examination.add(
+            .critical, "unreachable", "The cluster cannot be examined: \(error).",
+            why: "Either the endpoints or credentials are wrong, or the members do not serve clients.",
+            remedy: "Read the member's log with journalctl -u martlet. A member with --listen-metrics-urls answers "
+                + "there even without a quorum, so try that URL on its host:",
+            command: "martletctl doctor --endpoints http://127.0.0.1:2381")
+        return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+    }
+}
+
+extension ClusterReport {
+    fileprivate var answering: Int { members.count(where: \.answers) }
+}

@@ -1,0 +1,28 @@
+package import Host
+import HostPlans
+package import ToolSupport
+
+/// The host's settings for `doctor`: those of its own file, or else those that `setup` has recorded.
+package struct DoctorSettings {
+    static let path = "/etc/martlet/doctor.env"
+
+    var notify = ""
+    var heartbeat = ""
+    package var ignore = ""
+
+    /// - Parameter isNeeded: a file that cannot be read is an error.
+    package init(_ host: OwnHost, isNeeded: Bool) throws(CommandError) {
+        notify = host.record?.notifyURL ?? ""
+        heartbeat = host.record?.heartbeatURL ?? ""
+        let text = SettingsFile.text(at: host.root + Self.path)
+        if isNeeded, text == nil { throw CommandError(.io, "cannot read \(Self.path): run the command as root") }
+        for (name, value) in SettingsFile.variables(in: text ?? "") where !value.isEmpty {
+            switch name {
+            case "NOTIFY": notify = value
+            case "HEARTBEAT": heartbeat = value
+            case "IGNORE": ignore += "," + value
+            default: Output.error("Warning: \(Self.path) has a line that is not NOTIFY, HEARTBEAT or IGNORE")
+            }
+        }
+    }
+}

@@ -1,0 +1,34 @@
+package import Client
+package import Diagnosis
+package import NIOCore
+import Primitives
+import Transport
+
+extension EtcdClient {
+    /// The timeout for a scan of all keys. `--command-timeout` is meant for single calls.
+    private static let scanTimeout = TimeAmount.minutes(10)
+
+    /// Fetches a report from a member's console. Returns nil if the endpoint has no console (etcd has none).
+    package func consoleReport<Answer: Report>(
+        _ target: String, timeout: TimeAmount? = nil
+    ) async throws(ClientError) -> Answer? {
+        var request = HTTPClient.Request("/console/api/" + target)
+        request.headers = [("Sec-Martlet-Tool", "martletctl")]
+        let answer = try await send(request, timeout: timeout ?? configuration.requestTimeout)
+        if answer.status == 404 { return nil }
+        guard answer.status == 200 else {
+            throw ClientError(.unavailable, String(answer.text.prefix(200).prefix { !$0.isNewline }))
+        }
+        do { return try Answer(json: answer.body) } catch {
+            throw ClientError(.internal, "the console's answer cannot be read: \(error)")
+        }
+    }
+
+    /// Asks the member for its store's usage by resource.
+    ///
+    /// - Parameter revision: Writes after this revision count as recent.
+    package func consoleUsage(root: String, since revision: Int = .max) async throws(ClientError) -> UsageReport? {
+        let root = root.utf8.map { "%" + $0.hex(width: 2) }.joined()
+        return try await consoleReport("usage?root=\(root)&since=\(revision)", timeout: Self.scanTimeout)
+    }
+}

@@ -1,0 +1,84 @@
+import Diagnosis
+import Host
+import HostPlans
+import Transport
+
+/// The rules for what a store under Kubernetes needs besides running: backups, closed ports, the start at boot, and a
+/// k3s that uses it. They are warnings on a host that `setup` made, because it has promised all that. Elsewhere they are
+/// notes, because the operator may have other means, and scripts rely on the exit code.
+struct HostChecks {
+    static let rules = ["no-backup", "open-port", "not-enabled", "k3s-elsewhere", "recovery-file-stale"]
+
+    let cluster: ClusterReport
+    /// Nil unless the examined endpoints lead to this host's service.
+    let host: OwnHost?
+    let k3s: K3sDatastore?
+
+    private var severity: Finding.Severity { host?.record == nil ? .note : .warning }
+
+    var findings: [Finding] { [backups, ports, boot, datastore, recoveryFile].compactMap { $0 } }
+
+    private var backups: Finding? {
+        let locations = cluster.members.map { $0.report?.flags.first { $0.name == "backup-to" }?.value }
+        guard locations.allSatisfy({ $0 == "none" }), !isEnabled("martlet-backup.timer") else { return nil }
+        return Finding(
+            severity, "no-backup", "No member makes backups.",
+            why: "Unless another job saves snapshots, a dead disk or a wrong deletion loses the cluster's objects.",
+            remedy:
+                "Give the members --backup-to, with a folder on another disk or a bucket as LOCATION. Under systemd, "
+                + "this does it:",
+            command: "martletctl setup --backup-to LOCATION")
+    }
+
+    private var ports: Finding? {
+        let open = cluster.members.compactMap { member -> String? in
+            guard let urls = member.report?.access.openURLs, !urls.isEmpty else { return nil }
+            return "\(member.title) asks for no certificate or password at \(urls.joined(separator: " and "))"
+        }
+        guard !open.isEmpty else { return nil }
+        return Finding(
+            severity, "open-port", open.joined(separator: "; ") + ".",
+            why: "Every local user, every pod on the host's network and whoever else reaches such a port can read and "
+                + "change the Secrets.",
+            remedy: "Let --listen-client-urls and --listen-peer-urls name only sockets, or https URLs that demand a "
+                + "certificate. Under systemd, this does it:",
+            command: "martletctl setup")
+    }
+
+    private var boot: Finding? {
+        guard let host, host.service.hasUnit else { return nil }
+        let needsVolatile = k3s?.hasOverride(to: VolatileUse.defaultSocket) == true
+        let units = (["martlet"] + (needsVolatile ? ["martlet-volatile"] : [])).filter { !isEnabled($0 + ".service") }
+        guard !units.isEmpty else { return nil }
+        return Finding(
+            severity, "not-enabled", "This host does not start \(units.joined(separator: " and ")) at boot.",
+            why: "After the next power cut, Kubernetes lacks this store.", remedy: "Run this as root:",
+            command: "systemctl enable " + units.joined(separator: " "))
+    }
+
+    private var datastore: Finding? {
+        guard let host, let k3s, !host.serves(k3s.endpoints) else { return nil }
+        let members = cluster.members.flatMap(\.clientURLs).compactMap { ServerURL(endpoint: $0) }
+        let named = k3s.endpoints.compactMap { ServerURL(endpoint: $0) }
+        guard !named.contains(where: { url in members.contains { $0.isSameServer(as: url) } }) else { return nil }
+        let cause = k3s.origin.isEmpty ? "it has no datastore-endpoint" : "\(k3s.origin) names another datastore"
+        return Finding(
+            severity, "k3s-elsewhere", "The k3s of this host is not set to use this store: \(cause).",
+            why: "Its objects are not in this store, and so not in this store's backups.",
+            remedy: "Remove a setting that names another datastore, and then connect k3s:", command: "martletctl setup")
+    }
+
+    private var recoveryFile: Finding? {
+        guard let host, let record = host.record,
+            record.isRecoveryFileOutOfDate(k3sTokenPath: host.root + HostRecord.k3sTokenPath)
+        else { return nil }
+        return Finding(
+            .warning, "recovery-file-stale", "The recovery file is out of date: k3s has another token now.",
+            why: "On a new machine, k3s cannot read a restored store without that token.",
+            remedy: "Write the file anew, and then copy it to another machine:", command: "martletctl setup")
+    }
+
+    private func isEnabled(_ unit: String) -> Bool {
+        host.map { ServiceSettings.isEnabled(unit, root: $0.root) } ?? false
+    }
+}

@@ -1,0 +1,38 @@
+import Diagnosis
+import Glibc
+import IOInterfaces
+import TransportSecurity
+
+/// The certificate with which `doctor` itself connects. It is checked even if no member answers.
+struct OwnCertificate {
+    private let report: ClientCertificateReport
+    private let folder: String
+    private let hasOwnAuthority: Bool
+
+    init?(_ global: any ClientOptions) {
+        guard !global.cert.isEmpty, let own = try? PeerCertificate(file: global.cert),
+            let end = try? PeerCertificate.ends(inFile: global.cert).min()
+        else { return nil }
+        report = ClientCertificateReport(name: own.commonName, address: "", endTime: Int(end))
+        folder = parentDirectory(of: global.cert)
+        hasOwnAuthority = (try? PeerCertificate(file: global.cacert))?.commonName == "Martlet CA"
+    }
+
+    func check(_ examination: inout Examination) {
+        examination.checkClientCertificate(
+            report, of: "this client (--cert)", folder: folder, hasOwnAuthority: hasOwnAuthority, now: Double(time(nil))
+        )
+    }
+
+    /// Removes the members' sight of this certificate, if `check` has a finding for it that knows its folder.
+    func left(outOf cluster: ClusterReport) -> ClusterReport {
+        guard report.endsSoon(now: Double(time(nil))) else { return cluster }
+        var cluster = cluster
+        for index in cluster.members.indices {
+            cluster.members[index].report?.access.endingClients.removeAll {
+                $0.name == report.name && $0.endTime == report.endTime
+            }
+        }
+        return cluster
+    }
+}

@@ -1,0 +1,91 @@
+import Client
+import Diagnosis
+import EtcdAPI
+import Glibc
+import Host
+import NIOCore
+package import RemoteStore
+import Transport
+
+/// Asks the volatile store, and looks for signs that more than a single server uses it.
+struct VolatileVisit {
+    static let rules = ["volatile-store-shared", "volatile-store-down", "volatile-store-fails"]
+    private static let serverLabel = "node-role.kubernetes.io/control-plane"
+    private static let pageNodes = 100
+
+    let store: ObjectStore
+    let global: any ClientOptions
+    /// Nil unless the examined endpoints lead to this host's service.
+    let host: OwnHost?
+    let k3s: K3sDatastore?
+
+    /// Adds its finding to the verdict. Reads two keys unless there is a sign of a volatile store.
+    func run(_ verdict: inout Verdict) async throws {
+        let socket = try await store.visibleText(at: VolatileUse.socketKey) ?? VolatileUse.defaultSocket
+        var use = VolatileUse()
+        use.isNamedByK3s = k3s?.hasOverride(to: socket)
+        guard try await store.visibleText(at: VolatileUse.key) != nil || use.isNamedByK3s == true else { return }
+        // Any client can write that key, so only a socket is dialled, and without credentials.
+        guard let endpoint = Endpoint(socket), case .unix(let path) = endpoint.address, global.namesThisMachine else {
+            return verdict.skip(Self.rules, "the volatile store (run the doctor on the member's host)")
+        }
+        let hasSocket = access(path, F_OK) == 0
+        if access(path, W_OK) != 0, errno == EACCES {
+            return verdict.skip(Self.rules, "the volatile store (only root may open its socket)")
+        }
+        use.hasTraces =
+            hasSocket || host.map { ServiceSettings.isEnabled("martlet-volatile.service", root: $0.root) } == true
+        do throws(ClientError) { use.errors = try await errors(at: endpoint) } catch { use.failure = error.description }
+        use.memberCount = try await store.storage.client.memberList().members.count
+        use.durableAPIServerCount = Int(try await store.storage.count(store.root + "masterleases/"))
+        use.serverNodeCount = try await serverNodeCount()
+        if let finding = use.finding { verdict.add([finding]) }
+    }
+
+    private func errors(at endpoint: Endpoint) async throws(ClientError) -> [String] {
+        var configuration = EtcdClient.Configuration(endpoints: [endpoint])
+        configuration.requestTimeout = store.storage.client.configuration.requestTimeout
+        // The client would try until its timeout, and then name no reason.
+        let dialer = try Dialer(endpoint, tls: nil, timeout: configuration.requestTimeout)
+        await (try await dialer.connect(on: global.eventLoops)).close()
+        let client = EtcdClient(configuration, group: global.eventLoops)
+        do throws(ClientError) {
+            let status = try await client.status()
+            await client.close()
+            return status.errors
+        } catch {
+            await client.close()
+            throw error
+        }
+    }
+
+    private func serverNodeCount() async throws(ObjectStoreError) -> Int {
+        var count = 0
+        var start: [UInt8]?
+        while true {
+            let page = try await store.storage.page(store.root + "minions/", from: start, limit: Self.pageNodes)
+            count += page.records.count { ObjectHeader($0.value)?.labels[Self.serverLabel] != nil }
+            guard page.count > page.records.count, let last = page.records.last else { return count }
+            start = last.keyBytes + [0]
+        }
+    }
+}
+
+extension ObjectStore {
+    /// The value of a key; nil if it is missing, or if the user's role covers only other keys.
+    package func visibleText(at key: String) async throws(ObjectStoreError) -> String? {
+        do throws(ObjectStoreError) {
+            return try await storage.get(key).record.map { String(decoding: $0.value, as: UTF8.self) }
+        } catch {
+            if error.code == .forbidden { return nil }
+            throw error
+        }
+    }
+}
+
+extension ClientOptions {
+    /// True if every endpoint is a socket or on loopback.
+    var namesThisMachine: Bool {
+        ((try? endpointList()) ?? []).allSatisfy { ServerURL(endpoint: $0)?.isLoopback ?? true }
+    }
+}

@@ -1,0 +1,92 @@
+import Backups
+import Glibc
+import HostPlans
+import IOInterfaces
+import SystemIO
+import ToolSupport
+import TransportSecurity
+
+/// Changes of files that a power cut leaves done or undone.
+package enum HostFiles {
+    package static let serviceUser = "martlet"
+    private static let files = SystemFileSystem()
+
+    /// Nil if the file does not exist.
+    package static func read(_ path: String) throws -> String? {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        if descriptor < 0, errno == ENOENT || errno == ENOTDIR { return nil }
+        defer { if descriptor >= 0 { close(descriptor) } }
+        guard descriptor >= 0, let text = readToEnd(descriptor) else {
+            throw CommandError.failure("cannot read \(path): \(errorText(errno))")
+        }
+        return text
+    }
+
+    /// Nil after an error, and for more than 16 MiB.
+    package static func readToEnd(_ descriptor: Int32) -> String? {
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 16 << 10)
+        while bytes.count < 16 << 20 {
+            let count = Glibc.read(descriptor, &chunk, chunk.count)
+            if count == 0 { return String(decoding: bytes, as: UTF8.self) }
+            if count > 0 { bytes += chunk[..<count] } else if errno != EINTR { return nil }
+        }
+        errno = EFBIG
+        return nil
+    }
+
+    package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+
+    /// The path without links; the path itself if it leads nowhere.
+    package static func resolved(_ path: String) -> String {
+        guard let real = realpath(path, nil) else { return path }
+        defer { free(real) }
+        return String(cString: real)
+    }
+
+    package static func write(_ text: String, to path: String, isSecret: Bool) throws {
+        let folder = parentDirectory(of: path)
+        // The service and k3s' tools must be able to enter the folders.
+        if !exists(folder) { try Program.run(["install", "-d", "-m", "0755", folder]) }
+        try SecretFile.write(Array(text.utf8), to: path, isSecret: isSecret)
+        try files.syncDirectory(folder)
+    }
+
+    package static func remove(_ path: String) throws {
+        guard exists(path) else { return }
+        try files.remove(path)
+        try files.syncDirectory(parentDirectory(of: path))
+    }
+
+    /// Turns the lines that set these names into comments. The file keeps its mode.
+    package static func takeOver(_ names: [String], in path: String) throws {
+        let path = resolved(path)
+        var about = stat()
+        guard let text = try read(path), stat(path, &about) == 0 else { return }
+        let lines: [String] = text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
+            guard let name = Settings.name(inLine: line), names.contains(name) else { return String(line) }
+            return name == "ETCD_JOIN" ? "# ETCD_JOIN was removed by martletctl" : "# Set by martletctl now: \(line)"
+        }
+        try write(lines.joined(separator: "\n"), to: path, isSecret: true)
+        chown(path, about.st_uid, about.st_gid)
+        chmod(path, about.st_mode & 0o777)
+    }
+
+    /// Moves what a folder holds to `FOLDER.before.TIME`, and returns that path. Nil if it holds nothing.
+    package static func setAside(_ folder: String) throws -> String? {
+        guard exists(folder), case let names = try files.list(folder).filter({ $0 != "lost+found" }), !names.isEmpty
+        else { return nil }
+        var target = folder + ".before." + UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
+        while exists(target) { target += "+" }
+        // A link or a mount point stays, so that the next data are on the same disk.
+        var about = stat()
+        let isLink = lstat(folder, &about) == 0 && about.st_mode & S_IFMT == S_IFLNK
+        if isLink || rename(folder, target) != 0 {
+            try Program.run(["install", "-d", "-m", "0700", target])
+            try Program.run(["mv", "-t", target] + names.map { "\(folder)/\($0)" })
+            sync()
+        }
+        try files.syncDirectory(parentDirectory(of: folder))
+        return target
+    }
+}

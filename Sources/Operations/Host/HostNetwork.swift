@@ -1,0 +1,90 @@
+import Glibc
+import HostPlans
+
+/// This host's name and addresses, and who listens elsewhere.
+package enum HostNetwork {
+    /// The interfaces of pods and containers, whose addresses other hosts cannot reach.
+    private static let innerPrefixes = ["lo", "cni", "flannel", "docker", "veth", "kube", "cilium", "cali", "br-"]
+    private static let dialSeconds = 3
+
+    package static var hostName: String { String(fullHostName.lowercased().prefix { $0 != "." }) }
+
+    package static var fullHostName: String {
+        var bytes = [CChar](repeating: 0, count: 256)
+        gethostname(&bytes, bytes.count - 1)
+        return text(bytes)
+    }
+
+    /// Those of the default route's interface come first, and IPv4 before IPv6.
+    package static var addresses: [String] {
+        let routes = ((try? HostFiles.read("/proc/net/route")) ?? "").split(separator: "\n")
+        let outer = routes.map { $0.split(separator: "\t") }.first { $0.count > 1 && $0[1] == "00000000" }?.first
+        var list: UnsafeMutablePointer<ifaddrs>?
+        guard getifaddrs(&list) == 0, let first = list else { return [] }
+        defer { freeifaddrs(list) }
+        var found: [(rank: Int, address: String)] = []
+        for entry in sequence(first: first, next: { $0.pointee.ifa_next }) {
+            let name = String(cString: entry.pointee.ifa_name)
+            guard let address = entry.pointee.ifa_addr,
+                name[...] == outer || !innerPrefixes.contains(where: name.hasPrefix)
+            else { continue }
+            let isIPv4 = Int32(address.pointee.sa_family) == AF_INET
+            let size = isIPv4 ? MemoryLayout<sockaddr_in>.size : MemoryLayout<sockaddr_in6>.size
+            var bytes = [CChar](repeating: 0, count: 128)
+            guard isIPv4 || Int32(address.pointee.sa_family) == AF_INET6,
+                getnameinfo(address, socklen_t(size), &bytes, socklen_t(bytes.count), nil, 0, NI_NUMERICHOST) == 0,
+                !text(bytes).hasPrefix("fe80:")
+            else { continue }
+            found.append(((isIPv4 ? 0 : 2) + (name[...] == outer ? 0 : 1), text(bytes)))
+        }
+        return found.sorted { $0.rank < $1.rank }.map(\.address)
+    }
+
+    /// The URLs at which something takes a connection.
+    package static func answering(_ urls: [String]) -> Set<String> {
+        Set(urls).filter { url in
+            guard let host = MemberURL.host(of: url), let port = url.split(separator: ":").last.flatMap({ Int($0) })
+            else { return false }
+            return listens(host, port: port)
+        }
+    }
+
+    package static func listens(_ host: String, port: Int) -> Bool {
+        var hints = addrinfo()
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var list: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, "\(port)", &hints, &list) == 0, let first = list else { return false }
+        defer { freeaddrinfo(list) }
+        return sequence(first: first, next: { $0.pointee.ai_next }).contains { entry in
+            let descriptor = socket(entry.pointee.ai_family, entry.pointee.ai_socktype, 0)
+            guard descriptor >= 0 else { return false }
+            defer { close(descriptor) }
+            var limit = timeval(tv_sec: dialSeconds, tv_usec: 0)
+            setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
+            return connect(descriptor, entry.pointee.ai_addr, entry.pointee.ai_addrlen) == 0
+        }
+    }
+
+    /// Takes connections at each of this host's addresses whose port is free, until the descriptors are closed.
+    package static func listen(port: Int) -> [Int32] {
+        addresses.compactMap { address in
+            var hints = addrinfo()
+            hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+            var list: UnsafeMutablePointer<addrinfo>?
+            guard getaddrinfo(address, "\(port)", &hints, &list) == 0, let entry = list?.pointee else { return nil }
+            defer { freeaddrinfo(list) }
+            let descriptor = socket(entry.ai_family, entry.ai_socktype, 0)
+            var isOn: Int32 = 1
+            setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
+            guard bind(descriptor, entry.ai_addr, entry.ai_addrlen) == 0, Glibc.listen(descriptor, 64) == 0 else {
+                close(descriptor)
+                return nil
+            }
+            return descriptor
+        }
+    }
+
+    private static func text(_ bytes: [CChar]) -> String {
+        String(decoding: bytes.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    }
+}

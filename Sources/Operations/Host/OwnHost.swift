@@ -1,0 +1,123 @@
+import Glibc
+package import HostPlans
+import IOInterfaces
+import Primitives
+package import Transport
+
+/// The service `martlet` on the host on which martletctl runs, as its settings describe it. Nothing is probed: a
+/// member that is down is still this host's member.
+package struct OwnHost {
+    /// The flags with which a command reaches the service.
+    package struct Access: Equatable {
+        package var endpoint: String
+        package var caFile = ""
+        package var certificateFile = ""
+        package var keyFile = ""
+    }
+
+    /// Stands before every path; empty except in tests.
+    package let root: String
+    /// Nil unless `setup`, `join` or `restore` has made this host.
+    package let record: HostRecord?
+
+    package init(root: String = "") {
+        self.root = root
+        record = HostRecord.read(root + HostRecord.path)
+    }
+
+    package var service: ServiceSettings {
+        ServiceSettings(
+            "martlet.service", root: root, defaultFiles: ["/etc/martlet/martlet.env", "/etc/default/martlet"])
+    }
+
+    /// True before `setup` and after `leave`.
+    package var isUnused: Bool {
+        let service = self.service
+        guard record == nil, service.hasUnit, service.setting("data-dir").isEmpty,
+            service.setting("config-file").isEmpty,
+            !ServiceSettings.isEnabled("martlet.service", root: root),
+            K3sDatastore.read(root: root)?.endpoints.isEmpty ?? true
+        else { return false }
+        return Glibc.access(root + "/var/lib/martlet/member", F_OK) != 0 && errno == ENOENT
+    }
+
+    package var recordedAccess: Access? {
+        record.map {
+            Access(endpoint: $0.endpoint, caFile: $0.caFile, certificateFile: $0.certificateFile, keyFile: $0.keyFile)
+        }
+    }
+
+    /// The way to a service that was set up by hand; nil if the default endpoint is that way, or none is known.
+    package var accessBySettings: Access? {
+        let service = self.service
+        let urls = service.urls("listen-client-urls")
+        if urls.contains(where: { $0.scheme == .http && $0.isSameServer(as: .localhost(port: 2379)) }) { return nil }
+        let secure = urls.first { $0.scheme == .https }.map { Self.access(to: $0, service) }
+        // The certificate comes first, because it also names a user.
+        if let secure, !secure.certificateFile.isEmpty, Glibc.access(root + secure.keyFile, R_OK) == 0 { return secure }
+        let plain = urls.first { $0.scheme == .unix } ?? urls.first { $0.scheme == .http }
+        return plain.map { Access(endpoint: $0.dialled) } ?? secure
+    }
+
+    /// True if one of the endpoints leads to this host's service.
+    package func serves(_ endpoints: [String]) -> Bool {
+        let service = self.service
+        var own = service.urls("listen-client-urls") + service.urls("advertise-client-urls")
+        own += service.urls("listen-metrics-urls")
+        if let recorded = record.flatMap({ ServerURL(endpoint: $0.endpoint) }) { own.append(recorded) }
+        return endpoints.compactMap { ServerURL(endpoint: $0) }.contains { url in
+            own.contains { $0.isSameServer(as: url) }
+        }
+    }
+
+    /// The variables with which the service reaches its bucket.
+    package var bucketVariables: [String: String] {
+        service.variables.filter { $0.key.hasPrefix("ETCD_BACKUP_S3_") || $0.key.hasPrefix("AWS_") }
+    }
+
+    /// A cluster with join tokens has the administrator's files in its data directory. `martlet-certificates` puts a
+    /// client's files beside the CA's.
+    private static func access(to url: ServerURL, _ service: ServiceSettings) -> Access {
+        guard !service.setting("cert-file").isEmpty else {
+            let data = service.setting("data-dir")
+            let folder = (data.isEmpty ? "/var/lib/martlet" : data) + "/pki/"
+            return Access(
+                endpoint: url.dialled, caFile: folder + "ca.crt", certificateFile: folder + "client.crt",
+                keyFile: folder + "client.key")
+        }
+        // Such a certificate may name only the advertised host.
+        let advertised = service.urls("advertise-client-urls").first { $0.scheme == .https } ?? url
+        let authority = service.setting("trusted-ca-file")
+        guard !authority.isEmpty else { return Access(endpoint: advertised.dialled) }
+        let folder = parentDirectory(of: authority)
+        return Access(
+            endpoint: advertised.dialled, caFile: authority, certificateFile: folder + "/client.crt",
+            keyFile: folder + "/client.key")
+    }
+}
+
+extension ServiceSettings {
+    /// The value of one of the server's flags; empty if it is not set.
+    fileprivate func setting(_ flag: String) -> String {
+        let variable = "ETCD_" + flag.uppercased().split(separator: "-").joined(separator: "_")
+        return values(of: "--" + flag).last ?? variables[variable] ?? ""
+    }
+
+    fileprivate func urls(_ flag: String) -> [ServerURL] { (try? ServerURL.list(setting(flag))) ?? [] }
+}
+
+extension ServerURL {
+    /// True if both URLs have one address, or one port of this machine.
+    package func isSameServer(as other: ServerURL) -> Bool {
+        guard case .tcp(_, let port) = address, case .tcp(_, let otherPort) = other.address else {
+            return address == other.address
+        }
+        return address == other.address || port == otherPort && isLoopback && other.isLoopback
+    }
+
+    /// The URL at which a program on the same machine reaches this listener.
+    fileprivate var dialled: String {
+        guard case .tcp(let host, let port) = address, ["", "0.0.0.0", "::"].contains(host) else { return description }
+        return "\(scheme)://localhost:\(port)"
+    }
+}

@@ -1,0 +1,163 @@
+package import Client
+import DataTransfer
+package import EtcdAPI
+import FoundationEssentials
+package import HostPlans
+import NIOCore
+import NIOPosix
+import Primitives
+package import StateMachine
+import ToolSupport
+import TransportSecurity
+
+/// Collects the findings about the member of this host.
+package enum StoreLook {
+    /// Nil if the data directory holds no member.
+    package static func findings(isRunning: Bool, k3sTokens: [String]) async throws -> StoreFindings? {
+        let directory = DataDirectory(HostPath.data, logDirectory: "")
+        guard try directory.content() != .nothing else { return nil }
+        var store = StoreFindings()
+        store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyFolder + $0) }
+        // A member that was set up by hand may have only one of the two.
+        for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
+            if let served = try? await StoreAccess.withClient([endpoint], { try await ask($0, store, k3sTokens) }) {
+                return served
+            }
+        }
+
+        let stored = StoredMembers(directory)
+        let members = (stored?.all ?? []).map(StoreFindings.Member.init)
+        let ownID = stored?.ownID.rawValue ?? 0
+        store.list(members, ownID: ownID == 0 && members.count == 1 ? members[0].id : ownID)
+        store.revision = ReplacedData(directory).revision
+        // The store's file can be a minute behind this one.
+        let peers = (try HostFiles.read(StoreAccess.keyFolder + "peers") ?? "").split(separator: ",").map { String($0) }
+        for url in peers where !members.contains(where: { $0.peerURL == url }) {
+            store.others.append(StoreFindings.Member(id: 0, name: "", peerURL: url))
+        }
+        let endpoints = HostNetwork.answering(store.others.map(\.peerURL)).compactMap(MemberURL.host)
+            .map { MemberURL.make($0, port: 2379) }
+        if !endpoints.isEmpty, ownID != 0,
+            let list = try? await StoreAccess.withClient(endpoints, { try await $0.memberList() })
+        {
+            store.list(list.members.map(StoreFindings.Member.init), ownID: ownID)
+            store.hasQuorum = true
+        }
+        return store
+    }
+
+    /// k3s keeps its CAs under the first twelve digits of its token's SHA-256.
+    package static func bootstrapKey(of token: String) -> String {
+        "/bootstrap/" + Array(token.utf8).withUnsafeBytes(Digest.sha256).prefix(6).hex()
+    }
+
+    private static func ask(_ client: EtcdClient, _ known: StoreFindings, _ k3sTokens: [String]) async throws
+        -> StoreFindings
+    {
+        var store = known
+        let list = try await client.memberList(isLinearizable: false)
+        store.list(list.members.map(StoreFindings.Member.init), ownID: list.header.memberID)
+        store.revision = try await client.status().header.revision
+        // This read needs a majority.
+        guard let keyCount = try? await client.count(prefix: "") else { return store }
+        var contents = StoreFindings.Contents()
+        contents.keyCount = try await keyCount - client.count(prefix: "/martlet/")
+        contents.hasK3sData = try await client.count(prefix: "/bootstrap/") > 0
+        for token in k3sTokens where try await client.entry(bootstrapKey(of: token)) != nil {
+            contents.fittingK3sTokens.append(token)
+        }
+        contents.hasKubernetesData = try await client.count(prefix: "/registry/") > 0
+        contents.hasVolatileMark = try await client.entry(HostKey.volatileMark) != nil
+        contents.recipient = try await client.entry(HostKey.recipient).map { String(decoding: $0.value, as: UTF8.self) }
+        store.contents = contents
+        store.hasQuorum = true
+        return store
+    }
+}
+
+/// Connects to the member of this host, or with its certificate to others.
+package enum StoreAccess {
+    package static let keyFolder = HostPath.data + "/member/pki/"
+
+    /// - Parameter endpoints: Nil for this host's member. Until that has a CA, its socket is used.
+    package static func withClient<Value>(
+        _ endpoints: [String]? = nil, seconds: Int64 = 10, _ body: (EtcdClient) async throws -> Value
+    ) async throws -> Value {
+        let record = HostRecord()
+        let texts = endpoints ?? [HostFiles.exists(record.certificateFile) ? record.endpoint : HostPath.socket]
+        var configuration = EtcdClient.Configuration(endpoints: texts.compactMap { Endpoint($0) })
+        if texts != [HostPath.socket] {
+            configuration.tls = TLSConfiguration.client(
+                trustedCAFile: record.caFile, certificateFile: record.certificateFile, keyFile: record.keyFile)
+            configuration.tls?.applicationProtocols = ["h2"]
+        }
+        configuration.dialTimeout = .seconds(5)
+        configuration.requestTimeout = .seconds(seconds)
+        let client = EtcdClient(configuration, group: MultiThreadedEventLoopGroup.singleton)
+        do {
+            let value = try await body(client)
+            await client.close()
+            return value
+        } catch {
+            await client.close()
+            throw error
+        }
+    }
+}
+
+extension EtcdClient {
+    package func count(prefix: String) async throws -> Int64 {
+        var request = Etcdserverpb_RangeRequest()
+        request.key = prefix.isEmpty ? Data([0]) : Data(prefix.utf8)
+        request.rangeEnd = Data(KeyRange.prefixEnd(Array(prefix.utf8)))
+        request.countOnly = true
+        return try await range(request).count
+    }
+
+    package func entry(_ key: String) async throws -> Mvccpb_KeyValue? {
+        var request = Etcdserverpb_RangeRequest()
+        request.key = Data(key.utf8)
+        return try await range(request).kvs.first
+    }
+
+    /// Returns the revision of the write.
+    ///
+    /// - Parameter seconds: The time after which the key goes; nil for never.
+    @discardableResult
+    package func set(_ key: String, to value: [UInt8], forSeconds seconds: Int64? = nil) async throws -> Int64 {
+        var request = Etcdserverpb_PutRequest()
+        request.key = Data(key.utf8)
+        request.value = Data(value)
+        if let seconds {
+            var grant = Etcdserverpb_LeaseGrantRequest()
+            grant.ttl = seconds
+            request.lease = try await leaseGrant(grant).id
+        }
+        return try await put(request).header.revision
+    }
+
+    package func remove(_ key: String) async throws {
+        var request = Etcdserverpb_DeleteRangeRequest()
+        request.key = Data(key.utf8)
+        _ = try await deleteRange(request)
+    }
+}
+
+extension StoreFindings {
+    fileprivate mutating func list(_ members: [Member], ownID: UInt64) {
+        own = members.first { $0.id == ownID }
+        others = members.filter { $0.id != ownID }
+    }
+}
+
+extension StoreFindings.Member {
+    package init(_ member: ClusterMember) {
+        self.init(
+            id: member.id.rawValue, name: member.name, peerURL: member.peerURLs.first ?? "", isLearner: member.isLearner
+        )
+    }
+
+    package init(_ member: Etcdserverpb_Member) {
+        self.init(id: member.id, name: member.name, peerURL: member.peerUrls.first ?? "", isLearner: member.isLearner)
+    }
+}

@@ -1,0 +1,214 @@
+/// The arguments of `restore`.
+package struct RestoreRequest: Sendable {
+    package var location: String?
+    package var toTime: String?
+    package var toRevision: Int64?
+    package var history: String?
+    package var chain: String?
+    package var key: RecoveryFile?
+    package var address: String?
+    /// True to go on although something listens at another member's address.
+    package var ignoresMembers = false
+    /// True if the cluster that made the backup will not run again.
+    package var endsHistory = false
+
+    package init() {}
+
+    /// The same for a repetition of the command.
+    package var text: String {
+        [location, toTime, toRevision.map { "\($0)" }, history, chain].map { $0 ?? "-" }.joined(separator: " ")
+            .filter { !$0.isNewline }
+    }
+}
+
+/// A moment in the backups. The fields are those of `RestoreRequest`.
+package struct BackupSelection: Equatable, Sendable {
+    package var location = ""
+    package var toTime: String?
+    package var toRevision: Int64?
+    package var history: String?
+    package var chain: String?
+
+    package init(toTime: String? = nil, toRevision: Int64? = nil) {
+        self.toTime = toTime
+        self.toRevision = toRevision
+    }
+}
+
+/// The content of `Step.restore`.
+package struct RestoreOrder: Equatable, Sendable {
+    package let choice: BackupSelection
+    /// The settings for a bucket.
+    package let settings: Settings
+    package let name: String
+    package let peerURL: String
+    package let ignoresMembers: Bool
+    package let endsHistory: Bool
+}
+
+/// What a trial has found in the backup that a request names.
+package struct BackupFindings: Sendable {
+    /// Names the same moment again, also later.
+    package var choice = BackupSelection()
+    package var location: String {
+        get { choice.location }
+        set { choice.location = newValue }
+    }
+    /// The settings for a bucket.
+    package var settings = Settings()
+    /// Such as "revision 7 of 2026-01-31T12:00:00Z".
+    package var moment = ""
+    package var revision: Int64 = 0
+    package var history = ""
+    /// The end of all backups at the location.
+    package var newestRevision: Int64 = 0
+    package var newestSeconds: Int64 = 0
+    /// The doubts about the choice.
+    package var warnings: [String] = []
+    package var hasSeveralHistories = false
+    package var members: [StoreFindings.Member] = []
+    /// Such as "612 keys, 4 namespaces".
+    package var contents = ""
+    package var hasK3sData = false
+    /// The known token that opens k3s' data; nil if none does.
+    package var k3sToken: String?
+
+    package init() {}
+
+    package var summary: [Line] {
+        var lines = [Line("backup", "\(moment), in \(location)"), Line("content", contents)]
+        lines.append(Line("members", members.map(\.title).joined(separator: ", ")))
+        if hasK3sData {
+            let lack = "no known token opens its data: give the newest recovery file with --key"
+            lines.append(Line("k3s", k3sToken == nil ? lack : "the token opens its data"))
+        }
+        return lines + warnings.map { Line("warning", $0) }
+    }
+}
+
+extension HostPlan {
+    /// A location that has been silent for longer is no longer written to.
+    private static let staleSeconds: Int64 = 120
+
+    /// The plan for a restore whose data are in place; nil if the host has no such restore.
+    package static func finishRestore(_ request: RestoreRequest, on host: HostFindings) throws(Refusal) -> HostPlan? {
+        guard host.unfinished == .restored(request: request.text) else { return nil }
+        var rest = SetupRequest()
+        rest.address = request.address
+        rest.isGrowing = host.recoveryFile(.inheritance)?.hadOtherMembers == true
+        var plan = try setup(rest, on: host)
+        plan.summary.insert(Line("store", "finish the interrupted restore"), at: 0)
+        if rest.isGrowing { plan.steps.append(adviceToGrow("of the other hosts")) }
+        return plan
+    }
+
+    package static func restore(
+        _ request: RestoreRequest, from backup: BackupFindings, on host: HostFindings
+    ) throws(Refusal) -> HostPlan {
+        try host.checkHandMadeSettings()
+        let listed = backup.members + (host.store?.others ?? [])
+        let others = listed.filter { !host.isOwn($0.peerURL) && $0.id != host.store?.own?.id }
+        let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
+        guard running.isEmpty || request.ignoresMembers else {
+            throw Refusal(
+                "other members still run, and would go on as a second cluster. If one of them is restored already, "
+                    + "run `martletctl invite` there instead. Otherwise first run this on "
+                    + "\(running.joined(separator: " and ")):\n  systemctl disable --now k3s martlet\n"
+                    + "For a host that belongs to another cluster now, give --ignore-members")
+        }
+        var rest = SetupRequest()
+        rest.address = request.address
+        rest.isGrowing = listed.count > 1 && (backup.members.count > 1 || host.store?.others.isEmpty == false)
+        let member = try MemberSettings(rest, isShared: rest.isGrowing, on: host)
+        var inheritance = inheritance(request, backup, on: host)
+        inheritance.hadOtherMembers = rest.isGrowing
+        try host.checkHandMadeToken(against: inheritance.k3sToken)
+        try host.checkPorts()
+
+        var plan = HostPlan(summary: backup.summary)
+        plan.describeLoss(request, backup, on: host)
+        if let location = inheritance.settings[Settings.location], location != host.record?.backupLocation {
+            plan.tell("backups", "go to \(location) from now on")
+        }
+        if host.store == nil, !request.endsHistory {
+            plan.tell("backups", "the old ones stay until you remove them. With --end-history, they age out")
+        }
+        plan.question = host.running.contains(.k3s) ? "Stop k3s and restore?" : "Restore?"
+        let order = RestoreOrder(
+            choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
+            ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
+        // The marks of other commands say what their data are, and hold until the restore has replaced those.
+        plan.steps = host.unfinished == nil || host.unfinished?.hasInheritance == true ? [.mark(.changing)] : []
+        for (path, text) in inheritance.namedAttachments.sorted(by: { $0.key < $1.key })
+        where host.attachments[path] == nil {
+            plan.steps.append(.writeAttachment(path: path, text: text))
+        }
+        plan.steps += [.write(.inheritance, inheritance.text)] + host.stopping([.k3s, .volatileStore, .martlet])
+        plan.steps.append(.restore(order))
+        plan.steps += [.mark(.restored(request: request.text)), .setUp(rest)]
+        let names = others.map(\.title).distinct
+        if rest.isGrowing, !names.isEmpty { plan.steps.append(adviceToGrow("of " + names.joined(separator: ", "))) }
+        return plan
+    }
+
+    private static func adviceToGrow(_ hosts: String) -> Step {
+        let advice =
+            "This member is alone now. For each \(hosts): run `martletctl invite` here, and its command there. Until "
+            + "then, keep k3s and martlet stopped there."
+        return .report(Line("", advice))
+    }
+
+    /// The secrets and settings of the restored host. Those that it has already go first.
+    private static func inheritance(
+        _ request: RestoreRequest, _ backup: BackupFindings, on host: HostFindings
+    ) -> RecoveryFile {
+        var file = request.key ?? RecoveryFile()
+        let given = file.settings[Settings.recipients] ?? file.keys.first?.recipient
+        let own = host.settings[Settings.recipients]
+        let hasOwnKey = host.recoveryFile(.identity) != nil
+        file.earlierK3sTokens = file.k3sTokens
+        file.attachments.merge(host.attachments) { $1 }
+        let tokens = [backup.k3sToken, file.k3sToken, host.isK3sOnSQLite ? nil : host.k3s.token, host.record?.k3sToken]
+        file.k3sToken = tokens.compactMap { $0 }.first { !$0.isEmpty } ?? (backup.hasK3sData ? "" : host.freshToken)
+        file.settings = file.settings.overridden(by: host.settings.shared)
+        let recipients = [given, hasOwnKey || given != nil ? own : nil].compactMap { $0 }
+        file.settings[Settings.recipients] =
+            recipients.flatMap { $0.split(separator: ",") }.distinct.joined(separator: ",")
+        if let record = host.record {
+            file.notifyURL = record.notifyURL.isEmpty ? file.notifyURL : record.notifyURL
+            file.heartbeatURL = record.heartbeatURL.isEmpty ? file.heartbeatURL : record.heartbeatURL
+        }
+        // The backups may be a copy, at a location that the service cannot write to.
+        let locations = [host.settings[Settings.location], backup.location].compactMap { $0 }
+        let usable = locations.first { $0 != HostPath.localBackups && (try? host.checkLocation($0)) != nil }
+        file.settings.moveBackups(to: usable ?? HostPath.localBackups)
+        return file
+    }
+
+    private mutating func describeLoss(_ request: RestoreRequest, _ backup: BackupFindings, on host: HostFindings) {
+        let revision = host.store?.revision
+        if let revision, revision > backup.revision {
+            tell("given up", "all writes after that moment, up to revision \(revision). The present data are set aside")
+        } else {
+            tell(
+                "given up",
+                "all writes after that moment" + (host.store == nil ? "" : ". The present data are set aside"))
+        }
+        if host.isK3sOnSQLite { tell("given up", "the cluster that k3s has in SQLite, which is set aside") }
+        var isDoubtful = backup.hasSeveralHistories
+        let isNewest = backup.revision >= backup.newestRevision
+        let isSilent = host.now - backup.newestSeconds > Self.staleSeconds
+        let mayBeOwnFolder = host.folders[backup.location]?.isOnNetwork == false
+        let hadOthers = backup.members.count > 1 || host.store?.others.isEmpty == false
+        if isNewest, isSilent, hadOthers, revision.map({ $0 > backup.newestRevision }) ?? mayBeOwnFolder {
+            tell(
+                "warning",
+                "only the leader makes backups, and this folder may end where another member began to lead. Compare "
+                    + "`martletctl backup list` on the other hosts")
+            isDoubtful = true
+        }
+        let lacksToken = backup.hasK3sData && backup.k3sToken == nil
+        needsPerson = (isDoubtful || lacksToken) && request.history == nil && request.chain == nil
+        if needsPerson { tell("", "To take this backup without a question, give --yes --history \(backup.history).") }
+    }
+}

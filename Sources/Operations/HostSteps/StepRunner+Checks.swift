@@ -1,0 +1,111 @@
+import Backups
+import Client
+import EtcdAPI
+import Host
+import HostPlans
+import NIOCore
+import Primitives
+import Restore
+import ToolSupport
+import TransportSecurity
+
+/// The steps that test the result.
+extension StepRunner {
+    private static let k3sSeconds = 300
+    private static let backupSeconds = 120
+
+    /// The member must serve its administrator, and nobody without a certificate.
+    func checkClosed() async throws {
+        _ = try await StoreAccess.withClient { try await $0.count(prefix: "/martlet/") }
+        var anonymous = TLSConfiguration.client()
+        anonymous.insecureSkipVerify = true
+        for (url, tls) in [("http://localhost:2379", nil), ("https://localhost:2379", anonymous)] {
+            guard let endpoint = Endpoint(url),
+                let answer = try? await HTTPClient.send(
+                    HTTPClient.Request("/version"), to: endpoint, tls: tls, timeout: .seconds(10)),
+                answer.status == 200
+            else { continue }
+            throw CommandError.failure("\(url) answers without a certificate: see `systemctl cat martlet`")
+        }
+    }
+
+    /// Creates an object through k3s. While k3s is attached, the object must appear in the store.
+    func checkK3s() async throws {
+        let name = "martlet-check-" + HostNetwork.hostName.filter { $0.isLetter || $0.isNumber }
+        let kubectl = [
+            try UnitState(.k3s).command.first ?? "k3s", "kubectl", "--request-timeout=20s", "--namespace=default",
+        ]
+        let removal = kubectl + ["delete", "configmap", name, "--ignore-not-found"]
+        let isAttached = HostFiles.exists(HostFile.k3sTLS.rawValue)
+        let before = isAttached ? try await StoreAccess.withClient { try await $0.status().header.revision } : 0
+        var reason = "it has not started"
+        let isCreated: Bool? = try await poll(forSeconds: Self.k3sSeconds) {
+            guard try UnitState(.k3s).isActive else { return nil }
+            let (status, output) = try Program.attempt(kubectl + ["create", "configmap", name])
+            if status == 0 { return true }
+            reason = output
+            _ = try Program.attempt(removal)
+            return nil
+        }
+        guard isCreated == true else {
+            throw CommandError.failure(
+                "k3s takes no write after \(Self.k3sSeconds) s: \(reason). See `journalctl -u k3s`")
+        }
+        defer { _ = try? Program.attempt(removal) }
+        guard isAttached else { return }
+        let (status, output) = try Program.attempt(kubectl + ["get", "secrets", "--all-namespaces", "--output=name"])
+        guard status == 0 else {
+            throw CommandError.failure(
+                "k3s cannot read its Secrets: \(output). If the cluster encrypts them, add `secrets-encryption: true` to "
+                    + HostPath.k3sSettings)
+        }
+        let stored = try await StoreAccess.withClient { try await $0.entry("/registry/configmaps/default/" + name) }
+        guard stored?.modRevision ?? 0 <= before else { return }
+        throw CommandError.failure(
+            "k3s uses another datastore. Look for its setting in `systemctl cat k3s` and /etc/rancher/k3s")
+    }
+
+    /// Writes a key, and restores the backups with the host's recovery file until they have it.
+    func trialRestore(_ settings: Settings) async throws {
+        let location = settings[Settings.location] ?? ""
+        let identity = HostFile.identity.rawValue
+        let look = BackupLook(settings, keys: try HostLook.keys(in: try HostFiles.read(identity) ?? "", of: identity))
+        let interval = Int(GoDuration(settings["ETCD_BACKUP_CHANGES_INTERVAL"] ?? "0")?.seconds.rounded(.up) ?? 0)
+        // A write would take too long to reach backups that are rare.
+        let isFrequent = (1...60).contains(interval)
+        let key = "/martlet/trial-" + AgeIdentity.randomBytes().prefix(8).hex()
+        let (revision, leads) = try await StoreAccess.withClient { client in
+            let status = try await client.status()
+            return (try await client.set(key, to: [], forSeconds: 3600), status.leader == status.header.memberID)
+        }
+        var reason = "no backup has appeared"
+        var tried: [BackupMoment] = []
+        let hasPassed: Bool? = try await poll(forSeconds: leads ? Self.backupSeconds : 2 * interval + 5) {
+            do {
+                let histories = try look.archive().histories.sorted { $0.end.seconds > $1.end.seconds }
+                for history in histories
+                where !tried.contains(history.end) && (history.end.revision >= revision || !isFrequent) {
+                    tried.append(history.end)
+                    if try look.hasKey(isFrequent ? key : "", history: history.id) { return true }
+                }
+            } catch { reason = "\(error)" }
+            return nil
+        }
+        try await StoreAccess.withClient { try await $0.remove(key) }
+        guard hasPassed == true else {
+            guard leads else {
+                return Line("backups", "only the leader makes them, and its files are not in \(location) here").print()
+            }
+            throw CommandError.failure("\(reason). All else is set up. `martletctl doctor` says why backups fail")
+        }
+        let isOnStoreDisk = !settings.hasBucket && BackupFolders.findings(location).isOnStoreDisk
+        let disk = settings.hasBucket ? "in a bucket" : isOnStoreDisk ? "in \(location)" : "on another disk"
+        Line(
+            "backups",
+            "\(interval > 0 ? "every \(interval) s" : "snapshots"), encrypted, \(disk); a trial restore passed"
+        ).print()
+        if isOnStoreDisk {
+            Line("backups", "they die with this card. Choose another disk: martletctl setup --backup-to FOLDER").print()
+        }
+    }
+}

@@ -1,0 +1,150 @@
+import Backups
+import Client
+import EtcdAPI
+import FoundationEssentials
+import Glibc
+import Host
+import HostPlans
+import Peers
+import Primitives
+import ToolSupport
+import Transport
+
+/// The steps that add and remove members.
+extension StepRunner {
+    /// The secrets outlast the code by this time, in which a member that has used it receives the data.
+    private static let transferSeconds: Int64 = 3600
+
+    func invite(replacing replaced: UInt64?, seconds: Int64) async throws {
+        guard let secrets = try HostFiles.read(HostFile.identity.rawValue) else {
+            throw CommandError.failure("\(HostFile.identity.rawValue) is missing: run `martletctl setup`")
+        }
+        let settings = RecoveryFile(text: secrets, keys: []).settings
+        var invitation = Invitation()
+        invitation.id = AgeIdentity.randomBytes().prefix(8).hex()
+        invitation.secret = AgeIdentity.randomBytes()
+        invitation.expiry = Int64(UTCTime.now) + seconds
+        if let folder = settings[Settings.location], !settings.hasBucket {
+            invitation.settings = Settings(
+                settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
+            invitation.hasBackupsElsewhere = !BackupFolders.findings(folder).isOnStoreDisk
+        }
+        let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.utf8))
+        let key = invitation.storeKey
+        let members = try await StoreAccess.withClient { client in
+            try await client.set(key, to: sealed, forSeconds: seconds + Self.transferSeconds)
+            return try await client.memberList().members.filter { $0.id != replaced && !$0.isLearner }
+        }
+        invitation.names = members.map(\.name)
+        invitation.peerURLs = members.flatMap(\.peerUrls)
+        let time = GoDuration.seconds(seconds)
+        invitation.token = try await StoreAccess.withClient(seconds: 30) {
+            try await $0.issue("token", for: time, replaced.map { "&replace=" + $0.hex() } ?? "").trimmed
+        }
+        Line("", "Install the package on the new host, and run this there within \(time). It works once:").print()
+        Line("", "martletctl join \(invitation.code)").print()
+    }
+
+    func tryJoin(_ text: String, name: String, peerURL: String) async throws {
+        guard let token = JoinToken(text) else { throw CommandError.failure("the code's token cannot be read") }
+        let root = "/run/martlet-join-ca.crt"
+        try HostFiles.write(String(decoding: token.rootPEM, as: UTF8.self), to: root, isSecret: false)
+        let listeners = HostNetwork.listen(port: 2380)
+        defer {
+            unlink(root)
+            for descriptor in listeners { close(descriptor) }
+        }
+        let trial = JoinTrial(token: token, name: name, peerURL: try ServerURL(peerURL))
+        if let objection = await trial.objection(trusting: root) { throw CommandError.failure(objection) }
+    }
+
+    func awaitVote() async throws {
+        var watch = LearnerWatch(since: beginning)
+        let count: Int? = try await poll(forSeconds: Int(Int32.max)) {
+            guard try UnitState(.martlet).isActive else {
+                throw CommandError.failure(
+                    "it has stopped:\n\(try UnitState.log(of: .martlet, since: beginning, count: 2))")
+            }
+            try watch.look()
+            guard HostFiles.exists(StoreAccess.keyFolder + "ca.key"), HostFiles.exists(HostRecord().certificateFile),
+                let list = try? await StoreAccess.withClient(nil, { try await $0.memberList() }),
+                list.members.contains(where: { $0.id == list.header.memberID && !$0.isLearner }),
+                !HostFiles.exists(StoreAccess.keyFolder + "replaces")
+            else { return nil }
+            return list.members.count
+        }
+        let advice = count == 2 ? ". Add the third soon: two members stop when either fails" : ""
+        Line("store", "votes as one of \(count ?? 0) members, and has the CA's key\(advice)").print()
+    }
+
+    func fetchSecrets(_ invitation: Invitation) async throws {
+        let sealed = try await StoreAccess.withClient { try await $0.entry(invitation.storeKey) }
+        guard let bytes = sealed.flatMap({ AgeIdentity(bytes: invitation.secret).decrypt(Array($0.value)) }) else {
+            throw CommandError.failure(
+                "they have expired. This member votes: finish with `martletctl setup --key FILE` and the recovery file")
+        }
+        try HostFiles.write(String(decoding: bytes, as: UTF8.self), to: HostFile.inheritance.rawValue, isSecret: true)
+    }
+
+    func removeMember(_ id: UInt64, through endpoints: [String]) async throws {
+        // A leader that hands over spares the others an election. The removal works without that too.
+        try? await StoreAccess.withClient { client in
+            let successor = try await client.memberList().members.first { member in
+                member.id != id
+                    && member.peerUrls.contains { url in
+                        endpoints.contains { MemberURL.host(of: $0) == MemberURL.host(of: url) }
+                    }
+            }
+            if try await client.status().leader == id, let successor {
+                _ = try await client.moveLeader(to: successor.id)
+            }
+        }
+        var reason = ""
+        // The leader refuses while a member's connection is only a few seconds old.
+        let isRemoved: Bool? = try await poll(forSeconds: 30) {
+            do {
+                return try await StoreAccess.withClient(endpoints) { client in
+                    if try await client.memberList().members.contains(where: { $0.id == id }) {
+                        _ = try await client.memberRemove(id: id)
+                    }
+                    return true
+                }
+            } catch { reason = "\(error)" }
+            return nil
+        }
+        guard isRemoved == true else { throw CommandError.failure(reason) }
+        Line("store", "has left the cluster").print()
+    }
+}
+
+/// Reads the journal while a command waits for the member, so that the wait is neither silent nor endless.
+struct LearnerWatch {
+    private static let interval = Duration.seconds(15)
+
+    private let beginning: Int
+    private var next = ContinuousClock.now + interval
+    private var wasUndialled = false
+    private var shown = ""
+
+    init(since beginning: Int) { self.beginning = beginning }
+
+    /// Throws if the other members cannot dial this one.
+    mutating func look() throws {
+        guard ContinuousClock.now > next else { return }
+        next = .now + Self.interval
+        let lines = try UnitState.log(of: .martlet, since: beginning, count: 200).split(separator: "\n")
+        func has(_ text: String) -> Bool {
+            lines.contains { line in line.indices.contains { line[$0...].hasPrefix(text) } }
+        }
+        let isUndialled = has("stays a learner until the others can dial it") && !has("votes from now on")
+        if isUndialled, wasUndialled {
+            throw CommandError.failure(
+                "the other members cannot dial this one, so it does not vote and changes nothing for them. Open the "
+                    + "ports 2379 and 2380 of this host, or give another --address")
+        }
+        wasUndialled = isUndialled
+        guard let last = lines.last.map({ String($0) }), last != shown else { return }
+        shown = last
+        Output.error("Waiting for the member. Its journal says: \(last)")
+    }
+}

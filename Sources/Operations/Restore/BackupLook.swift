@@ -1,0 +1,162 @@
+package import Backups
+import Client
+import DataTransfer
+import FoundationEssentials
+import Glibc
+import Host
+package import HostPlans
+import MVCC
+import MemberCore
+import Primitives
+import StateMachine
+import SystemIO
+import ToolSupport
+import TransportSecurity
+
+/// Restores backups into a scratch folder, to see what they hold. It changes no backup.
+package struct BackupLook {
+    /// `/tmp` may be small, or in memory.
+    private static let scratchParent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
+    private static let counted = [
+        ("namespaces", "namespaces"), ("minions", "nodes"), ("pods", "pods"), ("secrets", "Secrets"),
+    ]
+
+    private var place = PlaceSettings()
+    private let identities: [AgeIdentity]
+
+    /// - Parameter settings: The service's, which name the location.
+    package init(_ settings: Settings, keys: [RecoveryFile.Key]) {
+        identities = keys.compactMap { AgeIdentity(text: $0.secret) }
+        place.address = settings[Settings.location] ?? ""
+        place.s3Endpoint = settings["ETCD_BACKUP_S3_ENDPOINT"] ?? ""
+        place.s3Region = settings["ETCD_BACKUP_S3_REGION"] ?? place.s3Region
+        place.s3CAFile = settings["ETCD_BACKUP_S3_CA_FILE"] ?? ""
+        place.s3CredentialsFile = settings["ETCD_BACKUP_S3_CREDENTIALS_FILE"] ?? ""
+        place.s3UsesVirtualHost = ["true", "t", "1"].contains(settings["ETCD_BACKUP_S3_VIRTUAL_HOST"]?.lowercased())
+        for (name, value) in settings.values where name.hasPrefix("AWS_") { setenv(name, value, 1) }
+    }
+
+    /// Writes a file that is no backup, and removes it.
+    package func checkWriting() throws {
+        let (location, name) = (try place.openWaiting(), "martlet-check." + AgeIdentity.randomBytes().prefix(4).hex())
+        var content: Bytes? = Bytes(Array("check\n".utf8))
+        try location.write(name) { content.take() }
+        // A key may be meant to add files only.
+        try? location.remove(name)
+    }
+
+    package func archive(history: String? = nil, chain: String? = nil) throws -> BackupArchive {
+        let archive = try BackupArchive(
+            try place.openWaiting(), address: place.address, identities: identities, chain: chain, history: history)
+        archive.scratchParent = Self.scratchParent
+        return archive
+    }
+
+    /// The request that restores this moment as the only member of a cluster.
+    package func restore(_ choice: BackupSelection, into directory: String, name: String, peerURL: String) throws
+        -> SnapshotRestore
+    {
+        var restore = SnapshotRestore(source: place, dataDirectory: directory)
+        restore.target = try Self.target(of: choice)
+        restore.history = choice.history
+        restore.chain = choice.chain
+        restore.identities = identities
+        restore.replaces = true
+        restore.name = name
+        restore.peerURLs = peerURL
+        restore.initialCluster = "\(name)=\(peerURL)"
+        return restore
+    }
+
+    /// True if the newest state of a history has the key.
+    package func hasKey(_ key: String, history: UInt64?) throws -> Bool {
+        try archive(history: history?.hex(width: 16)).withState(at: .newest, warn: { _ in }) { saved, _, _ in
+            try saved.withStore(in: Self.scratchParent) { $0.count(prefix: key) > 0 }
+        }
+    }
+
+    package static func findings(_ request: RestoreRequest, on host: HostFindings) throws -> BackupFindings {
+        let files = [request.key, host.recoveryFile(.identity), host.recoveryFile(.recovery)].compactMap { $0 }
+        var backup = BackupFindings()
+        backup.settings = files.reversed().reduce(Settings()) { $0.overridden(by: $1.settings) }
+            .overridden(by: host.settings.shared)
+        let present = host.files[.record].map { HostRecord(text: $0).backupLocation }
+        guard let location = request.location ?? present ?? backup.settings[Settings.location] else {
+            throw CommandError.badArguments(
+                "this host knows no backups. As root, give their location and the recovery file: martletctl restore "
+                    + "LOCATION --key FILE")
+        }
+        backup.choice.location = location
+        var settings = backup.settings
+        settings[Settings.location] = location
+        // A new machine lacks the files for a bucket.
+        let scratch = try TemporaryDirectory("bucket", in: scratchParent)
+        defer { scratch.remove() }
+        for name in Settings.attachments {
+            guard let path = settings[name], !HostFiles.exists(path), let text = request.key?.attachments[path] else {
+                continue
+            }
+            try SecretFile.write(Array(text.utf8), to: scratch.path(name), isSecret: true)
+            settings[name] = scratch.path(name)
+        }
+        let archive = try BackupLook(settings, keys: files.flatMap(\.keys)).archive(
+            history: request.history, chain: request.chain)
+        if files.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }) {
+            throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
+        }
+        let tokens = [host.k3s.token, host.k3s.handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value) }]
+        try read(archive, request, tokens: files.flatMap(\.k3sTokens) + tokens.compactMap { $0 }, into: &backup)
+        return backup
+    }
+
+    private static func read(
+        _ archive: BackupArchive, _ request: RestoreRequest, tokens: [String], into backup: inout BackupFindings
+    ) throws {
+        if let text = request.toTime, UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
+        let target = try target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
+        var doubts: [BackupDoubt] = []
+        try archive.withState(at: target, doubt: { doubts.append($0) }) { saved, moment, title in
+            backup.moment = moment.description
+            backup.history = archive.chains.first { $0.title == title }?.history?.hex(width: 16) ?? ""
+            try saved.withStore(in: scratchParent) { store in
+                backup.revision = store.currentRevision
+                backup.members = try store.metaEntries(prefix: MetaKeys.memberPrefix).map {
+                    StoreFindings.Member(try MemberCodec.decode($0.value))
+                }
+                let counts = counted.map { (name: $0.1, count: store.count(prefix: "/registry/\($0.0)/")) }
+                let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
+                backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
+                backup.hasK3sData = store.count(prefix: "/bootstrap/") > 0
+                backup.k3sToken = tokens.first { store.count(prefix: StoreLook.bootstrapKey(of: $0)) > 0 }
+            }
+        }
+        let end = archive.histories.first { $0.id?.hex(width: 16) == backup.history }?.end
+        backup.newestRevision = end?.revision ?? backup.revision
+        backup.newestSeconds = Int64(end?.seconds ?? 0)
+        backup.warnings = doubts.map(\.text)
+        backup.hasSeveralHistories =
+            doubts.contains { $0.kind == .forked } || archive.histories.count > 1 && !doubts.isEmpty
+        backup.choice.history = backup.history.isEmpty ? nil : backup.history
+        backup.choice.chain = request.chain
+        if case .revision(let revision) = target { backup.choice.toRevision = revision }
+        if case .time(let seconds) = target { backup.choice.toTime = UTCTime.text(seconds) }
+    }
+
+    private static func target(of request: BackupSelection) throws -> BackupTarget {
+        if let revision = request.toRevision { return .revision(revision) }
+        guard let text = request.toTime else { return .newest }
+        guard let seconds = UTCTime.parse(text, now: UTCTime.now) else {
+            throw CommandError.badArguments(
+                "--to-time takes a time such as 2026-01-31T12:00:00Z, or such as \"10m ago\"")
+        }
+        return .time(seconds)
+    }
+}
+
+extension Store {
+    fileprivate func count(prefix: String) -> Int {
+        let key: [UInt8] = prefix.isEmpty ? [0] : Array(prefix.utf8)
+        let end = KeyRange.prefixEnd(Array(prefix.utf8))
+        return key.withUnsafeBytes { key in end.withUnsafeBytes { usage(key: key, end: $0).keys } }
+    }
+}

@@ -1,0 +1,179 @@
+// Restore: makes a data directory from a snapshot, a backup location or a damaged directory. `snapshot restore` and the
+// steps of `martletctl restore` both use it.
+//
+// Owner thread: the caller's. Calls block. Invariant: a failure leaves the directory as it was.
+
+package import Backups
+package import DataTransfer
+import Glibc
+import IOInterfaces
+import MemberCore
+package import Primitives
+import StateMachine
+import SystemIO
+import ToolSupport
+import Transport
+import TransportSecurity
+
+/// The request for a restore. Its fields have the meaning of the flags of `snapshot restore`.
+package struct SnapshotRestore {
+    /// What a restore has made. The caller prints it when the work is done, because a closed pipe ends the process.
+    package struct Outcome {
+        package var memberID: MemberID
+        package let result: DataDirectoryRestore.Result
+        /// The lines about the source.
+        package var report = ""
+        /// The lines that say what is left to do.
+        package var notes: [String] = []
+        /// Says which revision has given way to which; nil if nothing was replaced.
+        package var replacement: String?
+        package var warnings: [String] = []
+        /// The folders with the replaced data.
+        package var keptFolders: [String] = []
+        /// True if the source is the newest state of a backup location, and the operator has named no moment.
+        var isNewestOfLocation = false
+    }
+
+    /// Hears of a doubt at once, because it may explain a failure that follows.
+    package typealias Warn = (String) -> Void
+
+    package static let defaultName = "default"
+    package static let defaultPeerURL = "http://localhost:2380"
+
+    /// Its address may also name a file, or with `salvages` a data directory.
+    let source: PlaceSettings
+    let dataDirectory: String
+    package var logDirectory = ""
+    package var revisionBump: Int64 = BackupRetention.revisionBump
+    package var target = BackupTarget.newest
+    /// True if the target's time was counted from this machine's clock.
+    package var isTimeRelative = false
+    package var history: String?
+    package var chain: String?
+    package var identities: [AgeIdentity] = []
+    package var checksHash = true
+    package var replaces = false
+    package var salvages = false
+    package var salvageLogDirectory = ""
+    package var name: String?
+    package var initialCluster = ""
+    package var initialClusterToken = "etcd-cluster"
+    package var peerURLs: String?
+    package var endsHistory = false
+    package var ignoresRunningMembers = false
+
+    package init(source: PlaceSettings, dataDirectory: String) {
+        self.source = source
+        self.dataDirectory = dataDirectory
+    }
+
+    package func run(progress: @escaping TransferProgress, warn: Warn) throws -> Outcome {
+        var random = SystemRandomNumberGenerator()
+        var plan = DataDirectoryRestore.Plan(
+            dataDirectory: dataDirectory, members: [], memberID: .none, revisionBump: revisionBump,
+            marksCompacted: revisionBump > 0, salt: random.next())
+        plan.walDirectory = logDirectory
+        plan.ending.endsRestored = endsHistory
+        if replaces { return try replaceData(plan, progress, warn) }
+        let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
+        UnfinishedStore.removeOnSignal(DataLayout(plan.dataDirectory), logDirectory: directory.log)
+        let name = name ?? Self.defaultName
+        (plan.members, plan.memberID) = try members(
+            initialCluster.isEmpty ? "\(name)=\(Self.defaultPeerURL)" : initialCluster, own: name,
+            advertised: peerURLs ?? Self.defaultPeerURL)
+        return try restore(plan, progress, warn)
+    }
+
+    /// The members of `--initial-cluster`, and the ID of this one.
+    ///
+    /// - Parameter advertised: Nil for the URLs that the list has for this member.
+    func members(_ list: String, own name: String, advertised: String?) throws -> ([ClusterMember], MemberID) {
+        let cluster = try InitialCluster(parsing: list)
+        try cluster.validate(
+            own: name, advertised: advertised.map { try ServerURL.list($0) } ?? cluster.urls(of: name) ?? [])
+        func member(_ name: String, _ urls: [ServerURL]) -> ClusterMember {
+            let urls = urls.map(\.description).sorted()
+            let id = ClusterIdentity.memberID(peerURLs: urls, token: initialClusterToken, sha1: Digest.sha1)
+            return ClusterMember(id: id, name: name, peerURLs: urls)
+        }
+        return (cluster.members.map(member), member(name, cluster.urls(of: name) ?? []).id)
+    }
+
+    /// - Parameter complete: Can change the plan once the snapshot is open.
+    func restore(
+        _ plan: DataDirectoryRestore.Plan, _ progress: @escaping TransferProgress, _ warn: Warn,
+        complete: (SavedSnapshot, inout DataDirectoryRestore.Plan) throws -> Void = { _, _ in }
+    ) throws -> Outcome {
+        let path = source.address
+        // The system's folder for temporary files may be small, or in memory.
+        let parent = parentDirectory(of: plan.dataDirectory)
+        let scratch = Environment.value("TMPDIR") == nil && access(parent, W_OK) == 0 ? parent : nil
+        let log = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory).log
+        try failingCommand { try TargetDisk(log).checkRoom(for: TargetDisk.logBytesMin) }
+        if salvages { return try rescue(plan, scratch: scratch, progress, complete: complete) }
+        guard salvageLogDirectory.isEmpty else { throw CommandError.badArguments("--salvage-wal-dir needs --salvage") }
+        guard source.isURL || (try? SystemFileSystem().isDirectory(path)) == true else {
+            guard target == .newest, chain == nil, history == nil else {
+                throw CommandError.badArguments(
+                    "--to-revision, --to-time, --chain and --history need a backup location (a folder or a bucket), "
+                        + "not a single file")
+            }
+            return try failingCommand {
+                try AgeReader.withContent(of: path, identities: identities, in: scratch) {
+                    let saved = try SavedSnapshot(path: $0, checksHash: checksHash, progress: progress)
+                    if let reason = saved.reasonForGap {
+                        warn(
+                            "the store \(path) ends at revision \(saved.image.currentRevision), and may lack up to a "
+                                + "minute of writes: \(reason)")
+                    }
+                    var plan = plan
+                    try complete(saved, &plan)
+                    return Outcome(memberID: plan.memberID, result: try saved.restore(plan))
+                }
+            }
+        }
+        let store = DataLayout(path).store
+        if access(store, F_OK) == 0, (try? openArchive()) == nil {
+            throw CommandError.failure(
+                "\(path) is a data directory: give \(store) and --skip-hash-check, or --salvage if it is damaged")
+        }
+        source.warnings.forEach(warn)
+        let archive = try openArchive()
+        if isTimeRelative { try failingCommand { try archive.checkClock(now: UTCTime.now) } }
+        (archive.scratchParent, archive.progress) = (scratch, progress)
+        if chain == nil, history == nil, let old = plan.ending.replaced {
+            archive.replacedHistories = (old.history.map { [$0] } ?? []) + old.ancestors.map(\.history)
+        }
+        return try failingCommand {
+            try archive.withState(at: target, warn: warn) { saved, moment, title in
+                var plan = plan
+                plan.ending.locationEnds = archive.ends
+                // Clients may have seen the revisions after the restored one.
+                let later = plan.revisionBump > 0 ? max(0, archive.newestRevision - moment.revision) : 0
+                plan.revisionBump = min(plan.revisionBump, .max - later) + later
+                try complete(saved, &plan)
+                return Outcome(
+                    memberID: plan.memberID, result: try saved.restore(plan),
+                    report: "Restored \(moment) from \(title)\n", isNewestOfLocation: target == .newest)
+            }
+        }
+    }
+
+    private func openArchive() throws(CommandError) -> BackupArchive {
+        try failingCommand {
+            try BackupArchive(
+                try source.openWaiting(), address: source.address, identities: identities, chain: chain,
+                history: history)
+        }
+    }
+}
+
+extension PlaceSettings {
+    /// Opens the location for a command, which may sleep between its attempts.
+    package func openWaiting() throws -> any BackupPlace {
+        try open(createsFolder: false) { milliseconds in
+            usleep(UInt32(milliseconds) * 1000)
+            return false
+        }
+    }
+}

@@ -1,0 +1,124 @@
+import ArgumentParser
+import Client
+import Diagnosis
+import Doctor
+import Host
+import HostPlans
+import Primitives
+import ToolSupport
+
+struct DoctorCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "doctor", abstract: "Say what is wrong with a cluster or a data directory, and how to fix it",
+        discussion: """
+            The command changes no data. It exits with 1 if it has a critical finding or a warning. With -w json it \
+            prints the findings for scripts. Without an endpoint it examines the service martlet of this host.
+            """)
+
+    @Option(
+        help: "Examine the data directory of a stopped member instead of a running cluster.", completion: .directory)
+    var dataDir = ""
+
+    @Option(help: "The stopped member's WAL directory, if it has a separate one.", completion: .directory)
+    var walDir = ""
+
+    @Option(help: "The stopped member's quota; negative for none.")
+    var quotaBackendBytes: Int64 = 2 << 30
+
+    @Option(help: ArgumentHelp("Accept the findings of these rules; may be repeated.", valueName: "rule,..."))
+    var ignore: [String] = []
+
+    @OptionGroup var calls: CallOptions
+    @OptionGroup var global: GlobalOptions
+
+    func run() async throws {
+        guard ["simple", "json"].contains(global.writeOut) else {
+            throw CommandError.badFeature("doctor supports the output formats simple and json")
+        }
+        guard walDir.isEmpty || !dataDir.isEmpty else { throw CommandError.badArguments("--wal-dir needs --data-dir") }
+        guard dataDir.isEmpty else { return try examineDirectory() }
+        let own = OwnHost()
+        let settings = try DoctorSettings(own, isNeeded: calls.timer || calls.testMessage)
+        let caller = try Caller(calls.request, settings)
+        if calls.testMessage { return try await caller.test() }
+
+        let endpoints = try global.endpointList()
+        let host = own.serves(endpoints) ? own : nil
+        let ignored = rules(ignore + (host != nil || calls.timer ? [settings.ignore] : []))
+        let ledger = try caller.openLedger(endpoints: endpoints)
+        var verdict: Verdict
+        let visit = ClusterVisit(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
+        do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn || host?.record != nil
+        {
+            // The administrator's files are missing when the member's disk is, and somebody must hear of that.
+            verdict = visit.unreachable(error)
+        }
+        verdict.ignore(ignored)
+        if !calls.timer { write(verdict) }
+        try await caller.report(verdict, ignoring: ignored, to: ledger)
+        if verdict.hasProblem, !calls.timer { throw CommandError.failure("") }
+    }
+
+    private func examineDirectory() throws {
+        guard !calls.request.isGiven else {
+            throw CommandError.badArguments("messages are for a running cluster: drop --data-dir")
+        }
+        let visit = try failingCommand {
+            try DirectoryVisit(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
+        }
+        var verdict = try global.showingProgress { progress in try failingCommand { try visit.run(progress.update) } }
+        verdict.ignore(rules(ignore))
+        write(verdict)
+        if verdict.hasProblem { throw CommandError.failure("") }
+    }
+
+    private func rules(_ lists: [String]) -> Set<String> {
+        Set(lists.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map { String($0) })
+    }
+
+    private func write(_ verdict: Verdict) {
+        Output.write((global.writeOut == "json" ? verdict.json : Array(verdict.text.utf8)) + [0x0a])
+    }
+}
+
+/// The flags with which `doctor` tells somebody of its findings.
+struct CallOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("POST a text to this URL when a finding begins, and when it ends.", valueName: "url"))
+    var notify: String?
+
+    @Option(help: ArgumentHelp("Fetch this URL if all is well, for a monitor that notices silence.", valueName: "url"))
+    var heartbeat: String?
+
+    @Option(help: "A finding begins or ends when a run confirms that after this time.")
+    var notifyAfter = GoDuration.seconds(180)
+
+    @Option(
+        help: "The folder that remembers the messages; martlet-doctor in /run and /var/lib unless given.",
+        completion: .directory)
+    var stateDir: String?
+
+    @Flag(help: "Run as martlet-doctor.timer does: use this host's URLs, and print only the messages.")
+    var timer = false
+
+    @Flag(help: "Only send a test message and a heartbeat, to this host's URLs unless others are given.")
+    var testMessage = false
+
+    var request: CallRequest {
+        var request = CallRequest()
+        request.notify = notify
+        request.heartbeat = heartbeat
+        request.notifyAfter = notifyAfter
+        request.stateDir = stateDir
+        request.timer = timer
+        request.testMessage = testMessage
+        return request
+    }
+}
+
+extension GlobalOptions: ClientOptions {
+    func explainFailures(before error: CommandError) { ConnectionFailures.explain(error) }
+
+    func usage(through client: EtcdClient) async throws -> UsageReport {
+        try await UsageTable.read(client, root: "/registry/", isExact: false, seconds: 0).report
+    }
+}

@@ -1,0 +1,46 @@
+import Glibc
+import Host
+import HostPlans
+
+/// Adds what a command line leaves out and the host knows. A flag or a variable always wins.
+extension FlagScan {
+    /// The commands whose one word is a backup location, and that change nothing.
+    private static let takersOfLocation = ["list", "verify", "log", "remove"].map { ["backup", $0] }
+
+    /// Returns the variables that the command needs for the host's bucket.
+    mutating func addDefaults(
+        of host: OwnHost, command: [String], flags: DeclaredFlags, environment: (String) -> String?
+    ) -> [String: String] {
+        let namesEndpoint = value("--endpoints") != nil || value("--discovery-srv") != nil
+        // `migrate from-kine` connects to kine, with the TLS files of the global options.
+        if !namesEndpoint, flags["--endpoints"] != nil, command != ["migrate", "from-kine"] {
+            let namesFiles = ["--cacert", "--cert", "--key"].contains { value($0) != nil }
+            let readsSettings = command == ["doctor"] && !namesFiles
+            if let access = host.recordedAccess ?? (readsSettings ? host.accessBySettings : nil) { add(access, flags) }
+        }
+        guard let record = host.record else { return [:] }
+        if access(host.root + record.identityFile, R_OK) == 0 { addDefault("--identity", record.identityFile, flags) }
+        let location = record.backupLocation
+        guard !location.isEmpty else { return [:] }
+        if Self.takersOfLocation.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
+        // Only backups know times.
+        if value("--to-time") ?? value("--since") != nil, !namesEndpoint { addDefault("--from", location, flags) }
+        guard location.hasPrefix("s3://"), words.contains(location) || value("--from") == location else { return [:] }
+        // A key's ID and its secret must come from the same source.
+        let hasOwnKeys = environment("AWS_ACCESS_KEY_ID") != nil
+        return host.bucketVariables.filter { environment($0.key) == nil && !(hasOwnKeys && $0.key.hasPrefix("AWS_")) }
+    }
+
+    private mutating func add(_ access: OwnHost.Access, _ flags: DeclaredFlags) {
+        addDefault("--endpoints", access.endpoint, flags)
+        addDefault("--cacert", access.caFile, flags)
+        guard value("--cert") == nil, value("--key") == nil else { return }
+        addDefault("--cert", access.certificateFile, flags)
+        addDefault("--key", access.keyFile, flags)
+    }
+
+    private mutating func addDefault(_ name: String, _ text: String, _ flags: DeclaredFlags) {
+        guard !text.isEmpty, value(name) == nil, let flag = flags[name] else { return }
+        given.append(Given(flag: flag, value: text))
+    }
+}

@@ -1,0 +1,22 @@
+/// A reason why a restored state may not be the one that the operator wants.
+package struct BackupDoubt: Equatable, Sendable {
+    package enum Kind: Sendable {
+        /// An older snapshot takes the place of a bad one, without loss.
+        case badSnapshot
+        /// The location has other histories or chains that may be meant.
+        case choice
+        /// The data to replace are of another history.
+        case otherHistory
+        /// The history has a second branch, whose changes the state lacks.
+        case forked
+    }
+
+    package let kind: Kind
+    /// For people.
+    package let text: String
+
+    package init(_ kind: Kind, _ text: String) {
+        self.kind = kind
+        self.text = text
+    }
+}
