@@ -59,8 +59,12 @@ package struct SavedSnapshot {
         self.progress = progress
     }
 
-    /// - Parameter checksHash: False to accept a missing or wrong SHA-256. The format's own checks always run.
-    package init(path: String, checksHash: Bool, progress: @escaping TransferProgress = { _, _, _ in }) throws {
+    /// - Parameters:
+    ///   - checksHash: False to accept a missing or wrong SHA-256. The format's own checks always run.
+    ///   - logDirectory: For a member's store, its `--wal-dir`.
+    package init(
+        path: String, checksHash: Bool, logDirectory: String = "", progress: @escaping TransferProgress = { _, _, _ in }
+    ) throws {
         let file = try Self.open(path, operation: "open")
         name = file.path
         self.checksHash = checksHash
@@ -83,7 +87,7 @@ package struct SavedSnapshot {
                 return Self.image(header)
             }
         } else if isStore {
-            let store = try StoreFile(path: file.path)
+            let store = try StoreFile(path: file.path, logDirectory: logDirectory)
             content = .store(store)
             image = Self.image(try store.makeWriter().header)
             guard image.appliedIndex > .zero else { throw TransferError("\(path) holds no data") }

@@ -13,12 +13,13 @@ extension StoreFile {
     /// a temporary copy, so the member's files stay as they are.
     ///
     /// - Returns: The reason why the store may lack writes; nil if it lacks none that the log knows to be committed.
-    mutating func applyLog(besideStoreAt path: String) -> String? {
+    mutating func applyLog(besideStoreAt path: String, orIn logDirectory: String) -> String? {
         let files: SystemFileSystem = SystemFileSystem()
         // In both layouts the folder `wal` lies beside the store's folder.
         let folders: [String] = [path, files.resolved(path)].map { parentDirectory(of: $0) }
             .flatMap { [parentDirectory(of: $0) + "/wal", $0 + "/../wal"] }
-        guard let folder = folders.first(where: { (try? WriteAheadLog.exists(in: $0, files)) == true }) else {
+        let candidates: [String] = logDirectory.isEmpty ? folders : [logDirectory]
+        guard let folder = candidates.first(where: { (try? WriteAheadLog.exists(in: $0, files)) == true }) else {
             return "its log is not beside it"
         }
         do {

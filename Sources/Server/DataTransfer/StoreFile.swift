@@ -17,7 +17,7 @@ struct StoreFile {
     private let lock: AnyObject?
 
     /// - Throws: also while a member runs on the file.
-    init(path: String) throws {
+    init(path: String, logDirectory: String = "") throws {
         let files = SystemFileSystem()
         let ends = [path, files.resolved(path)]
         if let own = ends.first(where: { $0.hasSuffix("/" + SnapshotInstall.storeFileName) }) {
@@ -36,7 +36,7 @@ struct StoreFile {
         var options = LMDBOptions()
         options.isReadOnly = true
         backend = try LMDBBackend.open(path: path, options: options)
-        reasonForGap = applyLog(besideStoreAt: path)
+        reasonForGap = applyLog(besideStoreAt: path, orIn: logDirectory)
     }
 
     /// Finds a member's store under the path of the other layout. Returns any other path unchanged.

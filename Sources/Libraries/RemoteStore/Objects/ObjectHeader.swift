@@ -118,20 +118,20 @@ public struct ObjectHeader: Sendable, Hashable {
 }
 
 /// Reads the fields of a protobuf message without its schema.
-enum ProtobufFields {
-    enum Field {
+package enum ProtobufFields {
+    package enum Field {
         case number(UInt64)
         case bytes(ArraySlice<UInt8>)
 
         /// The bytes as text; nil for a number, or if the bytes are not UTF-8.
-        var text: String? {
+        package var text: String? {
             if case .bytes(let bytes) = self { return String(validating: bytes, as: UTF8.self) }
             return nil
         }
     }
 
     /// Calls `body` for each field until it returns false. Returns false if the message is malformed.
-    static func forEach(in message: ArraySlice<UInt8>, _ body: (Int, Field) -> Bool) -> Bool {
+    package static func forEach(in message: ArraySlice<UInt8>, _ body: (Int, Field) -> Bool) -> Bool {
         var rest = message
         while !rest.isEmpty {
             guard let tag = varint(&rest), tag >> 3 > 0, tag >> 3 < 1 << 29 else { return false }

@@ -22,6 +22,11 @@ extension AgeIdentity {
     /// The public key.
     package func recipientText() throws -> String { Self.bech32(try Age.multiply(secret), prefix: "age1") }
 
+    /// A MAC of a message. Anybody with the public key can encrypt, but only the owner of this key can make the MAC.
+    package func tag(_ message: [UInt8], purpose: String) -> [UInt8] {
+        Age.hmac(key: Age.derive(from: secret, salt: [], info: purpose), message)
+    }
+
     package func encrypt(_ message: [UInt8]) throws -> [UInt8] {
         let writer = try AgeWriter([AgeRecipient(key: try Age.multiply(secret))])
         return message.withUnsafeBytes(writer.seal).array + writer.finish().array

@@ -27,7 +27,7 @@ enum Age {
         hmac(key: derive(from: fileKey, salt: [], info: "header"), header)
     }
 
-    private static func hmac(key: [UInt8], _ message: [UInt8]) -> [UInt8] {
+    static func hmac(key: [UInt8], _ message: [UInt8]) -> [UInt8] {
         var mac = [UInt8](repeating: 0, count: keyBytes)
         let isDone = HMAC(EVP_sha256(), key, Int32(key.count), message, message.count, &mac, nil) != nil
         invariant(isDone, "OpenSSL cannot compute an HMAC")

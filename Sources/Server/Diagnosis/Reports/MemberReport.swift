@@ -3,6 +3,8 @@ package struct MemberReport: Report {
     package var version = ""
     package var time = 0.0
     package var startTime = 0.0
+    /// The time since the start, which a jump of the clock does not change. etcd and Martlet 0.5.0 do not report it.
+    package var uptimeSeconds: Double?
     /// The leader's ID; empty without a leader.
     package var leader = ""
     /// True while the member does not vote, because it has lost its log.
@@ -53,6 +55,7 @@ package struct MemberReport: Report {
         field("version", &version)
         field("time", &time)
         field("startTime", &startTime)
+        field("uptimeSeconds", &uptimeSeconds)
         field("leader", &leader)
         field("isRecovering", &isRecovering)
         field("isCommitStalled", &isCommitStalled)

@@ -119,7 +119,7 @@ extension Examination {
         checkBackupLag(member, report)
         let interval = Double(report.backupIntervalSeconds)
         let age = report.time - report.backupTime
-        let hadChance = report.backupFailures > 0 || report.time - report.startTime > 2 * interval
+        let hadChance = report.backupFailures > 0 || report.runningSeconds > 2 * interval
         guard interval > 0, age > 2 * interval, hadChance else { return }
         // With continuous backups, only the lag tells what a restore loses.
         let isContinuous = report.backupChangesIntervalSeconds > 0
@@ -136,6 +136,10 @@ extension Examination {
             remedy: "The member's log names the cause. Until you have fixed it, save backups by hand:",
             command: "martletctl snapshot save backup.snapshot")
     }
+}
+
+extension MemberReport {
+    var runningSeconds: Double { uptimeSeconds ?? time - startTime }
 }
 
 extension DiskReport {

@@ -100,7 +100,7 @@ extension Examination {
         let isMuch =
             store.oldVersions >= max(Limits.oldVersions, store.keys)
             || (store.quotaBytes > 0 && store.historyBytes > store.quotaBytes / 2)
-        let age = report.time - max(store.compactionTime, report.startTime)
+        let age = min(report.time - store.compactionTime, report.runningSeconds)
         guard historyHolder == nil else { return }
         guard !isAutomatic, isMuch, store.compactRevision == 0 || age > Limits.compactionSeconds else { return }
         let when = store.compactRevision == 0 ? "was never compacted" : "was not compacted for \(Wording.duration(age))"

@@ -17,7 +17,7 @@ package struct VolatileUse: Equatable, Sendable {
     package var memberCount = 1
     /// The number of API servers that announce their address in the durable store.
     package var durableAPIServerCount = 0
-    /// The number of Nodes with the label of a control plane.
+    /// The number of ready Nodes with the label of a control plane.
     package var serverNodeCount = 0
     /// Why the volatile store does not answer; nil if it does.
     package var failure: String?
@@ -27,6 +27,8 @@ package struct VolatileUse: Equatable, Sendable {
     package var isNamedByK3s: Bool?
     /// True if its service is enabled, or it has left its socket behind.
     package var hasTraces = false
+    /// True on a host that `martletctl setup` has made.
+    package var isSetUp = false
 
     package init() {}
 
@@ -49,14 +51,31 @@ package struct VolatileUse: Equatable, Sendable {
         if serverNodeCount > 1 { signs.append("\(serverNodeCount) Nodes are servers") }
         if durableAPIServerCount > 0 { signs.append("an API server keeps its Leases in the durable store") }
         guard !signs.isEmpty else { return nil }
+        let advice = sharingAdvice
         return Finding(
             .critical, "volatile-store-shared",
             "A volatile store keeps Leases for one machine, but \(signs.joined(separator: ", and ")).",
             why: "Servers that do not share their Leases each elect a leader, and both change the same objects.",
-            remedy: "With one k3s server, put martlet-volatile.yaml into its config.yaml.d, and delete the Nodes of "
-                + "former servers. With several, remove that file and martlet-one-server.yaml from each, restart k3s, "
-                + "and then run:",
-            command: "systemctl disable --now martlet-volatile && " + Self.releaseCommand)
+            remedy: advice.remedy, command: advice.command)
+    }
+
+    /// No command stops the volatile store while k3s needs it.
+    private var sharingAdvice: (remedy: String, command: String) {
+        if isSetUp, memberCount > 1 || isNamedByK3s == false {
+            return ("This gives k3s and the stores settings that suit each other:", "martletctl setup")
+        }
+        if isSetUp {
+            return (
+                "If another server uses this store, run martletctl invite here, and its command there. Otherwise "
+                    + "delete the Nodes of former servers, which this lists:", "k3s kubectl get nodes"
+            )
+        }
+        let steps =
+            "With one k3s server, put martlet-volatile.yaml into its config.yaml.d, and delete the Nodes of former "
+            + "servers. With several, remove that file and martlet-one-server.yaml from each, restart k3s, and then run"
+        return isNamedByK3s == true
+            ? (steps + " the doctor again. This lists the Nodes:", "k3s kubectl get nodes")
+            : (steps + ":", "systemctl disable --now martlet-volatile && " + Self.releaseCommand)
     }
 
     private var refusal: Finding? {

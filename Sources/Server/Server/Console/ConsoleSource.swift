@@ -28,6 +28,7 @@ final class ConsoleSource: MonitoredMember {
     private let peerPortGap: PeerPortGap?
     private let quotaBytes: Int64
     private let startTime = Double(WallClock.nanoseconds()) / 1e9
+    private let start = NIODeadline.now()
 
     init(
         configuration: ServerConfiguration, stateMachine: StateMachine, status: MemberStatus, metrics: ServerMetrics,
@@ -67,6 +68,7 @@ final class ConsoleSource: MonitoredMember {
         (report.version, report.flags) = (ProductVersion.product, flags)
         report.peerPortGap = peerPortGap?.rawValue ?? ""
         (report.time, report.startTime) = (wallTime, startTime)
+        report.uptimeSeconds = Double((NIODeadline.now() - start).nanoseconds) / 1e9
         let leader = MemberID(status.raft.leader.load(ordering: .relaxed))
         report.leader = leader == .none ? "" : leader.description
         report.isRecovering = status.raft.isRecovering.load(ordering: .relaxed)
