@@ -42,7 +42,7 @@ class Backups(Case):
 
     @needs_kubernetes
     def test_deleted_namespace_comes_back(self):
-        [begin] = blocks("docs/operating/backups.md", "Continuous backups")
+        [begin] = blocks("docs/reference/backups-by-hand.md", "Continuous backups")
         inspect, restore = map(local, blocks("docs/operating/restore.md", "Restore to a moment"))
         make_key, server = local(begin).splitlines()
         self.run_here(f"{make_key}\n{ROOT}/scripts/certificates . 10.0.0.5")

@@ -6,7 +6,7 @@ from hosts import NAMES, Host, address
 from support import ROOT, Case, blocks, needs_kubernetes
 from waiting import eventually
 
-GUIDE = "docs/operating/by-hand.md"
+GUIDE = "docs/reference/by-hand.md"
 API_SERVER = ("kube-apiserver --etcd-servers=https://store-0.example.com:2379 --etcd-cafile={pki}/ca.crt "
               "--etcd-certfile={pki}/apiserver.crt --etcd-keyfile={pki}/apiserver.key --tls-cert-file=server.crt "
               "--tls-private-key-file=server.key --client-ca-file=ca.crt --service-account-issuer=test "

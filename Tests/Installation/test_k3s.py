@@ -7,7 +7,7 @@ from hosts import NAMES, Host
 from support import CACHE, ROOT, Case, blocks, needs_kubernetes, run
 from waiting import eventually
 
-GUIDE = "docs/operating/by-hand.md"
+GUIDE = "docs/reference/by-hand.md"
 MOVES = "docs/getting-started/k3s-migration.md"
 VOLATILE = "ETCDCTL_ENDPOINTS=unix:///run/martlet-volatile/martlet.sock martletctl"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"

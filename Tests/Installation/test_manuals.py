@@ -37,8 +37,8 @@ class Manuals(Case):
         [install] = blocks("README.md", "Put it under k3s")
         # The tests of these guides run the same commands.
         guides = blocks("docs/getting-started/install.md", "") + blocks("docs/getting-started/k3s.md", "Set it up")
-        guides += blocks("docs/operating/by-hand.md", "One member")
-        guides += blocks("docs/operating/by-hand.md", "With the socket")
+        guides += blocks("docs/reference/by-hand.md", "One member")
+        guides += blocks("docs/reference/by-hand.md", "With the socket")
         self.assertLessEqual(set(install.splitlines()), set("".join(guides).splitlines()))
         self.start(f"ETCD_DATA_DIR={self.folder}/data {first}", ready="Try in another terminal", cwd=ROOT)
         self.assertEqual(run(write).split(), ["OK", "/hello", "world"])

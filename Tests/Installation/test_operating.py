@@ -17,7 +17,7 @@ class Operating(Case):
     def setUp(self) -> None:
         super().setUp()
         self.host = Host(self, NAMES[0])
-        [install] = blocks("docs/operating/by-hand.md", "One member")
+        [install] = blocks("docs/reference/by-hand.md", "One member")
         self.host.run(install)
 
     def test_from_the_first_check_to_the_removal(self) -> None:
@@ -26,8 +26,8 @@ class Operating(Case):
         host.profile = """martletctl() {
             if [ "$1" = doctor ]; then command martletctl "$@" || [ $? = 1 ]; else command martletctl "$@"; fi
         }"""
-        [check] = blocks("docs/operating/by-hand.md", "Check that it works")
-        shown = shown_output("docs/operating/by-hand.md", "Check that it works")
+        [check] = blocks("docs/reference/by-hand.md", "Check that it works")
+        shown = shown_output("docs/reference/by-hand.md", "Check that it works")
         self.assertEqual(host.run(check).splitlines()[:5], shown.splitlines()[:5])
 
         [start] = blocks("docs/operating/troubleshooting.md", "Start here")

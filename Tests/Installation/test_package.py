@@ -50,7 +50,7 @@ class OneHost(Case):
     def setUp(self):
         super().setUp()
         self.host = Host(self, NAMES[0])
-        [install] = blocks("docs/operating/by-hand.md", "One member")
+        [install] = blocks("docs/reference/by-hand.md", "One member")
         begin = time.monotonic()
         self.host.run(install + "martletctl put /registry/hello world")
         print(f"(first write after {time.monotonic() - begin:.1f} s)", end=" ", flush=True)
@@ -74,7 +74,7 @@ class OneHost(Case):
 
     def test_socket(self):
         host = self.host
-        read, close = blocks("docs/operating/by-hand.md", "A socket for one machine")
+        read, close = blocks("docs/reference/by-hand.md", "A socket for one machine")
         self.assertIn("is healthy", host.run(read))
         self.assertEqual(host.run("stat -c %a:%G /run/martlet /run/martlet/martlet.sock").split(),
                          ["750:martlet", "770:martlet"])
@@ -190,7 +190,7 @@ class ThreeHosts(Case):
         self.assertEqual(self.first.run("martletctl get --print-value-only --prefix /upgraded").split(), ["yes"] * 3)
 
     def back_up_by_timer(self):
-        [enable] = blocks("docs/operating/backups.md", "Backups by a timer")
+        [enable] = blocks("docs/reference/backups-by-hand.md", "Backups by a timer")
         host = self.first
         oldest = host.run(enable).split()[0]
         host.run("systemctl is-active martlet-backup.timer; systemctl stop martlet-backup.timer")
@@ -201,7 +201,7 @@ class ThreeHosts(Case):
         self.assertEqual(host.run("ls /var/lib/martlet-backup").split(), kept)
 
     def back_up_and_restore(self):
-        [save] = blocks("docs/operating/backups.md", "One backup")
+        [save] = blocks("docs/reference/backups-by-hand.md", "One backup")
         restore, start, check = blocks("docs/operating/restore.md", "A cluster with your own certificates")
         self.first.run(save + "martletctl put /state second")
         for host in self.hosts[1:]:

@@ -17,7 +17,7 @@ class Restore(Case):
 
     def test_one_member(self) -> None:
         restore, check = blocks("docs/operating/restore.md", "One member")
-        schedule, verify = blocks("docs/operating/backups.md", "Scheduled backups")
+        schedule, verify = blocks("docs/reference/backups-by-hand.md", "Scheduled backups")
         [host] = self.install(1)
         host.run("systemctl start martlet\n" + SAVE)
         self.assertIn("The old data are in /var/lib/martlet/before-restore-", host.run(restore))

@@ -283,7 +283,7 @@ class Walk(HostCase):
 class OneHost(HostCase):
     def test_adoption_reinstall_and_new_address(self) -> None:
         host = K3sHost(self, NAMES[0], self.nas)
-        [connect] = blocks("docs/operating/by-hand.md", "With TLS on loopback")
+        [connect] = blocks("docs/reference/by-hand.md", "With TLS on loopback")
         host.run(connect + "echo ETCD_BACKUP_CHANGES_INTERVAL=1s >>/etc/default/martlet")
         host.install_k3s()
         adopted = host.objects()
