@@ -20,8 +20,9 @@ struct ChaosRun {
     let faults: [Nemesis.Fault]
 
     func run(for time: Duration) async throws {
+        let mayMount = await Rights.mayMount.value
         let cluster = try await TestCluster.started(
-            members, hasLinks: true, hasDisks: TestDisk.isAvailable && members == 3,
+            members, hasLinks: true, hasDisks: mayMount && members == 3,
             hasSlowDisks: await SlowDisk.isAvailable)
         var nemesis = try Nemesis(cluster, seed: seed &* 10 &+ UInt64(members), first: faults)
         do {
