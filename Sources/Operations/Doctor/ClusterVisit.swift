@@ -111,7 +111,7 @@ package struct ClusterVisit {
             let _: KeyListing? = try await sight.client.consoleReport("keys?prefix=/registry/ranges/")
         }
         let store = ObjectStore(client: sight.client, prefix: "/registry")
-        let k3s = host.flatMap { K3sDatastore.read(root: $0.root) }
+        let k3s = host?.k3s
         try await VolatileVisit(store: store, global: global, host: host, k3s: k3s).run(&verdict)
         let hasAPIServer = try await store.hasAPIServer()
         var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil

@@ -14,9 +14,11 @@ package struct DoctorSettings {
     package init(_ host: OwnHost, isNeeded: Bool) throws(CommandError) {
         notify = host.record?.notifyURL ?? ""
         heartbeat = host.record?.heartbeatURL ?? ""
-        let text = SettingsFile.text(at: host.root + Self.path)
-        if isNeeded, text == nil { throw CommandError(.io, "cannot read \(Self.path): run the command as root") }
-        for (name, value) in SettingsFile.variables(in: text ?? "") where !value.isEmpty {
+        var text: String?
+        do { text = try HostFiles.read(host.root + Self.path) } catch {
+            if isNeeded { throw CommandError(.io, "cannot read \(Self.path): run the command as root") }
+        }
+        for (name, value) in Settings(text: text ?? "").values.sorted(by: { $0.key < $1.key }) where !value.isEmpty {
             switch name {
             case "NOTIFY": notify = value
             case "HEARTBEAT": heartbeat = value

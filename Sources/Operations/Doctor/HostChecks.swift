@@ -12,7 +12,7 @@ struct HostChecks {
     let cluster: ClusterReport
     /// Nil unless the examined endpoints lead to this host's service.
     let host: OwnHost?
-    let k3s: K3sDatastore?
+    let k3s: K3sFindings?
 
     private var severity: Finding.Severity { host?.record == nil ? .note : .warning }
 
@@ -61,17 +61,18 @@ struct HostChecks {
         let members = cluster.members.flatMap(\.clientURLs).compactMap { ServerURL(endpoint: $0) }
         let named = k3s.endpoints.compactMap { ServerURL(endpoint: $0) }
         guard !named.contains(where: { url in members.contains { $0.isSameServer(as: url) } }) else { return nil }
-        let cause = k3s.origin.isEmpty ? "it has no datastore-endpoint" : "\(k3s.origin) names another datastore"
+        let origin = k3s.endpoints.isEmpty ? nil : k3s.setting("datastore-endpoint")?.origin
+        let cause = origin.map { "\($0) names another datastore" } ?? "it has no datastore-endpoint"
         return Finding(
             severity, "k3s-elsewhere", "The k3s of this host is not set to use this store: \(cause).",
-            why: "Its objects are not in this store, and so not in this store's backups.",
+            why: k3s.isSQLiteBlocked && origin == nil
+                ? "It does not start, because its data are in this store."
+                : "Its objects are not in this store, and so not in this store's backups.",
             remedy: "Remove a setting that names another datastore, and then connect k3s:", command: "martletctl setup")
     }
 
     private var recoveryFile: Finding? {
-        guard let host, let record = host.record,
-            record.isRecoveryFileOutOfDate(k3sTokenPath: host.root + HostRecord.k3sTokenPath)
-        else { return nil }
+        guard let record = host?.record, let token = k3s?.token, token != record.k3sToken else { return nil }
         return Finding(
             .warning, "recovery-file-stale", "The recovery file is out of date: k3s has another token now.",
             why: "On a new machine, k3s cannot read a restored store without that token.",

@@ -3,6 +3,7 @@ import Diagnosis
 import EtcdAPI
 import Glibc
 import Host
+import HostPlans
 import NIOCore
 package import RemoteStore
 import Transport
@@ -10,19 +11,19 @@ import Transport
 /// Asks the volatile store, and looks for signs that more than a single server uses it.
 struct VolatileVisit {
     static let rules = ["volatile-store-shared", "volatile-store-down", "volatile-store-fails"]
-    private static let serverLabel = "node-role.kubernetes.io/control-plane"
     private static let pageNodes = 100
 
     let store: ObjectStore
     let global: any ClientOptions
     /// Nil unless the examined endpoints lead to this host's service.
     let host: OwnHost?
-    let k3s: K3sDatastore?
+    let k3s: K3sFindings?
 
     /// Adds its finding to the verdict. Reads two keys unless there is a sign of a volatile store.
     func run(_ verdict: inout Verdict) async throws {
         let socket = try await store.visibleText(at: VolatileUse.socketKey) ?? VolatileUse.defaultSocket
         var use = VolatileUse()
+        use.isSetUp = host?.record != nil
         use.isNamedByK3s = k3s?.hasOverride(to: socket)
         guard try await store.visibleText(at: VolatileUse.key) != nil || use.isNamedByK3s == true else { return }
         // Any client can write that key, so only a socket is dialled, and without credentials.
@@ -64,7 +65,7 @@ struct VolatileVisit {
         var start: [UInt8]?
         while true {
             let page = try await store.storage.page(store.root + "minions/", from: start, limit: Self.pageNodes)
-            count += page.records.count { ObjectHeader($0.value)?.labels[Self.serverLabel] != nil }
+            count += page.records.compactMap { StoredNode($0.value) }.count { $0.isServer && !$0.isDown }
             guard page.count > page.records.count, let last = page.records.last else { return count }
             start = last.keyBytes + [0]
         }

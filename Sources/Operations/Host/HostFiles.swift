@@ -1,4 +1,3 @@
-import Backups
 import Glibc
 import HostPlans
 import IOInterfaces
@@ -13,27 +12,34 @@ package enum HostFiles {
 
     /// Nil if the file does not exist.
     package static func read(_ path: String) throws -> String? {
+        try bytes(path).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    package static func bytes(_ path: String) throws -> [UInt8]? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT || errno == ENOTDIR { return nil }
         defer { if descriptor >= 0 { close(descriptor) } }
-        guard descriptor >= 0, let text = readToEnd(descriptor) else {
+        guard descriptor >= 0, let bytes = readToEnd(descriptor) else {
             throw CommandError.failure("cannot read \(path): \(errorText(errno))")
         }
-        return text
+        return bytes
     }
 
     /// Nil after an error, and for more than 16 MiB.
-    package static func readToEnd(_ descriptor: Int32) -> String? {
+    static func readToEnd(_ descriptor: Int32) -> [UInt8]? {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16 << 10)
         while bytes.count < 16 << 20 {
             let count = Glibc.read(descriptor, &chunk, chunk.count)
-            if count == 0 { return String(decoding: bytes, as: UTF8.self) }
+            if count == 0 { return bytes }
             if count > 0 { bytes += chunk[..<count] } else if errno != EINTR { return nil }
         }
         errno = EFBIG
         return nil
     }
+
+    /// The sorted names in a folder; none if it cannot be read.
+    package static func names(in folder: String) -> [String] { ((try? files.list(folder)) ?? []).sorted() }
 
     package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
@@ -45,10 +51,16 @@ package enum HostFiles {
     }
 
     package static func write(_ text: String, to path: String, isSecret: Bool) throws {
+        try write(Array(text.utf8), to: path, isSecret: isSecret)
+    }
+
+    package static func write(_ bytes: [UInt8], to path: String, isSecret: Bool) throws {
         let folder = parentDirectory(of: path)
         // The service and k3s' tools must be able to enter the folders.
         if !exists(folder) { try Program.run(["install", "-d", "-m", "0755", folder]) }
-        try SecretFile.write(Array(text.utf8), to: path, isSecret: isSecret)
+        try SecretFile.write(bytes, to: path, isSecret: isSecret)
+        // The shell's umask must not close a file to k3s' kubectl.
+        if !isSecret { chmod(path, 0o644) }
         try files.syncDirectory(folder)
     }
 
@@ -70,23 +82,5 @@ package enum HostFiles {
         try write(lines.joined(separator: "\n"), to: path, isSecret: true)
         chown(path, about.st_uid, about.st_gid)
         chmod(path, about.st_mode & 0o777)
-    }
-
-    /// Moves what a folder holds to `FOLDER.before.TIME`, and returns that path. Nil if it holds nothing.
-    package static func setAside(_ folder: String) throws -> String? {
-        guard exists(folder), case let names = try files.list(folder).filter({ $0 != "lost+found" }), !names.isEmpty
-        else { return nil }
-        var target = folder + ".before." + UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
-        while exists(target) { target += "+" }
-        // A link or a mount point stays, so that the next data are on the same disk.
-        var about = stat()
-        let isLink = lstat(folder, &about) == 0 && about.st_mode & S_IFMT == S_IFLNK
-        if isLink || rename(folder, target) != 0 {
-            try Program.run(["install", "-d", "-m", "0700", target])
-            try Program.run(["mv", "-t", target] + names.map { "\(folder)/\($0)" })
-            sync()
-        }
-        try files.syncDirectory(parentDirectory(of: folder))
-        return target
     }
 }

@@ -22,7 +22,15 @@ package struct OwnHost {
 
     package init(root: String = "") {
         self.root = root
-        record = HostRecord.read(root + HostRecord.path)
+        record = (try? HostFiles.read(root + HostRecord.path)).map { HostRecord(text: $0) }
+    }
+
+    /// Nil on a host without a k3s server, and if one of its files cannot be read.
+    package var k3s: K3sFindings? { (try? K3sLook.findings(root: root)).flatMap { $0.program == nil ? nil : $0 } }
+
+    /// Nil unless a command has begun to change this host, and has not ended.
+    package var unfinished: Unfinished? {
+        (try? HostFiles.read(root + HostFile.unfinished.rawValue)).map { Unfinished(text: $0) }
     }
 
     package var service: ServiceSettings {
@@ -36,7 +44,7 @@ package struct OwnHost {
         guard record == nil, service.hasUnit, service.setting("data-dir").isEmpty,
             service.setting("config-file").isEmpty,
             !ServiceSettings.isEnabled("martlet.service", root: root),
-            K3sDatastore.read(root: root)?.endpoints.isEmpty ?? true
+            k3s?.endpoints.isEmpty ?? true
         else { return false }
         return Glibc.access(root + "/var/lib/martlet/member", F_OK) != 0 && errno == ENOENT
     }

@@ -46,7 +46,7 @@ package enum Program {
         let error = posix_spawn(&child, "/usr/bin/env", &actions, &attributes, arguments + [nil], assignments + [nil])
         close(ends[1])
         guard error == 0 else { throw CommandError.failure("cannot run \(words[0]): \(errorText(error))") }
-        let output = HostFiles.readToEnd(ends[0]) ?? ""
+        let output = String(decoding: HostFiles.readToEnd(ends[0]) ?? [], as: UTF8.self)
         var status: Int32 = 0
         while waitpid(child, &status, 0) < 0, errno == EINTR {}
         return (status, output.trimmed)

@@ -3,6 +3,8 @@ import DataTransfer
 package import EtcdAPI
 import FoundationEssentials
 package import HostPlans
+import IOInterfaces
+import MemberCore
 import NIOCore
 import NIOPosix
 import Primitives
@@ -13,8 +15,10 @@ import TransportSecurity
 /// Collects the findings about the member of this host.
 package enum StoreLook {
     /// Nil if the data directory holds no member.
-    package static func findings(isRunning: Bool, k3sTokens: [String]) async throws -> StoreFindings? {
-        let directory = DataDirectory(HostPath.data, logDirectory: "")
+    package static func findings(_ layout: HostLayout, isRunning: Bool, k3sTokens: [String]) async throws
+        -> StoreFindings?
+    {
+        let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
         guard try directory.content() != .nothing else { return nil }
         var store = StoreFindings()
         store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyFolder + $0) }
@@ -46,6 +50,13 @@ package enum StoreLook {
         return store
     }
 
+    /// The cluster in the files of a stopped member; nil if they cannot be read.
+    static func clusterInFiles(_ layout: HostLayout) -> ClusterFindings? {
+        let saved = try? SavedSnapshot(
+            path: DataLayout(HostPath.data).store, checksHash: false, logDirectory: layout.log)
+        return try? saved?.withStore(in: parentDirectory(of: HostFiles.resolved(HostPath.data))) { try $0.cluster() }
+    }
+
     /// k3s keeps its CAs under the first twelve digits of its token's SHA-256.
     package static func bootstrapKey(of token: String) -> String {
         "/bootstrap/" + Array(token.utf8).withUnsafeBytes(Digest.sha256).prefix(6).hex()
@@ -58,6 +69,7 @@ package enum StoreLook {
         let list = try await client.memberList(isLinearizable: false)
         store.list(list.members.map(StoreFindings.Member.init), ownID: list.header.memberID)
         store.revision = try await client.status().header.revision
+        store.cluster = try? await client.cluster()
         // This read needs a majority.
         guard let keyCount = try? await client.count(prefix: "") else { return store }
         var contents = StoreFindings.Contents()
@@ -106,16 +118,25 @@ package enum StoreAccess {
 }
 
 extension EtcdClient {
-    package func count(prefix: String) async throws -> Int64 {
+    /// What this member has, also without a majority.
+    package func cluster() async throws -> ClusterFindings {
+        let keyCount = try await count(prefix: "", isLocal: true) - count(prefix: "/martlet/", isLocal: true)
+        let namespace = try await entry(HostKey.systemNamespace, isLocal: true)
+        return ClusterFindings(namespace: namespace.map { Array($0.value) }, keyCount: keyCount)
+    }
+
+    package func count(prefix: String, isLocal: Bool = false) async throws -> Int64 {
         var request = Etcdserverpb_RangeRequest()
+        request.serializable = isLocal
         request.key = prefix.isEmpty ? Data([0]) : Data(prefix.utf8)
         request.rangeEnd = Data(KeyRange.prefixEnd(Array(prefix.utf8)))
         request.countOnly = true
         return try await range(request).count
     }
 
-    package func entry(_ key: String) async throws -> Mvccpb_KeyValue? {
+    package func entry(_ key: String, isLocal: Bool = false) async throws -> Mvccpb_KeyValue? {
         var request = Etcdserverpb_RangeRequest()
+        request.serializable = isLocal
         request.key = Data(key.utf8)
         return try await range(request).kvs.first
     }

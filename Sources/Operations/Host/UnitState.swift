@@ -1,53 +1,62 @@
 package import HostPlans
-import ToolSupport
 import YAML
 
-/// What systemd says about a unit.
+/// What systemd says about a unit that runs, or should. `ServiceSettings` has its settings.
 package struct UnitState {
-    private static let names = "LoadState,ActiveState,SubState,UnitFileState,Environment,EnvironmentFiles,ExecStart"
+    private static let names = "ActiveState,SubState,NRestarts,StateChangeTimestampMonotonic,Job"
 
-    private let lines: [Substring]
+    private let values: Settings
 
     package init(_ unit: Unit) throws {
-        lines = try Program.run(["systemctl", "show", "--property", Self.names, unit.rawValue]).split(separator: "\n")
+        self.init(text: try Program.run(["systemctl", "show", "--property", Self.names, unit.rawValue]))
     }
 
-    package var isInstalled: Bool { values("LoadState") == ["loaded"] }
-    package var isEnabled: Bool { values("UnitFileState") == ["enabled"] }
-    package var isActive: Bool { values("ActiveState") == ["active"] }
-    package var isRunning: Bool { values("ActiveState") != ["inactive"] && values("ActiveState") != ["failed"] }
+    /// - Parameter text: The output of `systemctl show`.
+    init(text: String) { values = Settings(text: text) }
+
+    package var isActive: Bool { values["ActiveState"] == "active" }
+    package var isRunning: Bool { values["ActiveState"] != "inactive" && values["ActiveState"] != "failed" }
     package var hasEnded: Bool {
-        values("ActiveState") == ["failed"] || values("SubState").contains { $0.hasPrefix("auto-restart") }
+        values["ActiveState"] == "failed" || values["SubState"]?.hasPrefix("auto-restart") == true
     }
+    /// The restarts after a failure since somebody has last started the unit.
+    package var restartCount: Int { values["NRestarts"].flatMap { Int($0) } ?? 0 }
 
-    package var environment: Settings {
-        var settings = Settings()
-        for word in values("Environment").flatMap(Settings.words) {
-            guard let name = Settings.name(inLine: word[...]) else { continue }
-            settings[name] = String(word.dropFirst(name.count + 1))
-        }
-        return settings
-    }
-
-    /// Each is followed by a remark such as `(ignore_errors=yes)`.
-    package var environmentFiles: [String] {
-        values("EnvironmentFiles").map { $0.split(separator: " ").dropLast().joined(separator: " ") }.filter {
-            !$0.isEmpty
-        }
-    }
-
-    /// The program and its arguments, from `{ path=... ; argv[]=PROGRAM ARGUMENT... ; ... }`.
-    package var command: [String] {
-        let words = (values("ExecStart").last ?? "").split(separator: " ").drop { !$0.hasPrefix("argv[]=") }
-        return words.prefix { $0 != ";" }.map { String($0.hasPrefix("argv[]=") ? $0.dropFirst(7) : $0) }
+    /// True if the unit neither serves steadily, nor is in a start that may still succeed.
+    ///
+    /// - Parameter now: Seconds of the monotonic clock.
+    package func isFailing(now: Double) -> Bool {
+        let seconds = now - (values["StateChangeTimestampMonotonic"].flatMap { Double($0) } ?? 0) / 1e6
+        if isActive { return restartCount >= 3 && seconds < 60 }
+        if hasEnded { return true }
+        // A small board needs minutes for a start, which may also wait for the store.
+        guard isRunning || values["Job"] != nil else { return true }
+        return restartCount >= 3 || seconds > 300
     }
 
     /// The last lines that the unit's server has logged since a time.
     package static func log(of unit: Unit, since seconds: Int, count: Int) throws -> String {
+        try journal(of: unit, since: seconds, ["--identifier", "martlet"]).suffix(count).map(message).joined(
+            separator: "\n")
+    }
+
+    /// Why a unit does not serve: the last words of its program, and those of systemd.
+    package static func reason(of unit: Unit, since seconds: Int) throws -> String {
+        let all = try journal(of: unit, since: seconds, [])
+        let ofProgram = try journal(of: unit, since: seconds, ["--identifier", unit == .k3s ? "k3s" : "martlet"])
+        let own = Set(ofProgram)
+        // systemd reports a start that it cannot prepare at this level, and the end of a process at the next ones.
+        let errors = try journal(of: unit, since: seconds, ["--priority", "err"]).filter { !own.contains($0) }
+        let last = all.filter { !own.contains($0) }.suffix(3)
+        var seen: Set<Substring> = []
+        let lines = (ofProgram.suffix(3) + errors.prefix(2) + last).filter { seen.insert($0).inserted }
+        return lines.map { String(message(of: $0).prefix(600)) }.joined(separator: "\n")
+    }
+
+    private static func journal(of unit: Unit, since seconds: Int, _ filter: [String]) throws -> [Substring] {
         _ = try Program.attempt(["journalctl", "--sync"])
-        let choice = ["--unit", unit.rawValue, "--identifier", "martlet", "--since", "@\(seconds)"]
-        let output = try Program.attempt(["journalctl", "--quiet", "--output", "cat"] + choice).output
-        return output.split(separator: "\n").suffix(count).map(message).joined(separator: "\n")
+        let choice = ["--unit", unit.rawValue, "--since", "@\(seconds)", "--lines", "1000"] + filter
+        return try Program.attempt(["journalctl", "--quiet", "--output", "cat"] + choice).output.split(separator: "\n")
     }
 
     /// The message of a line of JSON, with its cause. Any other line stays as it is.
@@ -55,9 +64,5 @@ package struct UnitState {
         let fields = (line.hasPrefix("{") ? try? YAMLNode.documents(in: String(line)).first?.members() : nil) ?? []
         let texts = ["msg", "error", "reason"].compactMap { name in fields.first { $0.name == name }?.value.text }
         return texts.isEmpty ? String(line) : texts.joined(separator: ": ")
-    }
-
-    private func values(_ name: String) -> [Substring] {
-        lines.filter { $0.hasPrefix(name + "=") }.map { $0.dropFirst(name.count + 1) }
     }
 }

@@ -3,16 +3,13 @@ import Primitives
 /// Hand-made settings that the commands cannot work with.
 extension HostFindings {
     private static let foreignSettings = [
-        "ETCD_CONFIG_FILE", "ETCD_WAL_DIR", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_AUTO_TLS",
+        "ETCD_CONFIG_FILE", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_AUTO_TLS",
         "ETCD_PEER_CERT_FILE", "ETCD_PEER_KEY_FILE", "ETCD_PEER_TRUSTED_CA_FILE", "ETCD_PEER_AUTO_TLS",
         "ETCD_DISCOVERY_SRV", "ETCD_DISCOVERY_TOKEN", "ETCD_LISTEN_CLIENT_HTTP_URLS", "ETCD_INITIAL_CLUSTER",
     ]
-    private static let k3sLists = [
-        "kube-apiserver-arg", "kube-controller-manager-arg", "kube-scheduler-arg", "kube-cloud-controller-manager-arg",
-    ]
 
     /// Throws if a hand-made setting contradicts the commands' own files, and names all of them.
-    func checkHandMadeSettings() throws(Refusal) {
+    package func checkHandMadeSettings() throws(Refusal) {
         guard installed.contains(.martlet) else {
             throw Refusal("systemd has no unit martlet.service: install the package, or the tarball's units")
         }
@@ -22,23 +19,51 @@ extension HostFindings {
     }
 
     /// Throws if the user has given k3s another token than the cluster's.
-    func checkHandMadeToken(against token: String) throws(Refusal) {
-        guard let given = k3s.handMadeToken, !token.isEmpty, HostRecord.secret(ofK3sToken: given.value) != token else {
+    package func checkHandMadeToken(against token: String) throws(Refusal) {
+        guard let given = k3s.handMadeToken, !token.isEmpty, k3s.handMadeSecret != token else {
             return
         }
         throw Refusal("\(given.origin) gives k3s another token than that of this cluster: remove `\(given.name)` there")
     }
 
+    /// Throws if k3s would not use its SQLite without the commands' files.
+    func checkWayToSQLite() throws(Refusal) {
+        let other = ["datastore-endpoint", "cluster-init", "server"].compactMap(k3s.handMade).first(where: \.isOn)
+        guard let other else { return }
+        throw Refusal("\(other.origin) sets \(other.name), which would keep k3s from using SQLite: remove it first")
+    }
+
+    /// Throws if the store's folder is a link that leads nowhere.
+    func checkStoreDisk() throws(Refusal) {
+        guard disks.isStoreTargetMissing, let target = disks.storeTarget else { return }
+        throw Refusal(
+            "\(HostPath.data) is a link to \(target), which is missing. Mount its disk. If that is lost, run `rm "
+                + "\(HostPath.data)`, and then `martletctl restore`, or `martletctl join` with a new code")
+    }
+
+    /// A flag overrides the variables that the commands set, and they do not see its value.
+    private static func isInTheWay(_ argument: String) -> Bool {
+        guard argument.hasPrefix("-") else { return false }
+        let flag = argument.drop { $0 == "-" }.prefix { $0 != "=" }
+        let name = "ETCD_" + flag.uppercased().split(separator: "-").joined(separator: "_")
+        let own = [Settings.name, Settings.logFolder, "ETCD_DATA_DIR", "ETCD_DEFAULT_DATA_DIR"]
+        return name.hasPrefix("ETCD_BACKUP_")
+            || (foreignSettings + Settings.urls + Settings.oneTime + own).contains(name)
+    }
+
     private var serviceContradictions: [String] {
         let byHand = "Remove it, or go on by hand: \(HostPath.manual)"
-        var found = extraArguments.prefix(1).map { "the unit martlet.service has the argument \($0). \(byHand)" }
+        var found = extraArguments.filter(Self.isInTheWay).map {
+            "the unit martlet.service has the argument \($0.prefix { $0 != "=" }). \(byHand)"
+        }
         for (file, settings) in [("the unit martlet.service", unitSettings)] + handMade.map({ ($0.file, $0.settings) })
         {
             for name in Self.foreignSettings where settings[name] != nil {
                 found.append("\(file) sets \(name), which does not suit a cluster with join tokens. \(byHand)")
             }
             if let folder = settings["ETCD_DATA_DIR"], folder.split(separator: "/") != ["var", "lib", "martlet"] {
-                found.append("\(file) sets ETCD_DATA_DIR. Mount that disk at \(HostPath.data) and remove the setting")
+                found.append(
+                    "\(file) sets ETCD_DATA_DIR. Make \(HostPath.data) a link to that folder, and remove the setting")
             }
         }
         for (file, settings) in handMade {
@@ -59,28 +84,24 @@ extension HostFindings {
         if let unit = k3s.renamedUnit, k3s.token != nil, !installed.contains(.k3s) {
             return ["k3s runs as \(unit), and this command knows only k3s.service: see \(HostPath.manual)"]
         }
-        return k3s.settings.compactMap { setting in
+        // Beside a datastore's endpoint, k3s ignores `cluster-init` and `server`.
+        let names = ["datastore-endpoint", "datastore-cafile", "datastore-certfile", "datastore-keyfile"]
+        return names.compactMap(k3s.handMade).compactMap { setting in
             let start = "\(setting.origin) sets \(setting.name)"
-            if setting.name == "datastore-endpoint" {
-                let isMartlet =
-                    setting.value == HostPath.socket
-                    || store != nil && isOwn(setting.value) && setting.value.hasSuffix(":2379")
-                return isMartlet
-                    ? "\(start): move that line to \(HostFile.k3sCluster.rawValue), which this command takes over"
-                    : "\(start): to move that datastore, see \(HostPath.moves)#from-postgresql-or-mysql"
-            }
-            let isOn = setting.value != "false"
-            if setting.name.hasPrefix("datastore-") || ["cluster-init", "server", "config"].contains(setting.name), isOn
-            {
+            let isEndpoint = setting.name == names[0]
+            // Until k3s has the commands' file, an endpoint that this file would override says where its data are.
+            let namesData = isEndpoint && setting.isOn && files[.k3sTLS] == nil
+            guard namesData || k3s.overrides(setting, .k3sTLS) else { return nil }
+            guard isEndpoint, setting.isOn else {
                 return "\(start), which would keep k3s from using this store: remove it"
             }
-            if setting.name == "data-dir", setting.value.split(separator: "/") != ["var", "lib", "rancher", "k3s"] {
-                return "\(start): make /var/lib/rancher/k3s a link to that folder, and remove the setting"
-            }
-            // k3s adds the lists of its command line to those of its files.
-            guard Self.k3sLists.contains(setting.name), setting.origin != K3sFindings.unitOrigin else { return nil }
-            let isReadLater = setting.origin > HostFile.k3sOneServer.rawValue
-            return isReadLater ? "\(start), which hides Martlet's arguments: write `\(setting.name)+:`" : nil
+            let isMartlet =
+                setting.value == HostPath.socket
+                || store != nil && isOwn(setting.value) && setting.value.hasSuffix(":2379")
+            if files[.k3sTLS] != nil { return "\(start), which overrides \(layout.path(.k3sTLS)): remove it" }
+            return isMartlet
+                ? "\(start): move that line to \(layout.path(.k3sCluster)), which this command takes over"
+                : "\(start): to move that datastore, see \(HostPath.moves)#from-postgresql-or-mysql"
         }
     }
 }

@@ -1,4 +1,4 @@
-/// The files that the commands write.
+/// The files that the commands write. `HostLayout` has their paths on a host.
 package enum HostFile: String, CaseIterable, Sendable {
     case record = "/etc/martlet/host.conf"
     case settings = "/etc/martlet/setup.env"
@@ -8,11 +8,19 @@ package enum HostFile: String, CaseIterable, Sendable {
     case recovery = "/root/martlet-recovery.key"
     /// A recovery file that `join` or `restore` hands to `setup`.
     case inheritance = "/etc/martlet/inherited.key"
+    /// The arguments of a `join` that has not ended.
+    case invitation = "/etc/martlet/invitation"
     case unfinished = "/etc/martlet/unfinished"
     case k3sTLS = "/etc/rancher/k3s/config.yaml.d/martlet-tls.yaml"
     case k3sOneServer = "/etc/rancher/k3s/config.yaml.d/martlet-one-server.yaml"
     case k3sVolatile = "/etc/rancher/k3s/config.yaml.d/martlet-volatile.yaml"
-    case k3sToken = "/etc/rancher/k3s/config.yaml.d/martlet-token.yaml"
+    /// k3s' `kubectl` opens every file in `config.yaml.d`, so secrets are outside of it.
+    case k3sToken = "/etc/rancher/k3s/martlet-token.env"
+    case k3sAgentToken = "/etc/rancher/k3s/martlet-agent-token"
+    /// The place of the token in 0.5.0.
+    case k3sEarlierToken = "/etc/rancher/k3s/config.yaml.d/martlet-token.yaml"
+    /// It is not in `/etc`, where people and their tools keep their own drop-ins.
+    case k3sDropIn = "/usr/local/lib/systemd/system/k3s.service.d/martlet.conf"
     /// The settings that this server has got from another. It stays after `leave`, because the data may need it.
     case k3sShared = "/etc/rancher/k3s/config.yaml.d/martlet-shared.yaml"
     /// The manual has these two for a set-up by hand.
@@ -25,7 +33,11 @@ package enum HostFile: String, CaseIterable, Sendable {
     private static let overrides = ["coordination.k8s.io/leases", "/apiServerIPInfo", "/apiServerPeerIPInfo"]
         .map { "\($0)#\(HostPath.volatileSocket)" }.joined(separator: ",")
 
-    package var isSecret: Bool { ![.dropIn, .unfinished, .k3sTLS, .k3sOneServer, .k3sVolatile].contains(self) }
+    package var isSecret: Bool {
+        ![.dropIn, .unfinished, .k3sDropIn, .k3sTLS, .k3sOneServer, .k3sVolatile, .k3sShared].contains(self)
+    }
+
+    package var isDropIn: Bool { self == .dropIn || self == .k3sDropIn }
 
     /// The content of a file that is the same on all hosts. Those for k3s have the lines of
     /// `manifests/deploy/k3s`, which the tarball lacks.
@@ -40,6 +52,17 @@ package enum HostFile: String, CaseIterable, Sendable {
             EnvironmentFile=-/etc/martlet/martlet.env
             EnvironmentFile=-/etc/default/martlet
             EnvironmentFile=-\(HostPath.oneTimeSettings)
+
+            """
+        case .k3sDropIn:
+            // A flag or a file of k3s overrides the variable, but this file would override the user's variable.
+            """
+            # Written by martletctl. k3s gets the cluster's token, unless you give it one.
+            [Service]
+            ExecStartPre=-/bin/rm -f \(HostPath.k3sTokenLink)
+            ExecStartPre=-/bin/sh -c '[ -n "$$K3S_TOKEN" ] || ln -s \(HostFile.k3sToken.rawValue) \(HostPath.k3sTokenLink)'
+            EnvironmentFile=-\(HostPath.k3sTokenLink)
+            ExecStartPost=-/usr/bin/martletctl record-server
 
             """
         case .k3sTLS:
@@ -86,8 +109,10 @@ package enum HostPath {
     static let volatileSocket = "unix:///run/martlet-volatile/martlet.sock"
     package static let oneTimeSettings = "/run/martlet-once.env"
     package static let localBackups = "/var/lib/martlet-backups"
-    package static let k3sServer = "/var/lib/rancher/k3s/server"
-    package static let sqlite = k3sServer + "/db/state.db"
+    package static let k3sTokenLink = "/run/martlet-k3s.env"
+    package static let lock = "/run/martlet-host.lock"
+    package static let k3sData = "/var/lib/rancher/k3s"
+    package static let k3sKubeconfig = "/etc/rancher/k3s/k3s.yaml"
     package static let k3sSettings = "/etc/rancher/k3s/config.yaml"
     /// The package has the manual there, and the tarball in its folder `docs`.
     private static let pages = "/usr/share/martlet/docs/"
@@ -95,8 +120,30 @@ package enum HostPath {
     package static let manual = pages + "operating/by-hand.md"
 }
 
+/// The paths that depend on a host's settings.
+package struct HostLayout: Equatable, Sendable {
+    /// k3s' `--config`. k3s also reads the folder whose name is that with `.d`.
+    package var k3sSettings = HostPath.k3sSettings
+    /// k3s' `data-dir`.
+    package var k3sData = HostPath.k3sData
+    /// The member's `--wal-dir`; empty if it has none.
+    package var log = ""
+
+    package init() {}
+
+    package var k3sServer: String { k3sData + "/server" }
+    package var sqlite: String { k3sServer + "/db/state.db" }
+
+    package func path(_ file: HostFile) -> String {
+        guard file.rawValue.hasPrefix(HostPath.k3sSettings + ".d/") else { return file.rawValue }
+        return k3sSettings + file.rawValue.dropFirst(HostPath.k3sSettings.count)
+    }
+}
+
 /// The keys that the commands use in the store.
 package enum HostKey {
+    /// The namespace whose UID names a cluster.
+    package static let systemNamespace = "/registry/namespaces/kube-system"
     package static let volatileMark = "/martlet/volatile-store"
     /// The backups' public key, in a cluster that had several members before its first `setup`.
     package static let recipient = "/martlet/backup-recipient"

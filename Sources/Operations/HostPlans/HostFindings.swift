@@ -2,6 +2,9 @@ import Primitives
 
 /// All that a plan knows about a host.
 package struct HostFindings: Sendable {
+    /// As the kernel has it.
+    package var fullHostName = ""
+    /// Its first part, in lower case.
     package var hostName = ""
     /// The addresses of the network interfaces. The first is that of the default route.
     package var addresses: [String] = []
@@ -26,6 +29,7 @@ package struct HostFindings: Sendable {
     /// Nil if the data directory holds no member.
     package var store: StoreFindings?
     package var k3s = K3sFindings()
+    package var disks = DiskFindings()
     /// The backup folders that the command may choose, by their paths.
     package var folders: [String: FolderFindings] = [:]
     /// The peer URLs of other members at which something listens.
@@ -54,11 +58,18 @@ package struct HostFindings: Sendable {
     /// The tokens of k3s that this host has, or has had.
     package var k3sTokens: [String] {
         let files = [HostFile.identity, .recovery, .inheritance].compactMap(recoveryFile)
-        let handMade = k3s.handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value) }
-        return ([k3s.token, handMade].compactMap { $0 } + files.flatMap(\.k3sTokens)).distinct
+        return ([k3s.token, k3s.handMadeSecret].compactMap { $0 } + files.flatMap(\.k3sTokens)).distinct
     }
 
-    var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
+    package var layout: HostLayout {
+        var layout = HostLayout()
+        layout.k3sSettings = k3s.settingsFile
+        layout.k3sData = k3s.dataFolder
+        layout.log = settings[Settings.logFolder] ?? unitSettings[Settings.logFolder] ?? ""
+        return layout
+    }
+
+    package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
     var ownSettings: Settings {
         let backups = Settings(
@@ -66,10 +77,16 @@ package struct HostFindings: Sendable {
         return backups.overridden(by: Settings(text: files[.settings] ?? ""))
     }
 
-    var isK3sAttached: Bool { HostFile.k3sConnections.contains { files[$0] != nil } }
+    package var isK3sAttached: Bool { HostFile.k3sConnections.contains { files[$0] != nil } }
 
     /// True if k3s has a cluster of its own in SQLite.
     var isK3sOnSQLite: Bool { k3s.hasSQLite && !isK3sAttached }
+
+    /// False if k3s is absent, or is stopped and disabled.
+    var isK3sWanted: Bool { installed.contains(.k3s) && (enabled.contains(.k3s) || running.contains(.k3s)) }
+
+    var titleOfSQLite: String { k3s.cluster?.title(now: now) ?? "the cluster in \(layout.sqlite)" }
+    var titleOfStore: String { store?.cluster?.title(now: now) ?? "the data in \(HostPath.data)" }
 
     /// True if the URL leads to this host.
     package func isOwn(_ url: String) -> Bool {
@@ -117,61 +134,54 @@ package struct StoreFindings: Sendable {
     /// Nil unless this member serves.
     package var contents: Contents?
     package var revision: Int64?
+    /// Nil if the data cannot be read now.
+    package var cluster: ClusterFindings?
     /// True if the member has certificates of a cluster with join tokens.
     package var isEnrolled = false
 
     package init() {}
 }
 
-package struct K3sFindings: Sendable {
-    /// A setting of k3s that the user has made.
-    package struct Setting: Sendable {
-        /// A file, or the unit.
-        package let origin: String
-        /// As in `config.yaml`.
-        package let name: String
-        /// The elements of a list are separated by blanks.
-        package let value: String
+/// Names the Kubernetes cluster in some data.
+package struct ClusterFindings: Equatable, Sendable {
+    /// That of the namespace `kube-system`; nil for data without it.
+    package var uid: String?
+    /// The creation of that namespace, in seconds since 1970.
+    package var createdSeconds: Int64?
+    package var keyCount: Int64 = 0
 
-        package init(origin: String, name: String, value: String) {
-            self.origin = origin
-            self.name = name
-            self.value = value
-        }
+    package init(uid: String? = nil, createdSeconds: Int64? = nil, keyCount: Int64 = 0) {
+        self.uid = uid
+        self.createdSeconds = createdSeconds
+        self.keyCount = keyCount
     }
 
-    package static let unitOrigin = "the unit k3s.service"
-    /// A server without the cluster's values of these cannot read the Secrets, or ends at its second start.
-    static let sharedNames = ["agent-token", "secrets-encryption", "secrets-encryption-provider"]
+    /// Such as "3f2a9c1b (41 days old, 612 keys)".
+    package func title(now: Int64) -> String {
+        let size = Self.counted(keyCount, "key")
+        guard let uid else { return "data without a Kubernetes cluster (\(size))" }
+        let units: [(seconds: Int64, name: String)] = [(86400, "day"), (3600, "hour"), (60, "minute"), (1, "second")]
+        guard let created = createdSeconds, (0...max(0, now)).contains(created) else {
+            return "the cluster \(uid.prefix(8)) (\(size))"
+        }
+        let unit = units.first { now - created >= 2 * $0.seconds } ?? units[3]
+        return "the cluster \(uid.prefix(8)) (\(Self.counted((now - created) / unit.seconds, unit.name)) old, \(size))"
+    }
 
-    /// Such as `1.36.1`; empty if it is unknown.
-    package var version = ""
-    package var settings: [Setting] = []
-    /// The secret of the token in the server's folder.
-    package var token: String?
-    package var hasSQLite = false
-    package var hasEmbeddedEtcd = false
-    /// A unit that the installer has made with `INSTALL_K3S_NAME`.
-    package var renamedUnit: String?
+    private static func counted(_ count: Int64, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
+}
+
+/// The disks of the store and of k3s.
+package struct DiskFindings: Sendable {
+    /// The folder to which `HostPath.data` is a link.
+    package var storeTarget: String?
+    package var isStoreTargetMissing = false
+    /// k3s' folder, if that is on another disk than the system and the store.
+    package var k3sFolder: String?
+    /// An unused folder on that disk, outside of k3s' own, that the service can use.
+    package var folderBesideK3s: String?
 
     package init() {}
-
-    /// Earlier versions keep only the last of repeated arguments, so Martlet's overrides would replace the user's.
-    var canKeepLeasesInMemory: Bool {
-        let numbers = version.split(separator: ".").compactMap { Int($0) }
-        let hasOverrides = settings.flatMap { $0.value.split(separator: " ") }.contains {
-            $0.drop { $0 == "-" }.hasPrefix("etcd-servers-overrides=")
-        }
-        return !hasOverrides || numbers.count >= 2 && (numbers[0], numbers[1]) >= (1, 24)
-    }
-
-    /// The hand-made values of `sharedNames`.
-    var sharedSettings: [String: String] {
-        let shared = settings.filter { Self.sharedNames.contains($0.name) }.map { ($0.name, $0.value.trimmed) }
-        return Dictionary(shared) { $1 }
-    }
-
-    package var handMadeToken: Setting? { settings.last { $0.name == "token" || $0.name == "token-file" } }
 }
 
 package struct FolderFindings: Sendable {

@@ -9,6 +9,9 @@
 // - k3s uses Martlet exactly while `HostFile.k3sTLS` exists. So an import writes that file last, and an export removes
 //   it only afterwards.
 // - `join` and `restore` bring the data and the secrets, and leave the rest to the plan of `setup`.
+// - A failure before `Step.noWayBack` is undone. So that step precedes the first one after which k3s or another member
+//   may have seen the new data.
+// - A plan that starts k3s ends with the check that it serves the cluster which the plan has named.
 
 /// What a command will do on this host.
 package struct HostPlan: Equatable, Sendable {
@@ -41,8 +44,13 @@ package struct Line: Equatable, Sendable, CustomStringConvertible {
 /// The reason why there is no plan, with its remedy.
 package struct Refusal: Error, Equatable, CustomStringConvertible {
     package let description: String
-    /// Set if the user can choose between `--afresh` and `--no-afresh`.
-    package var afreshQuestion: String?
+    /// Set if a yes to a question may stand for `--afresh` or `--no-afresh`. The question names what is given up.
+    package var offer: Offer?
+
+    package struct Offer: Equatable, Sendable {
+        package let question: String
+        package let startsAfresh: Bool
+    }
 
     package init(_ description: String) { self.description = description }
 }

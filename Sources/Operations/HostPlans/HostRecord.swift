@@ -3,13 +3,9 @@
 // Owner thread: none. Format: lines `NAME=value` without quotes, and comments that begin with `#`. A reader skips names
 // that it does not know. Only root can read the file, because its URLs and the token are secrets.
 
-import Glibc
-
 /// What martletctl knows about the service on its own host. An empty text means "none".
 package struct HostRecord: Equatable, Sendable {
     package static let path = "/etc/martlet/host.conf"
-    /// The file in which a k3s server keeps its token.
-    package static let k3sTokenPath = "/var/lib/rancher/k3s/server/token"
 
     package var endpoint = "https://localhost:2379"
     package var caFile = "/var/lib/martlet/pki/ca.crt"
@@ -48,21 +44,10 @@ package struct HostRecord: Equatable, Sendable {
         }
     }
 
-    /// Returns nil on a host that `setup` has not made, and for a user who may not read the file.
-    package static func read(_ path: String = path) -> HostRecord? { contents(of: path).map { HostRecord(text: $0) } }
-
     /// The content of the file.
     package var text: String {
         "# Written by martletctl. To change it, run `martletctl setup` with the new values.\n"
             + Self.fields.map { "\($0.name)=\(self[keyPath: $0.value])\n" }.joined()
-    }
-
-    /// True if k3s has a token that the recovery file lacks. `martletctl setup` then writes a new file.
-    package func isRecoveryFileOutOfDate(k3sTokenPath: String = k3sTokenPath) -> Bool {
-        guard let token = Self.contents(of: k3sTokenPath).map(Self.secret(ofK3sToken:)), !token.isEmpty else {
-            return false
-        }
-        return token != k3sToken
     }
 
     /// The part of a token that encrypts k3s' data. The long form `K10HASH::server:SECRET` also names k3s' CA.
@@ -71,13 +56,5 @@ package struct HostRecord: Equatable, Sendable {
         guard token.hasPrefix("K10") else { return String(token) }
         let parts = token.split(separator: ":", maxSplits: 3, omittingEmptySubsequences: false)
         return String(parts.count == 4 ? parts[3] : token)
-    }
-
-    private static func contents(of path: String) -> String? {
-        guard let file = fopen(path, "re") else { return nil }
-        defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 64 << 10)
-        let count = fread(&bytes, 1, bytes.count, file)
-        return ferror(file) == 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
     }
 }

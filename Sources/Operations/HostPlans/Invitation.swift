@@ -20,6 +20,8 @@ package struct Invitation: Equatable, Sendable {
     package var hasBackupsElsewhere = false
     /// The shared settings. Empty with a bucket, whose settings may be secret.
     package var settings = Settings()
+    /// Nil in a code of 0.5.0.
+    package var cluster: ClusterFindings?
 
     package init() {}
 
@@ -43,6 +45,9 @@ package struct Invitation: Equatable, Sendable {
         peerURLs = (fields["p"] ?? "").split(separator: ",").map { String($0) }
         hasBackupsElsewhere = fields["b"] != nil
         settings = fields.shared
+        cluster = fields["k"].flatMap { Int64($0) }.map {
+            ClusterFindings(uid: fields["u"], createdSeconds: fields["c"].flatMap { Int64($0) }, keyCount: $0)
+        }
     }
 
     package var storeKey: String { "/martlet/invitations/" + id }
@@ -55,6 +60,9 @@ package struct Invitation: Equatable, Sendable {
         fields["n"] = names.joined(separator: ",")
         fields["p"] = peerURLs.joined(separator: ",")
         fields["b"] = hasBackupsElsewhere ? "1" : nil
+        fields["u"] = cluster?.uid
+        fields["c"] = cluster?.createdSeconds.map { "\($0)" }
+        fields["k"] = cluster.map { "\($0.keyCount)" }
         return token + "." + Self.encode(Array((fields.text + Self.checksum(token + fields.text)).utf8))
     }
 
@@ -63,4 +71,26 @@ package struct Invitation: Equatable, Sendable {
     private static func checksum(_ text: String) -> String {
         Array(text.utf8).withUnsafeBytes { CRC32C.checksum($0) }.hex(width: 8)
     }
+}
+
+/// The arguments of a `join`, by which `setup` finishes it. It is the content of `HostFile.invitation`.
+package struct PendingJoin {
+    package let code: String
+    package private(set) var request = SetupRequest()
+
+    init(code: String, _ request: SetupRequest) {
+        self.code = code
+        self.request = request
+    }
+
+    /// Nil unless the host is in a join whose arguments it knows.
+    package init?(on host: HostFindings) {
+        let fields = Settings(text: host.files[.invitation] ?? "")
+        guard host.unfinished?.isJoining == true, let code = fields["CODE"] else { return nil }
+        self.code = code
+        request.name = fields["NAME"]
+        request.address = fields["ADDRESS"]
+    }
+
+    var text: String { Settings(["CODE": code, "NAME": request.name ?? "", "ADDRESS": request.address ?? ""]).text }
 }

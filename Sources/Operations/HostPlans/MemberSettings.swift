@@ -1,3 +1,5 @@
+import Primitives
+
 /// The service's settings after a command, and the steps that write them.
 struct MemberSettings {
     private static let backupDefaults = Settings([
@@ -10,12 +12,15 @@ struct MemberSettings {
     /// The content of `HostFile.settings`.
     private(set) var own: Settings
     private let host: HostFindings
+    /// The folder to which `HostPath.data` is a link, or will be.
+    private var storeTarget: String?
     /// The names that no hand-made file may set any longer.
     private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name]
 
     /// - Parameter isShared: True if other hosts must reach the member, also if they could not so far.
     init(_ request: SetupRequest, isShared: Bool, on host: HostFindings) throws(Refusal) {
         self.host = host
+        storeTarget = host.disks.storeTarget
         name = request.name ?? host.settings[Settings.name] ?? host.hostName
         guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) }) else {
             throw Refusal("a member's name has letters, digits, dots and dashes: give one with --name")
@@ -63,6 +68,29 @@ struct MemberSettings {
         own.values = own.values.filter { !$0.key.hasPrefix("ETCD_BACKUP_") }
     }
 
+    /// Returns the steps that put a new store on the disk of k3s' data, and says so in the plan.
+    mutating func placeNewStore(in plan: inout HostPlan) -> [Step] {
+        guard let k3sFolder = host.disks.k3sFolder else { return [] }
+        guard let folder = host.disks.folderBesideK3s else {
+            plan.tell(
+                "store",
+                "keep its data on this disk, although k3s has \(k3sFolder) on another. To use that disk, first make "
+                    + "\(HostPath.data) a link to an empty folder there, outside of k3s' own")
+            return []
+        }
+        storeTarget = folder
+        plan.tell("store", "keep its data in \(folder), on the disk of k3s' data")
+        return [.placeStore(folder)]
+    }
+
+    private var dropIn: String {
+        let folders = [storeTarget, host.layout.log].compactMap { $0 }.filter { !$0.isEmpty }
+        // systemd refuses a link as a state directory.
+        let link = storeTarget == nil ? "" : "StateDirectory=\n"
+        let mounts = folders.map { "RequiresMountsFor=\(Settings.quoted($0))\n" }.joined()
+        return HostFile.dropIn.fixedText + link + (mounts.isEmpty ? "" : "[Unit]\n" + mounts)
+    }
+
     /// The hand-made lines that become comments.
     var takenOver: [(file: String, names: [String])] {
         host.handMade.map { (file: $0.file, names: $0.settings.values.keys.filter(claimed.contains).sorted()) }
@@ -72,7 +100,7 @@ struct MemberSettings {
     /// Empty if nothing changes. A value is in the new file before it leaves the old.
     var steps: [Step] {
         let head = "# Written by martletctl. Put your own settings into /etc/default/martlet, which overrides these.\n"
-        return host.writing(.settings, head + own.text) + host.writing(.dropIn, HostFile.dropIn.fixedText)
+        return host.writing(.settings, head + own.text) + host.writing(.dropIn, dropIn)
             + takenOver.map { Step.takeOver(names: $0.names, file: $0.file) }
     }
 
@@ -95,7 +123,8 @@ struct MemberSettings {
         }
         guard isShared || before != nil else { return nil }
         if let before, isOfThisHost(before) { return before }
-        guard let address = host.addresses.first ?? before else {
+        let nodeAddresses = host.k3s.list("node-ip").flatMap { $0.split(separator: ",") }.map(\.trimmed)
+        guard let address = nodeAddresses.first(where: host.addresses.contains) ?? host.addresses.first ?? before else {
             throw Refusal("this host has no network address: connect it, or give its name with --address")
         }
         return address

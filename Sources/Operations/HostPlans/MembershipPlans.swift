@@ -1,4 +1,4 @@
-/// The plans of `invite`, `join` and `leave`.
+/// The plans of `invite` and `join`.
 extension HostPlan {
     /// - Parameters:
     ///   - replaced: The name of the member whose successor is invited. Without a majority, the names of all other
@@ -10,8 +10,9 @@ extension HostPlan {
         if host.record != nil, host.store == nil, host.unfinished == nil {
             throw Refusal("\(HostPath.data) has lost its data: run this command on another member")
         }
-        guard host.record != nil, let store = host.store, [nil, .changing].contains(host.unfinished) else {
-            throw Refusal("this host is not set up, or not to the end: run `martletctl setup` first")
+        guard host.record != nil, let store = host.store, [nil, .changing, .trying].contains(host.unfinished) else {
+            let command = host.unfinished?.finishingCommand ?? "martletctl setup"
+            throw Refusal("this host is not set up, or not to the end: run `\(command)` first")
         }
         var lost: [StoreFindings.Member] = []
         for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
@@ -26,7 +27,7 @@ extension HostPlan {
                         + "others are lost for good, give --replace \(store.others.map(\.title).joined(separator: ","))"
                 )
             }
-            forcing = [.mark(.changing), .startMember(.forceNewCluster)]
+            forcing = [.mark(.changing), .noWayBack, .startMember(.forceNewCluster)]
             after.store?.others = []
             after.store?.contents = StoreFindings.Contents()
             after.store?.contents?.hasK3sData = true
@@ -69,8 +70,11 @@ extension HostPlan {
         _ invitation: Invitation, _ request: SetupRequest, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
         try host.checkHandMadeSettings()
+        try host.checkStoreDisk()
         var plan = HostPlan()
-        let isDone = host.unfinished == nil || host.unfinished == .changing
+        var request = request
+        request.clusterUID = invitation.cluster?.uid
+        let isDone = [nil, .changing, .trying].contains(host.unfinished)
         if host.unfinished == .joined(invitation: invitation.id) || isDone && host.record?.invitation == invitation.id {
             return try setup(request, on: host)
         }
@@ -93,20 +97,27 @@ extension HostPlan {
         }
         plan.tell(
             "store", "join \(invitation.names.joined(separator: ", ")) as \(member.name) at \(member.address ?? "")")
+        if let cluster = invitation.cluster, cluster.uid != nil {
+            plan.tell("data", "k3s gets \(cluster.title(now: host.now))")
+        }
+        plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
             // While the mark names another command, a repetition sets the old data aside.
             plan.steps += [.mark(.joining(invitation: ""))] + (host.isK3sAttached ? host.stopping([.k3s]) : [])
             plan.steps += host.disabling([.volatileStore, .martlet]) + [.setAsideStore]
-            plan.steps.append(.mark(.joining(invitation: invitation.id)))
-            if host.store != nil { plan.tell("store", "set this host's present data aside") }
+            if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
+            let placing = member.placeNewStore(in: &plan)
+            plan.steps += placing + [.mark(.joining(invitation: invitation.id))]
         }
-        if host.isK3sOnSQLite { plan.tell("k3s", "stop it, and set its present cluster aside") }
+        if host.isK3sOnSQLite { plan.tell("k3s", "stop it, and set \(host.titleOfSQLite) aside. Its pods end") }
         if host.isK3sOnSQLite || host.running.contains(.k3s) || host.store != nil && !isResumed {
             plan.question = host.running.contains(.k3s) ? "Stop k3s and go on?" : "Go on?"
         }
         // A k3s of the old data must not come back at a boot before it has the new token.
         if host.isK3sAttached { plan.steps += host.disabling([.k3s]) }
-        plan.steps += member.steps + [.startMember(.join(token: invitation.token)), .enable(.martlet), .awaitVote]
+        // A member that votes and does not start at boot would take the majority from a cluster of two.
+        plan.steps += member.steps + [.enable(.martlet), .startMember(.join(token: invitation.token)), .noWayBack]
+        plan.steps.append(.awaitVote)
         plan.steps += [.fetchSecrets(invitation), .mark(.joined(invitation: invitation.id))]
         plan.steps += [.delete(key: invitation.storeKey), .setUp(request)]
         return plan
@@ -135,82 +146,5 @@ extension HostPlan {
             throw Refusal("no member answers at \(urls): open the ports 2379 and 2380 between the hosts")
         }
         try host.checkPorts()
-    }
-
-    package static func leave(on host: HostFindings) throws(Refusal) -> HostPlan {
-        var plan = HostPlan()
-        guard host.record != nil || host.unfinished != nil else {
-            guard host.store == nil else { throw Refusal("`martletctl setup` has not made this host: run it first") }
-            plan.steps = [.report(Line("store", "this host has none"))]
-            return plan
-        }
-        try host.checkHandMadeSettings()
-        var startsK3s = host.isK3sOnSQLite
-        if host.unfinished == .left {
-            plan.tell("store", "finish an interrupted `martletctl leave`")
-            startsK3s = host.k3s.hasSQLite
-        } else if case .joining = host.unfinished, host.store?.own?.isLearner != false {
-            plan.tell("store", "give up the join. The next one removes this host from `martletctl member list`")
-            plan.steps = host.isK3sAttached ? host.disabling([.k3s]) + [.setAsideK3s] : []
-        } else if let store = host.store, !store.others.isEmpty {
-            try plan.leaveOthers(store, on: host)
-        } else {
-            let exports = host.isK3sAttached && host.unfinished != .importing
-            try plan.giveDataBack(exports: exports, on: host)
-            startsK3s = exports || host.k3s.hasSQLite
-        }
-        startsK3s = startsK3s && host.installed.contains(.k3s)
-        let keepsToken =
-            host.k3s.token == nil && (host.k3s.hasSQLite || plan.steps.contains(.exportSQLite))
-        plan.steps += [.mark(.left)] + host.removing(HostFile.k3sConnections + [.k3sVolatile, .k3sOneServer])
-        plan.steps += host.removing(keepsToken ? [] : [.k3sToken])
-        plan.steps += host.disabling([.doctorTimer, .volatileStore, .martlet]) + [.setAsideStore]
-        plan.steps += host.removing([.dropIn, .settings, .inheritance, .record])
-        if startsK3s {
-            plan.steps += [.enable(.k3s), .start(.k3s), .checkK3s, .report(Line("k3s", "runs on SQLite"))]
-        } else if host.installed.contains(.k3s) {
-            let advice = "stopped and disabled. On another server: k3s kubectl delete node \(host.hostName)"
-            plan.steps.append(.report(Line("k3s", advice)))
-        }
-        plan.steps += [.report(Line("store", "stopped and disabled. The backups and their key stay")), .mark(nil)]
-        return plan
-    }
-
-    private mutating func leaveOthers(_ store: StoreFindings, on host: HostFindings) throws(Refusal) {
-        let voters = store.others.filter { !$0.isLearner }
-        let up = voters.filter { host.answering.contains($0.peerURL) }
-        guard store.hasQuorum, up.count > voters.count / 2 else {
-            let silent = store.others.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
-            throw Refusal(
-                "the other members would have no majority\(silent.isEmpty ? "" : ", because \(silent) cannot vote"). "
-                    + "Start them. Take out one that is lost with `martletctl member remove ID`, or in a cluster of "
-                    + "two with `martletctl invite --replace NAME`")
-        }
-        tell("store", "leave \(store.others.map(\.title).joined(separator: ", ")), and set this host's data aside")
-        if voters.count == 2 { tell("", "Two members stop when either fails. Add another, or let one more leave.") }
-        let hasServer = host.installed.contains(.k3s) && !host.isK3sOnSQLite
-        if hasServer { tell("k3s", "stop and disable it. Its pods keep running until a reboot") }
-        question = "Go on?"
-        steps = [.mark(.changing)] + (hasServer ? host.disabling([.k3s]) : [])
-        let endpoints = up.compactMap { MemberURL.host(of: $0.peerURL) }.map { MemberURL.make($0, port: 2379) }
-        if let own = store.own { steps.append(.removeMember(own.id, through: endpoints)) }
-        // With its folder, this k3s would start a second cluster from the SQLite of long ago.
-        if !host.isK3sOnSQLite { steps.append(.setAsideK3s) }
-    }
-
-    private mutating func giveDataBack(exports: Bool, on host: HostFindings) throws(Refusal) {
-        question = host.running.contains(.k3s) && exports ? "Stop k3s and go on?" : "Go on?"
-        tell("store", "stop it, and set its data aside")
-        guard exports else { return }
-        guard host.store != nil else {
-            throw Refusal(
-                "\(HostPath.data) has no data to give to k3s. Mount its disk, or run `martletctl restore` first")
-        }
-        try host.checkSQLiteLibrary()
-        tell("k3s", "stop it, and give it all data in SQLite. Pods keep running")
-        // A store's file is complete only after its member has started and stopped in order.
-        steps = [.mark(.changing)] + host.stopping([.k3s]) + (host.store?.contents == nil ? [.startMember(nil)] : [])
-        steps += [.stop(.volatileStore), .stop(.martlet), .exportSQLite]
-        steps += host.removing(HostFile.k3sConnections)
     }
 }

@@ -14,10 +14,17 @@ package struct RestoreRequest: Sendable {
 
     package init() {}
 
-    /// The same for a repetition of the command.
-    package var text: String {
-        [location, toTime, toRevision.map { "\($0)" }, history, chain].map { $0 ?? "-" }.joined(separator: " ")
-            .filter { !$0.isNewline }
+    /// The command that restores the same moment, also later and without the user's copy of the recovery file.
+    func command(choosing choice: BackupSelection) -> String {
+        let options: [(flag: String, value: String?)] = [
+            ("--key", key.map { _ in HostFile.inheritance.rawValue }), ("--to-time", choice.toTime),
+            ("--to-revision", choice.toRevision.map { "\($0)" }), ("--history", choice.history),
+            ("--chain", choice.chain), ("--address", address),
+        ]
+        var words = ["martletctl", "restore", choice.location]
+        words += options.flatMap { option in option.value.map { [option.flag, $0] } ?? [] }
+        words += (ignoresMembers ? ["--ignore-members"] : []) + (endsHistory ? ["--end-history"] : [])
+        return words.map(Settings.shellWord).joined(separator: " ").filter { !$0.isNewline }
     }
 }
 
@@ -69,6 +76,7 @@ package struct BackupFindings: Sendable {
     package var members: [StoreFindings.Member] = []
     /// Such as "612 keys, 4 namespaces".
     package var contents = ""
+    package var cluster = ClusterFindings()
     package var hasK3sData = false
     /// The known token that opens k3s' data; nil if none does.
     package var k3sToken: String?
@@ -90,22 +98,11 @@ extension HostPlan {
     /// A location that has been silent for longer is no longer written to.
     private static let staleSeconds: Int64 = 120
 
-    /// The plan for a restore whose data are in place; nil if the host has no such restore.
-    package static func finishRestore(_ request: RestoreRequest, on host: HostFindings) throws(Refusal) -> HostPlan? {
-        guard host.unfinished == .restored(request: request.text) else { return nil }
-        var rest = SetupRequest()
-        rest.address = request.address
-        rest.isGrowing = host.recoveryFile(.inheritance)?.hadOtherMembers == true
-        var plan = try setup(rest, on: host)
-        plan.summary.insert(Line("store", "finish the interrupted restore"), at: 0)
-        if rest.isGrowing { plan.steps.append(adviceToGrow("of the other hosts")) }
-        return plan
-    }
-
     package static func restore(
         _ request: RestoreRequest, from backup: BackupFindings, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
         try host.checkHandMadeSettings()
+        try host.checkStoreDisk()
         let listed = backup.members + (host.store?.others ?? [])
         let others = listed.filter { !host.isOwn($0.peerURL) && $0.id != host.store?.own?.id }
         let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
@@ -119,13 +116,18 @@ extension HostPlan {
         var rest = SetupRequest()
         rest.address = request.address
         rest.isGrowing = listed.count > 1 && (backup.members.count > 1 || host.store?.others.isEmpty == false)
-        let member = try MemberSettings(rest, isShared: rest.isGrowing, on: host)
+        // An interrupted restore has left this member alone already.
+        if host.unfinished != nil, host.recoveryFile(.inheritance)?.hadOtherMembers == true { rest.isGrowing = true }
+        rest.clusterUID = backup.cluster.uid
+        var member = try MemberSettings(rest, isShared: rest.isGrowing, on: host)
         var inheritance = inheritance(request, backup, on: host)
         inheritance.hadOtherMembers = rest.isGrowing
         try host.checkHandMadeToken(against: inheritance.k3sToken)
         try host.checkPorts()
 
         var plan = HostPlan(summary: backup.summary)
+        if backup.cluster.uid != nil { plan.tell("data", "k3s gets \(backup.cluster.title(now: host.now))") }
+        let placing = host.store == nil ? member.placeNewStore(in: &plan) : []
         plan.describeLoss(request, backup, on: host)
         if let location = inheritance.settings[Settings.location], location != host.record?.backupLocation {
             plan.tell("backups", "go to \(location) from now on")
@@ -138,24 +140,18 @@ extension HostPlan {
             choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
             ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
         // The marks of other commands say what their data are, and hold until the restore has replaced those.
-        plan.steps = host.unfinished == nil || host.unfinished?.hasInheritance == true ? [.mark(.changing)] : []
+        let keepsMark =
+            [.importing, .emptying, .founding, .left].contains(host.unfinished) || host.unfinished?.isJoining == true
+        plan.steps = keepsMark ? [] : [.mark(.changing)]
         for (path, text) in inheritance.namedAttachments.sorted(by: { $0.key < $1.key })
         where host.attachments[path] == nil {
             plan.steps.append(.writeAttachment(path: path, text: text))
         }
-        plan.steps += [.write(.inheritance, inheritance.text)] + host.stopping([.k3s, .volatileStore, .martlet])
-        plan.steps.append(.restore(order))
-        plan.steps += [.mark(.restored(request: request.text)), .setUp(rest)]
-        let names = others.map(\.title).distinct
-        if rest.isGrowing, !names.isEmpty { plan.steps.append(adviceToGrow("of " + names.joined(separator: ", "))) }
+        plan.steps.append(.write(.inheritance, inheritance.text))
+        if !keepsMark { plan.steps.append(.mark(.restoring(command: request.command(choosing: backup.choice)))) }
+        plan.steps += host.stopping([.k3s, .volatileStore, .martlet]) + placing
+        plan.steps += [.restore(order), .noWayBack, .mark(.restored), .setUp(rest)]
         return plan
-    }
-
-    private static func adviceToGrow(_ hosts: String) -> Step {
-        let advice =
-            "This member is alone now. For each \(hosts): run `martletctl invite` here, and its command there. Until "
-            + "then, keep k3s and martlet stopped there."
-        return .report(Line("", advice))
     }
 
     /// The secrets and settings of the restored host. Those that it has already go first.
@@ -168,7 +164,10 @@ extension HostPlan {
         let hasOwnKey = host.recoveryFile(.identity) != nil
         file.earlierK3sTokens = file.k3sTokens
         file.attachments.merge(host.attachments) { $1 }
-        let tokens = [backup.k3sToken, file.k3sToken, host.isK3sOnSQLite ? nil : host.k3s.token, host.record?.k3sToken]
+        let tokens = [
+            backup.hasK3sData ? backup.k3sToken : host.k3s.handMadeSecret ?? backup.k3sToken, file.k3sToken,
+            host.isK3sOnSQLite ? nil : host.k3s.token, host.record?.k3sToken,
+        ]
         file.k3sToken = tokens.compactMap { $0 }.first { !$0.isEmpty } ?? (backup.hasK3sData ? "" : host.freshToken)
         file.settings = file.settings.overridden(by: host.settings.shared)
         let recipients = [given, hasOwnKey || given != nil ? own : nil].compactMap { $0 }
@@ -194,7 +193,11 @@ extension HostPlan {
                 "given up",
                 "all writes after that moment" + (host.store == nil ? "" : ". The present data are set aside"))
         }
-        if host.isK3sOnSQLite { tell("given up", "the cluster that k3s has in SQLite, which is set aside") }
+        if let uid = host.store?.cluster?.uid, uid != backup.cluster.uid { tell("given up", host.titleOfStore) }
+        if host.isK3sOnSQLite { tell("given up", "\(host.titleOfSQLite) in k3s' SQLite, which is set aside") }
+        if backup.hasK3sData {
+            tell("", "Pods that the backup lacks end. Leases that were in memory are dropped, and made again.")
+        }
         var isDoubtful = backup.hasSeveralHistories
         let isNewest = backup.revision >= backup.newestRevision
         let isSilent = host.now - backup.newestSeconds > Self.staleSeconds

@@ -4,6 +4,7 @@ import Primitives
 package struct Settings: Equatable, Sendable {
     package static let location = "ETCD_BACKUP_TO"
     package static let recipients = "ETCD_BACKUP_RECIPIENT"
+    package static let logFolder = "ETCD_WAL_DIR"
     static let name = "ETCD_NAME"
     static let peerURL = "ETCD_INITIAL_ADVERTISE_PEER_URLS"
     static let urls = ["ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", peerURL]
@@ -21,11 +22,12 @@ package struct Settings: Equatable, Sendable {
 
     package init(_ values: [String: String] = [:]) { self.values = values }
 
+    /// Reads an environment file. Quotes count only at the beginning of a value. Source: systemd.exec(5).
     package init(text: String) {
         values = [:]
-        for line in text.split(whereSeparator: \.isNewline) {
-            guard let name = Self.name(inLine: line), let equals = line.firstIndex(of: "=") else { continue }
-            values[name] = Self.words(line[equals...].dropFirst()).joined(separator: " ")
+        for (name, value) in Self.assignments(in: text) {
+            let isQuoted = value.hasPrefix("\"") || value.hasPrefix("'")
+            values[name] = isQuoted ? Self.words(value[...]).joined() : Self.withoutBackslashes(value)
         }
     }
 
@@ -59,6 +61,30 @@ package struct Settings: Equatable, Sendable {
 
     package func overridden(by other: Settings) -> Settings { Settings(values.merging(other.values) { $1 }) }
 
+    /// The assignments of a unit or an environment file, with their values as they are written. A backslash at the end of
+    /// a line continues it. Source: systemd.syntax(7).
+    package static func assignments(in text: String) -> [(name: String, value: String)] {
+        var lines: [String] = []
+        var continues = false
+        for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(\.trimmed) {
+            if line.hasPrefix("#") || line.hasPrefix(";") { continue }
+            let start = continues ? lines.removeLast() + " " : ""
+            continues = line.hasSuffix("\\")
+            lines.append(start + String(line.dropLast(continues ? 1 : 0)))
+        }
+        return lines.compactMap { line in
+            name(inLine: line[...]).map { ($0, line.drop { $0 != "=" }.dropFirst().trimmed) }
+        }
+    }
+
+    private static func withoutBackslashes(_ text: String) -> String {
+        var isEscaped = false
+        return text.filter {
+            isEscaped = !isEscaped && $0 == "\\"
+            return !isEscaped
+        }
+    }
+
     /// The name that a line sets; nil for a comment.
     package static func name(inLine line: Substring) -> String? {
         guard let equals = line.firstIndex(of: "=") else { return nil }
@@ -90,6 +116,12 @@ package struct Settings: Equatable, Sendable {
             }
         }
         return word.isEmpty ? words : words + [word]
+    }
+
+    /// The text as one word of a shell's command.
+    static func shellWord(_ text: String) -> String {
+        if text.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.:,@=+".contains($0) }) { return text }
+        return "'" + text.map { $0 == "'" ? #"'\''"# : "\($0)" }.joined() + "'"
     }
 
     static func quoted(_ value: String) -> String {

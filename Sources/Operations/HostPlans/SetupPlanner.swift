@@ -1,235 +1,173 @@
 extension HostPlan {
     /// The plan of `setup`. On a host that has all that is asked for, it only checks.
     package static func setup(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
-        try SetupPlanner(request, on: host).plan
+        var planner = SetupPlanner(try HostGoal(request, on: host))
+        return planner.makePlan()
     }
 }
 
-/// Decides what the host shall have, and compares that with what it has.
+/// Leads a host from its situation to its goal.
 struct SetupPlanner {
     static let leaseAdvice =
         "The Leases move to disk, and their revision falls. Afterwards restart the pods that watch Leases, or reboot "
         + "every node: such pods hang without an error."
 
-    let request: SetupRequest
-    let host: HostFindings
-    let source: DataSource
-    let member: MemberSettings
-    let location: String
-    let recovery: RecoveryFile
-    /// The files of the inherited settings that this host lacks.
-    private let newAttachments: [String: String]
-
-    init(_ request: SetupRequest, on host: HostFindings) throws(Refusal) {
-        try host.checkHandMadeSettings()
-        try Self.checkURLs(of: request)
-        let source = try DataSource(request, on: host)
-        let inherited = host.unfinished?.hasInheritance == true ? host.recoveryFile(.inheritance) : request.key
-        let secrets = try Secrets(request, inherited: inherited, source: source, on: host)
-        let hasOthers = source == .store && host.store?.others.isEmpty == false
-        if hasOthers, host.store?.isEnrolled != true {
-            throw Refusal(
-                "this member is of a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
-        }
-        var member = try MemberSettings(request, isShared: request.isGrowing || hasOthers, on: host)
-        member.claim(inherited?.settings ?? Settings())
-        let location =
-            request.backupLocation ?? inherited?.settings[Settings.location] ?? host.settings[Settings.location]
-            ?? HostPath.localBackups
-        member.backUp(to: location, for: secrets.recipients)
-        var recovery = secrets.file
-        recovery.settings = member.effective.shared
-        for path in Settings.attachments.compactMap({ recovery.settings[$0] }) {
-            recovery.attachments[path] = inherited?.attachments[path] ?? host.attachments[path]
-        }
-        self.request = request
-        self.host = host
-        self.source = source
-        self.member = member
-        self.location = location
-        self.recovery = recovery
-        newAttachments = recovery.attachments.filter { host.attachments[$0.key] != $0.value }
-        try check()
+    /// What the plans of the situations differ in.
+    private struct Course {
+        /// Says what the data are while the plan runs.
+        let mark: Unfinished
+        /// The steps that replace the store's data.
+        var newStore: [Step] = []
+        /// What becomes of k3s' folder.
+        var k3sFolder: Step?
+        var restartsMember = true
+        var restartsK3s = true
+        /// The data that k3s gets; nil if they cannot be read before the member runs.
+        var cluster: ClusterFindings?
     }
 
-    private static func checkURLs(of request: SetupRequest) throws(Refusal) {
-        for (flag, url) in [("--notify", request.notifyURL ?? ""), ("--heartbeat", request.heartbeatURL ?? "")] {
-            let isURL = (url.hasPrefix("http://") || url.hasPrefix("https://")) && !url.contains(where: \.isWhitespace)
-            guard url.isEmpty || isURL else {
-                throw Refusal("\(flag) takes a URL that begins with https:// or http://")
+    private var goal: HostGoal
+    private let host: HostFindings
+    private var plan = HostPlan()
+
+    init(_ goal: HostGoal) {
+        self.goal = goal
+        host = goal.host
+    }
+
+    mutating func makePlan() -> HostPlan {
+        let course: Course =
+            switch goal.situation {
+            case .empty: beginEmpty()
+            case .onSQLite: importSQLite()
+            case .settled: changeWhatDiffers()
+            case .interrupted: restartAll()
+            case .reinstalled: replaceClusterOfK3s()
+            case .joined, .restored: takeInheritance()
             }
-        }
-    }
-
-    private func check() throws(Refusal) {
-        if isNewLocation { try host.checkLocation(location) }
-        try host.checkPorts()
-        if source == .sqlite { try host.checkSQLiteLibrary() }
-        if source == .store, host.isK3sOnSQLite, recovery.k3sToken.isEmpty, host.store?.contents?.hasK3sData != false {
-            throw Refusal("k3s needs the token of the store's cluster: give the recovery file with --key FILE")
-        }
-    }
-
-    // MARK: What the host shall have
-
-    /// False under another API server.
-    private var servesK3s: Bool {
-        guard source == .store, !hasK3s, !host.isK3sAttached else { return true }
-        guard let contents = host.store?.contents else { return host.record == nil || isResumed }
-        return contents.hasK3sData || !contents.hasKubernetesData
-    }
-
-    private var hasK3s: Bool { host.installed.contains(.k3s) }
-    private var isSingle: Bool { servesK3s && member.address == nil }
-    private var keepsLeasesInMemory: Bool { isSingle && host.k3s.canKeepLeasesInMemory }
-    private var isNewLocation: Bool { location != host.record?.backupLocation || request.backupLocation != nil }
-    private var isResumed: Bool { host.unfinished != nil }
-    private var isInherited: Bool { host.unfinished?.hasInheritance == true }
-
-    /// True if k3s' folder belongs to another cluster than the one that it gets.
-    private var setsK3sAside: Bool {
-        switch source {
-        case .sqlite: false
-        case .nothing: host.k3s.token != nil || host.k3s.hasSQLite
-        case .store:
-            host.isK3sOnSQLite || host.k3s.token.map { !recovery.k3sToken.isEmpty && $0 != recovery.k3sToken } == true
-        }
-    }
-
-    private var leasesLeaveMemory: Bool {
-        let wereInMemory = host.files[.k3sVolatile] != nil || host.store?.contents?.hasVolatileMark == true
-        return source == .store && wereInMemory && !keepsLeasesInMemory
-    }
-
-    private var k3sConnection: [Step] { servesK3s ? host.writing(.k3sTLS, HostFile.k3sTLS.fixedText) : [] }
-
-    private var k3sRemovals: [Step] {
-        host.removing((isSingle ? [] : [.k3sOneServer]) + (keepsLeasesInMemory ? [] : [.k3sVolatile]))
-    }
-
-    private var k3sAdditions: [Step] {
-        let files: [HostFile] = (isSingle ? [.k3sOneServer] : []) + (keepsLeasesInMemory ? [.k3sVolatile] : [])
-        return files.flatMap { host.writing($0, $0.fixedText) } + host.removing([.k3sSocket, .k3sCluster])
-    }
-
-    /// Once k3s has the token in its folder, this file would only undo a rotation.
-    private var tokenSteps: [Step] {
-        let isNeeded = (host.k3s.token == nil || setsK3sAside) && host.k3s.handMadeToken == nil
-        guard servesK3s, isNeeded, !recovery.k3sToken.isEmpty else { return host.removing([.k3sToken]) }
-        let head =
-            "# Written by martletctl. After `k3s token rotate`, run `martletctl setup`, which removes this file.\n"
-        return host.writing(.k3sToken, head + Self.yamlLine("token", recovery.k3sToken))
-    }
-
-    private var k3sSharedSteps: [Step] {
-        let lacking = recovery.k3sSettings.filter { host.k3s.sharedSettings[$0.key] == nil }.sorted { $0.key < $1.key }
-        guard servesK3s, !lacking.isEmpty else { return host.removing([.k3sShared]) }
-        let head = "# Written by martletctl: all servers of this cluster need these settings.\n"
-        return host.writing(.k3sShared, head + lacking.map { Self.yamlLine($0.key, $0.value) }.joined())
-    }
-
-    private static func yamlLine(_ name: String, _ value: String) -> String {
-        let escaped: String = value.map { $0 == "'" ? "''" : "\($0)" }.joined()
-        return "\(name): '\(escaped)'\n"
-    }
-
-    private var recordSteps: [Step] {
-        var record = HostRecord()
-        record.backupLocation = location
-        record.identityFile = HostFile.identity.rawValue
-        record.notifyURL = recovery.notifyURL
-        record.heartbeatURL = recovery.heartbeatURL
-        record.recoveryFile = HostFile.recovery.rawValue
-        record.k3sToken = recovery.k3sToken
-        record.invitation = host.record?.invitation ?? ""
-        if case .joined(let invitation) = host.unfinished { record.invitation = invitation }
-        if case .restored = host.unfinished { record.invitation = "" }
-        return host.writing(.record, record.text)
-    }
-
-    private var recoverySteps: [Step] {
-        host.files[.identity] == recovery.text
-            ? [] : [.write(.recovery, recovery.text), .write(.identity, recovery.text)]
-    }
-
-    private var restartsMember: Bool {
-        source != .store || !member.steps.isEmpty || host.store?.contents == nil || host.store?.isEnrolled != true
-            || isResumed && !isInherited
-    }
-
-    private var restartsK3s: Bool {
-        let changesFiles = !(k3sConnection + k3sSharedSteps + k3sRemovals + k3sAdditions).isEmpty
-        return source != .store || isResumed || setsK3sAside || changesFiles
-    }
-
-    // MARK: The plan
-
-    var plan: HostPlan {
-        var plan = HostPlan()
-        describe(in: &plan)
-        let changes = dataSteps + memberSteps + k3sSteps
-        plan.steps = preparations
-        if !changes.isEmpty { plan.steps += [.mark(firstMark)] + changes }
-        plan.steps += checks
+        let changes = dataSteps(course) + memberSteps(course) + k3sSteps(course)
+        if !changes.isEmpty { describe(course) }
+        plan.steps = preparations + (changes.isEmpty ? [] : [.mark(course.mark)] + changes + [.noWayBack])
+        plan.steps += checks(course, hasChanges: !changes.isEmpty)
         return plan
     }
 
-    private var firstMark: Unfinished {
-        switch source {
-        case .sqlite: .importing
-        case .nothing: .emptying
-        case .store where isInherited || host.unfinished == .founding: host.unfinished ?? .changing
-        case .store: .changing
-        }
+    // MARK: The situations
+
+    private mutating func beginEmpty() -> Course {
+        let hasFolder = host.k3s.token != nil || host.k3s.hasSQLite
+        if hasFolder || host.k3s.hasRun { plan.tell("k3s", "begin an empty cluster. All its pods end") }
+        return Course(mark: .emptying, newStore: clearStore(), k3sFolder: hasFolder ? .setAsideK3s : nil)
     }
+
+    private mutating func importSQLite() -> Course {
+        let version = host.k3s.version.isEmpty ? "" : host.k3s.version + " "
+        plan.tell("k3s", "\(version)on SQLite: stop it, and import its data. Pods keep running")
+        return Course(mark: .importing, newStore: clearStore() + [.importSQLite], cluster: host.k3s.cluster)
+    }
+
+    private mutating func changeWhatDiffers() -> Course {
+        var course = keepStore(mark: .changing)
+        course.restartsMember = memberNeedsStart
+        course.restartsK3s = course.k3sFolder != nil || !(goal.k3sConnection + goal.k3sAdditions).isEmpty
+        return course
+    }
+
+    private mutating func restartAll() -> Course {
+        keepStore(mark: host.unfinished == .founding ? .founding : .changing)
+    }
+
+    private mutating func replaceClusterOfK3s() -> Course {
+        var course = keepStore(mark: .changing)
+        course.restartsMember = memberNeedsStart || host.unfinished != nil
+        return course
+    }
+
+    private mutating func takeInheritance() -> Course {
+        var course = keepStore(mark: host.unfinished ?? .changing)
+        if course.k3sFolder == nil, host.k3s.token != nil { course.k3sFolder = .setAsideK3sKeys }
+        course.restartsMember = memberNeedsStart
+        return course
+    }
+
+    private mutating func clearStore() -> [Step] {
+        if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
+        return host.stopping([.volatileStore, .martlet]) + [.setAsideStore] + goal.member.placeNewStore(in: &plan)
+    }
+
+    /// k3s gets the store's data. Its folder goes if it belongs to others.
+    private mutating func keepStore(mark: Unfinished) -> Course {
+        var course = Course(mark: mark, cluster: host.store?.cluster)
+        let token = goal.recovery.k3sToken
+        if host.isK3sOnSQLite {
+            plan.tell("k3s", "set \(host.titleOfSQLite) aside. Pods that the store's data lack end")
+            course.k3sFolder = .setAsideK3s
+        } else if let own = host.k3s.token, !token.isEmpty, own != token {
+            plan.tell("k3s", "set its token and its keys aside, and give it those of the store's data")
+            course.k3sFolder = .setAsideK3s
+        }
+        return course
+    }
+
+    private var memberNeedsStart: Bool {
+        !goal.member.steps.isEmpty || host.store?.contents == nil || host.store?.isEnrolled != true
+    }
+
+    /// The advice of `restore`, `leave` and `join` disables k3s. Otherwise a k3s that is off is meant to stay off.
+    private var runsK3s: Bool {
+        let wasDisabledByUs =
+            goal.situation.isInherited || host.unfinished?.isJoining == true || host.unfinished == .leaving
+        return host.isK3sWanted || host.installed.contains(.k3s) && wasDisabledByUs
+    }
+
+    // MARK: The steps
 
     /// The steps that can fail for reasons outside this host come first.
     private var preparations: [Step] {
         var steps: [Step] = []
-        if isNewLocation || isInherited, !member.effective.hasBucket {
+        let (settings, isInherited) = (goal.member.effective, goal.situation.isInherited)
+        if goal.isNewLocation || isInherited, !settings.hasBucket {
             // Trouble with the next backups must not keep a restored cluster down.
-            steps.append(.prepareFolder(location, mayFail: isInherited))
+            steps.append(.prepareFolder(goal.location, mayFail: isInherited))
         }
-        if isNewLocation, member.effective.hasBucket, newAttachments.isEmpty, !isInherited {
-            steps.append(.checkBucket(member.effective.shared, mayFail: false))
+        if goal.isNewLocation, settings.hasBucket, goal.newAttachments.isEmpty, !isInherited {
+            steps.append(.checkBucket(settings.shared, mayFail: false))
         }
-        let (notify, heartbeat) = (request.notifyURL ?? "", request.heartbeatURL ?? "")
+        let (notify, heartbeat) = (goal.request.notifyURL ?? "", goal.request.heartbeatURL ?? "")
         if !notify.isEmpty || !heartbeat.isEmpty {
             steps.append(.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat))
         }
         return steps
     }
 
-    private var dataSteps: [Step] {
-        var steps = restartsK3s ? host.stopping([.k3s]) : []
-        steps += recoverySteps
-        if source != .store {
-            steps += host.stopping([.volatileStore, .martlet])
-            if host.store != nil || host.record != nil || isResumed { steps.append(.setAsideStore) }
-        }
+    private func dataSteps(_ course: Course) -> [Step] {
+        var steps: [Step] = []
+        // A repetition sees by its start at boot that k3s is meant to run.
+        if course.restartsK3s, host.running.contains(.k3s) { steps = host.enabling(.k3s) + [.stop(.k3s)] }
         // The token is recorded before k3s' folder goes, and before k3s can start on the store.
-        if source == .sqlite { steps.append(.importSQLite) }
-        steps += recordSteps
-        if setsK3sAside { steps.append(.setAsideK3s) }
-        if !setsK3sAside, isInherited, host.k3s.token != nil { steps.append(.setAsideK3sKeys) }
-        steps += tokenSteps + k3sSharedSteps + k3sRemovals + k3sConnection
-        return steps + (source == .store ? [] : [.mark(.founding)])
+        steps += goal.recoverySteps + course.newStore + goal.recordSteps + (course.k3sFolder.map { [$0] } ?? [])
+        steps += goal.tokenSteps(keepingFolder: course.k3sFolder != .setAsideK3s) + goal.k3sConnection
+        return steps + (course.newStore.isEmpty ? [] : [.mark(.founding)])
     }
 
-    private var memberSteps: [Step] {
-        var steps: [Step] = newAttachments.sorted { $0.key < $1.key }.map { .writeAttachment(path: $0, text: $1) }
-        steps += host.disabling([.backupTimer] + (keepsLeasesInMemory ? [] : [.volatileStore]))
-        steps += member.steps + host.enabling(.martlet)
-        if restartsMember {
-            steps.append(.startMember(source == .store && host.store?.isEnrolled == true ? nil : .clusterInit))
+    private func memberSteps(_ course: Course) -> [Step] {
+        var steps: [Step] = goal.newAttachments.sorted { $0.key < $1.key }.map { .writeAttachment(path: $0, text: $1) }
+        steps += host.disabling([.backupTimer] + (goal.keepsLeasesInMemory ? [] : [.volatileStore]))
+        steps += goal.member.steps + host.enabling(.martlet)
+        if course.restartsMember {
+            let isKept = goal.situation.keepsStore
+            // The other members record a new address as soon as this one tells it.
+            let hasMoved = goal.member.peerURL != host.settings[Settings.peerURL]
+            if isKept, hasMoved, host.store?.others.isEmpty == false { steps.append(.noWayBack) }
+            steps.append(.startMember(isKept && host.store?.isEnrolled == true ? nil : .clusterInit))
         }
-        if keepsLeasesInMemory {
+        if goal.keepsLeasesInMemory {
             steps += host.enabling(.volatileStore)
-            if restartsK3s || !host.running.contains(.volatileStore) { steps.append(.startVolatileStore) }
-        } else if host.store?.contents?.hasVolatileMark ?? (source == .store) {
+            if course.restartsK3s || !host.running.contains(.volatileStore) { steps.append(.startVolatileStore) }
+        } else if host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore {
             steps.append(.delete(key: HostKey.volatileMark))
         }
-        if makesKeyOfCluster { steps.append(.put(key: HostKey.recipient, value: host.freshKey.recipient)) }
+        if goal.makesKeyOfCluster { steps.append(.put(key: HostKey.recipient, value: host.freshKey.recipient)) }
         steps += host.enabling(.doctorTimer)
         if host.installed.contains(.doctorTimer), !host.running.contains(.doctorTimer) {
             steps.append(.start(.doctorTimer))
@@ -237,99 +175,90 @@ struct SetupPlanner {
         return steps
     }
 
-    private var makesKeyOfCluster: Bool { recovery.keys == [host.freshKey] && host.store?.others.isEmpty == false }
-
-    private var k3sSteps: [Step] {
-        k3sAdditions + (hasK3s && restartsK3s ? host.enabling(.k3s) + [.start(.k3s)] : [])
+    private func k3sSteps(_ course: Course) -> [Step] {
+        var steps = goal.k3sAdditions
+        // Before k3s is installed, its folder may yet become a link. `record-server` blocks SQLite then.
+        let isBlocked = host.k3s.isSQLiteBlocked && course.k3sFolder == nil
+        if goal.servesK3s, host.installed.contains(.k3s), !isBlocked { steps += [.noWayBack, .blockSQLite] }
+        return steps + (runsK3s && course.restartsK3s ? host.enabling(.k3s) + [.noWayBack, .start(.k3s)] : [])
     }
 
-    private var checks: [Step] {
-        let leases = keepsLeasesInMemory ? "; Leases in memory" : ""
-        let state = source == .sqlite ? "imported" : "serves"
-        var steps: [Step] = [
-            .checkClosed, .report(Line("store", "\(state); closed to other users; starts at boot\(leases)")),
-        ]
-        if hasK3s, restartsK3s || host.running.contains(.k3s) {
-            let state = restartsK3s ? "restarted" : "runs"
-            let undo = source == .sqlite ? ". To undo: martletctl leave" : ""
-            steps += [
-                .checkK3s, .report(Line("k3s", "\(state), and its writes arrive here\(undo)")),
-            ]
-        } else if servesK3s {
-            let state = hasK3s ? "is stopped. It uses this store when it starts" : "uses this store once you install it"
-            steps.append(.report(Line("k3s", state)))
+    private func checks(_ course: Course, hasChanges: Bool) -> [Step] {
+        let isImport = goal.situation == .onSQLite
+        let leases = goal.keepsLeasesInMemory ? "; Leases in memory" : ""
+        let store = "\(isImport ? "imported" : "serves"); closed to other users; starts at boot\(leases)"
+        var steps: [Step] = [.checkClosed, .report(Line("store", store))]
+        if runsK3s {
+            let isStopped = !course.restartsK3s && !host.running.contains(.k3s)
+            let state = course.restartsK3s ? "restarted" : isStopped ? "started" : "runs"
+            let undo = isImport ? ". To undo: martletctl leave" : ""
+            steps += isStopped ? [.start(.k3s)] : []
+            steps.append(.checkK3s(uid: goal.request.clusterUID ?? course.cluster?.uid))
+            steps.append(.report(Line("k3s", "\(state), and its writes arrive here\(undo)")))
+        } else if goal.servesK3s {
+            let off = "is disabled, and stays off. To start it on this store: systemctl enable --now k3s"
+            steps.append(
+                .report(Line("k3s", host.installed.contains(.k3s) ? off : "uses this store once you install it")))
         }
-        if leasesLeaveMemory { steps.append(.report(Line("", Self.leaseAdvice))) }
-        steps += [.mark(nil)] + host.removing([.inheritance])
+        if goal.leasesLeaveMemory { steps.append(.report(Line("", Self.leaseAdvice))) }
+        return steps + backupChecks(hasChanges: hasChanges) + advice.map { .report(Line("", $0)) }
+    }
+
+    private func backupChecks(hasChanges: Bool) -> [Step] {
+        let settings = goal.member.effective
+        let leftovers = host.removing([.inheritance, .invitation])
         // An outage of the location must not keep a cluster from growing, or from coming back.
-        if !isInherited, !request.isGrowing { steps.append(.trialRestore(member.effective.shared)) }
-        // A bucket's keys are secrets, which a host that joins gets only with the data.
-        if isInherited, member.effective.hasBucket {
-            steps.append(.checkBucket(member.effective.shared, mayFail: true))
+        guard goal.situation.isInherited || goal.request.isGrowing else {
+            return (hasChanges ? [.mark(.trying)] : []) + leftovers + [.trialRestore(settings.shared), .mark(nil)]
         }
-        return steps + recoveryAdvice.map { .report(Line("", $0)) }
+        // A bucket's keys are secrets, which a host that joins gets only with the data.
+        let isUntried = goal.situation.isInherited && settings.hasBucket
+        return [.mark(nil)] + leftovers + (isUntried ? [.checkBucket(settings.shared, mayFail: true)] : [])
+    }
+
+    // MARK: The words
+
+    private var advice: [String] {
+        // A host that joins gets the file of the host that has invited it.
+        if goal.situation == .joined { return [] }
+        let growth =
+            "This member is alone now. For each other host: run `martletctl invite` here, and its command there. Until "
+            + "then, keep k3s and martlet stopped there."
+        return recoveryAdvice + (goal.situation == .restored && goal.request.isGrowing ? [growth] : [])
     }
 
     private var recoveryAdvice: [String] {
         let path = HostFile.recovery.rawValue
-        // A host that joins gets the file of the host that has invited it.
-        if case .joined = host.unfinished { return [] }
-        guard !recoverySteps.isEmpty else {
-            return request.isGrowing || host.files[.recovery] == nil
+        guard !goal.recoverySteps.isEmpty else {
+            return goal.request.isGrowing || host.files[.recovery] == nil
                 ? [] : ["Keep a copy of \(path) on another machine."]
         }
-        let content = recovery.k3sToken.isEmpty ? "the backups' key" : "the backups' key and k3s' token"
+        let content = goal.recovery.k3sToken.isEmpty ? "the backups' key" : "the backups' key and k3s' token"
         let others = "On the other members, run `martletctl setup --key FILE` with that file."
-        return ["Copy \(path) to another machine. It has \(content)."] + (makesKeyOfCluster ? [others] : [])
+        return ["Copy \(path) to another machine. It has \(content)."] + (goal.makesKeyOfCluster ? [others] : [])
     }
 
-    private func describe(in plan: inout HostPlan) {
-        let stopsK3s = restartsK3s && host.running.contains(.k3s)
-        let k3s = host.k3s.version.isEmpty ? "" : host.k3s.version + " "
-        if source != .store, host.store != nil { plan.tell("store", "set its present data aside") }
-        if source == .sqlite { plan.tell("k3s", "\(k3s)on SQLite: stop it, and import its data. Pods keep running") }
-        if setsK3sAside { plan.tell("k3s", "set its present cluster aside") }
-        if source != .sqlite, stopsK3s { plan.tell("k3s", "restart it. Pods keep running") }
-        if restartsMember {
-            let reach = member.address.map { "for the members at \($0)" } ?? "for this host"
-            plan.tell("store", "start it as \(member.name), \(reach), with TLS only")
+    private mutating func describe(_ course: Course) {
+        let stopsK3s = course.restartsK3s && host.running.contains(.k3s)
+        let keepsPods = goal.situation.keepsStore && !host.isK3sOnSQLite && goal.situation != .restored
+        if let cluster = course.cluster, cluster.uid != nil, goal.servesK3s {
+            plan.summary.insert(Line("data", "k3s gets \(cluster.title(now: host.now))"), at: 0)
         }
-        for (file, names) in member.takenOver {
+        if stopsK3s, keepsPods { plan.tell("k3s", "restart it. Pods keep running") }
+        if course.restartsMember {
+            let reach = goal.member.address.map { "for the members at \($0)" } ?? "for this host"
+            plan.tell("store", "start it as \(goal.member.name), \(reach), with TLS only")
+        }
+        for (file, names) in goal.member.takenOver {
             plan.tell("store", "take over \(names.joined(separator: ", ")) from \(file)")
         }
-        if isNewLocation { plan.tell("backups", "to \(location)") }
-        if leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
-        let replacesData = setsK3sAside || source != .store && host.store != nil
+        if goal.isNewLocation { plan.tell("backups", "to \(goal.location)") }
+        if goal.leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
+        if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, course.cluster?.uid != nil {
+            plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners make them again")
+        }
+        let replacesData = course.k3sFolder == .setAsideK3s || !course.newStore.isEmpty && host.store != nil
         let closesPorts = host.record == nil && host.running.contains(.martlet)
         if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and go on?" : "Go on?" }
-    }
-}
-
-extension HostFindings {
-    /// Throws if the service cannot keep backups there.
-    func checkLocation(_ location: String) throws(Refusal) {
-        if location.hasPrefix("s3://") { return try checkCurlLibrary() }
-        guard location.hasPrefix("/"), !location.contains(where: \.isNewline) else {
-            throw Refusal("the backup location must be a folder or s3://BUCKET/PREFIX")
-        }
-        let parts = location.split(separator: "/")
-        let hidden = ["usr", "boot", "efi", "etc", "home", "root", "tmp", "var/tmp", "run", "dev", "var/lib/martlet"]
-        if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
-            throw Refusal("the service keeps no backups below /\(top): choose a folder below /mnt or /srv")
-        }
-        if let problem = folders[location]?.problem { throw Refusal(problem) }
-    }
-
-    func checkPorts() throws(Refusal) {
-        guard let port = takenPorts.first else { return }
-        throw Refusal("another program listens on port \(port), which Martlet needs: `ss -ltnp` names it")
-    }
-
-    func checkCurlLibrary() throws(Refusal) {
-        guard hasCurlLibrary else { throw Refusal("backups in a bucket need libcurl: apt-get install libcurl4") }
-    }
-
-    func checkSQLiteLibrary() throws(Refusal) {
-        guard hasSQLiteLibrary else { throw Refusal("SQLite's library is missing: apt-get install libsqlite3-0") }
     }
 }

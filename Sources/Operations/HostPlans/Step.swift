@@ -8,6 +8,8 @@ package enum Step: Equatable, Sendable {
     }
 
     case mark(Unfinished?)
+    /// A later failure undoes nothing.
+    case noWayBack
     case write(HostFile, String)
     case remove(HostFile)
     /// Turns the lines with these names into comments.
@@ -22,10 +24,16 @@ package enum Step: Equatable, Sendable {
     case startMember(OneTimeFlag?)
     case startVolatileStore
     case setAsideStore
+    /// Makes `HostPath.data` a link to this folder.
+    case placeStore(String)
+    /// Moves k3s' data, keys and tokens. The user's files stay.
     case setAsideK3s
     /// k3s then takes them from the store. It ends if its own are newer, as after a restore to before a rotation.
     case setAsideK3sKeys
     case importSQLite
+    /// Sets SQLite aside, and puts a file in its place on which k3s does not start.
+    case blockSQLite
+    case unblockSQLite
     case exportSQLite
     case restore(RestoreOrder)
     /// Makes the folder, and writes a file there as the service's user.
@@ -38,7 +46,8 @@ package enum Step: Equatable, Sendable {
     case delete(key: String)
     case sendTestMessage(notifyURL: String, heartbeatURL: String)
     case checkClosed
-    case checkK3s
+    /// Checks that k3s serves the cluster with this UID, or for nil the store's, and that it uses the right datastore.
+    case checkK3s(uid: String?)
     case trialRestore(Settings)
     case invite(replacing: UInt64?, seconds: Int64)
     /// Asks the members whether they would take this host, and can dial it.
@@ -54,11 +63,11 @@ package enum Step: Equatable, Sendable {
 
 extension Step {
     /// The step in words, without secrets; nil for one that changes nothing that a user sees.
-    package var text: String? {
+    package func text(on layout: HostLayout) -> String? {
         switch self {
-        case .mark, .report: nil
-        case .write(let file, _): "write \(file.rawValue)"
-        case .remove(let file): "remove \(file.rawValue)"
+        case .mark, .noWayBack, .report: nil
+        case .write(let file, _): "write \(layout.path(file))"
+        case .remove(let file): "remove \(layout.path(file))"
         case .takeOver(let names, let file): "turn \(names.joined(separator: ", ")) in \(file) into comments"
         case .enable(let unit): "enable \(unit.rawValue)"
         case .disable(let unit): "stop and disable \(unit.rawValue)"
@@ -70,10 +79,13 @@ extension Step {
         case .startMember(.forceNewCluster): "start the member, which removes the other"
         case .startVolatileStore: "start the store for the Leases"
         case .setAsideStore: "set \(HostPath.data) aside"
-        case .setAsideK3s: "set \(HostPath.k3sServer) aside"
-        case .setAsideK3sKeys: "set db, cred and tls in \(HostPath.k3sServer) aside"
-        case .importSQLite: "import \(HostPath.sqlite)"
-        case .exportSQLite: "export the store to \(HostPath.sqlite)"
+        case .placeStore(let folder): "make \(HostPath.data) a link to \(folder)"
+        case .setAsideK3s: "set db, cred, tls and the tokens in \(layout.k3sServer) aside"
+        case .blockSQLite: "keep k3s from starting on \(layout.sqlite)"
+        case .unblockSQLite: "let k3s start on \(layout.sqlite) again"
+        case .setAsideK3sKeys: "set db, cred and tls in \(layout.k3sServer) aside"
+        case .importSQLite: "import \(layout.sqlite)"
+        case .exportSQLite: "export the store to \(layout.sqlite)"
         case .restore: "restore the backup into \(HostPath.data)"
         case .prepareFolder(let path, _): "let the service write to \(path)"
         case .checkBucket: "check that the bucket takes a file"
@@ -82,7 +94,7 @@ extension Step {
         case .delete(let key): "delete the key \(key)"
         case .sendTestMessage: "send a test message"
         case .checkClosed: "check that the store refuses other users"
-        case .checkK3s: "check that a write of k3s arrives"
+        case .checkK3s: "check that k3s serves the right cluster"
         case .trialRestore: "check that a write can be restored from the backups"
         case .invite: "make a code"
         case .tryJoin: "check that the members would take this host"
@@ -90,56 +102,6 @@ extension Step {
         case .fetchSecrets: "fetch the backups' key and k3s' token"
         case .removeMember: "remove this member from the cluster"
         case .setUp: "go on as `martletctl setup` does"
-        }
-    }
-}
-
-/// A command that has begun and not ended. It is the content of `HostFile.unfinished`.
-package enum Unfinished: Equatable, Sendable {
-    /// SQLite has the data, and the store may be anything.
-    case importing
-    /// The store is to be given up for an empty one.
-    case emptying
-    /// The store is new, and may not exist yet.
-    case founding
-    /// The services may run with other settings than their files have.
-    case changing
-    case joining(invitation: String)
-    /// The member votes, and `HostFile.inheritance` has the secrets.
-    case joined(invitation: String)
-    /// The store has the backup, and `HostFile.inheritance` has the secrets.
-    case restored(request: String)
-    /// The data are with k3s or with the other members, and only the settings are left.
-    case left
-
-    /// An unknown text counts as `changing`, which gives nothing up.
-    package init(text: String) {
-        let words = text.split(whereSeparator: \.isNewline).map { String($0) }
-        let detail = words.count > 1 ? words[1] : ""
-        let all: [Unfinished] = [
-            .importing, .emptying, .founding, .joining(invitation: detail), .joined(invitation: detail),
-            .restored(request: detail), .left,
-        ]
-        self = all.first { $0.text == text } ?? .changing
-    }
-
-    package var text: String {
-        switch self {
-        case .importing: "importing\n"
-        case .emptying: "emptying\n"
-        case .founding: "founding\n"
-        case .changing: "changing\n"
-        case .joining(let invitation): "joining\n\(invitation)\n"
-        case .joined(let invitation): "joined\n\(invitation)\n"
-        case .restored(let request): "restored\n\(request)\n"
-        case .left: "left\n"
-        }
-    }
-
-    var hasInheritance: Bool {
-        switch self {
-        case .joined, .restored: true
-        default: false
         }
     }
 }

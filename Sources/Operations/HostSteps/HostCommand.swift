@@ -3,8 +3,10 @@
 //
 // Owner thread: the command's task. Calls block.
 //
-// Invariant: one command runs at a time. The programs that it starts inherit its lock, so that a repetition after a
-// kill does not run beside them.
+// Invariants:
+// - One command runs at a time (`HostLock`).
+// - A command that ends with 0 leaves k3s serving the cluster that its plan has named. One that fails leaves k3s as it
+//   was (`WayBack`), or leaves a mark by which `doctor` names the command that finishes it.
 
 import Glibc
 import Host
@@ -16,8 +18,6 @@ import ToolSupport
 
 /// One run of `setup`, `invite`, `join`, `restore` or `leave`.
 package struct HostCommand {
-    private static let lockPath = "/run/martlet-host.lock"
-
     private let isAgreed: Bool
     private let isDryRun: Bool
 
@@ -43,84 +43,95 @@ package struct HostCommand {
         try lock()
         let host = try await HostLook.findings(
             folders: [request.backupLocation, request.key?.settings[Settings.location]],
-            k3sTokens: request.key?.k3sTokens ?? [])
+            k3sTokens: request.key?.k3sTokens ?? [], readsStoppedStore: true)
+        if let join = PendingJoin(on: host), request == SetupRequest() {
+            return try await self.join(try Invitation(code: join.code), join.request)
+        }
         var request = request
         do throws(Refusal) { _ = try HostPlan.setup(request, on: host) } catch {
-            guard let question = error.afreshQuestion, !isAgreed, !isDryRun, let answer = Self.ask(question) else {
+            guard let offer = error.offer, !isAgreed, !isDryRun, let isTaken = Self.ask(offer.question) else {
                 throw error
             }
-            request.startsAfresh = answer
+            guard isTaken else { throw CommandError.failure("nothing was changed: \(error)") }
+            request.startsAfresh = offer.startsAfresh
         }
-        try await carryOut(try HostPlan.setup(request, on: host))
+        try await carryOut(try HostPlan.setup(request, on: host), on: host)
     }
 
     package func invite(replacing name: String?, address: String?, seconds: Int64) async throws {
         try lock()
         var host = try await HostLook.findings()
         host.answering = HostNetwork.answering(host.store?.others.map(\.peerURL) ?? [])
-        try await carryOut(try HostPlan.invite(replacing: name, address: address, seconds: seconds, on: host))
+        try await carryOut(try HostPlan.invite(replacing: name, address: address, seconds: seconds, on: host), on: host)
     }
 
     package func join(code: String, _ request: SetupRequest) async throws {
         let invitation = try Invitation(code: code)
         try lock()
+        try await join(invitation, request)
+    }
+
+    private func join(_ invitation: Invitation, _ request: SetupRequest) async throws {
         var host = try await HostLook.findings(folders: [invitation.settings[Settings.location]])
         host.answering = HostNetwork.answering(invitation.peerURLs)
-        try await carryOut(try HostPlan.join(invitation, request, on: host))
+        try await carryOut(try HostPlan.join(invitation, request, on: host), on: host)
     }
 
     package func restore(_ request: RestoreRequest) async throws {
         try lock()
         var host = try await HostLook.findings(folders: [request.location])
-        if let plan = try HostPlan.finishRestore(request, on: host) { return try await carryOut(plan) }
         let backup = try BackupLook.findings(request, on: host)
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
             host.folders[path] = BackupFolders.findings(path)
         }
         let others = (backup.members + (host.store?.others ?? [])).map(\.peerURL).filter { !host.isOwn($0) }
         host.answering = HostNetwork.answering(others)
-        try await carryOut(try HostPlan.restore(request, from: backup, on: host))
+        try await carryOut(try HostPlan.restore(request, from: backup, on: host), on: host)
     }
 
     /// Restores into a scratch folder, and says what is there. It needs neither systemd nor root.
-    package static func rehearse(_ request: RestoreRequest) throws {
+    package static func rehearse(_ request: RestoreRequest) async throws {
         var host = HostFindings()
-        if geteuid() == 0 { try HostLook.addFiles(to: &host) }
+        let canRestore = geteuid() == 0 && hasSystemd
+        if geteuid() == 0 { host = canRestore ? try await HostLook.findings() : try HostLook.files() }
         let backup = try BackupLook.findings(request, on: host)
         for line in backup.summary { line.print() }
         guard !backup.hasK3sData || backup.k3sToken != nil else {
             throw CommandError.failure("the store can be restored, but k3s could not use it")
+        }
+        // A host that only rehearses need not be able to restore.
+        if canRestore, host.record != nil {
+            do { _ = try HostPlan.restore(request, from: backup, on: host) } catch {
+                throw CommandError.failure("the backup is sound, but `martletctl restore` would refuse here: \(error)")
+            }
         }
         Line("", "The rehearsal passed. Nothing was changed.").print()
     }
 
     package func leave() async throws {
         try lock()
-        var host = try await HostLook.findings()
+        var host = try await HostLook.findings(readsStoppedStore: true)
         host.answering = HostNetwork.answering(host.store?.others.map(\.peerURL) ?? [])
-        try await carryOut(try HostPlan.leave(on: host))
+        try await carryOut(try HostPlan.leave(on: host), on: host)
     }
+
+    private static var hasSystemd: Bool { HostFiles.exists("/run/systemd/system") }
 
     private func lock() throws {
         guard geteuid() == 0 else { throw CommandError.failure("run this command as root") }
-        guard access("/run/systemd/system", F_OK) == 0 else {
-            throw CommandError.failure("this command needs systemd: see \(HostPath.manual)")
-        }
-        let descriptor = open(Self.lockPath, O_RDWR | O_CREAT, 0o600)
-        guard descriptor >= 0 else { throw CommandError.failure("\(Self.lockPath): \(errorText(errno))") }
-        guard flock(descriptor, LOCK_EX | LOCK_NB) != 0 else { return }
-        Output.error("Waiting for another command that changes this host.")
-        while flock(descriptor, LOCK_EX) != 0 {
-            guard errno == EINTR else { throw CommandError.failure("\(Self.lockPath): \(errorText(errno))") }
-        }
+        guard Self.hasSystemd else { throw CommandError.failure("this command needs systemd: see \(HostPath.manual)") }
+        // A pipe to `head` must not end the work halfway.
+        Output.outliveReader()
+        try HostLock.take { Output.error("Waiting for another command that changes this host.") }
     }
 
-    private func carryOut(_ plan: HostPlan) async throws {
+    private func carryOut(_ plan: HostPlan, on host: HostFindings) async throws {
         if !plan.summary.isEmpty {
             for line in [Line("", "The plan:")] + plan.summary { line.print() }
         }
         guard !isDryRun else {
-            for text in ["The steps:"] + plan.steps.compactMap(\.text).map({ "  " + $0 }) { Line("", text).print() }
+            let texts = plan.steps.compactMap { $0.text(on: host.layout) }
+            for text in ["The steps:"] + texts.map({ "  " + $0 }) { Line("", text).print() }
             return
         }
         if let question = plan.question, !isAgreed || plan.needsPerson {
@@ -134,10 +145,23 @@ package struct HostCommand {
         // A terminal that goes away, as when the network changes, must not leave k3s stopped.
         signal(SIGHUP, SIG_IGN)
         unlink(HostPath.oneTimeSettings)
-        do { try await StepRunner().run(plan.steps) } catch {
-            guard access(HostFile.unfinished.rawValue, F_OK) == 0 else { throw error }
-            throw CommandError.failure("\(error)\nThe work is unfinished. Mend that, and repeat the command.")
+        let runner = StepRunner(on: host)
+        do { try await runner.run(plan.steps) } catch {
+            throw CommandError.failure((["\(error)"] + (await Self.aftermath(of: runner))).joined(separator: "\n"))
         }
+    }
+
+    /// Puts back what ran before, if it is not too late. Returns the lines that say how the host is left.
+    private static func aftermath(of runner: StepRunner) async -> [String] {
+        var lines: [String] = []
+        if let wayBack = runner.wayBack, !wayBack.isEmpty {
+            do {
+                try await wayBack.go(since: runner.beginning)
+                lines.append("The host is as it was before this command.")
+            } catch { lines.append("The host could not be put back as it was: \(error)") }
+        }
+        guard let command = OwnHost().unfinished?.finishingCommand else { return lines }
+        return lines + ["The work is unfinished. Mend the cause, and run: \(command)"]
     }
 
     /// Nil at the end of the input.
@@ -153,10 +177,9 @@ package struct HostCommand {
 }
 
 extension Line {
-    /// Unlike `Output`, this goes on if the reader has gone: a pipe to `head` must not end the work halfway.
     func print() {
-        let lines: [String] = description.split(separator: "\n").map { TerminalText.line(String($0)) }
-        let bytes = Array((lines.joined(separator: "\n") + "\n").utf8)
-        _ = write(1, bytes, bytes.count)
+        Output.write(
+            text: description.split(separator: "\n").map { TerminalText.line(String($0)) }.joined(separator: "\n")
+                + "\n")
     }
 }

@@ -11,7 +11,6 @@ import TransportSecurity
 
 /// The steps that test the result.
 extension StepRunner {
-    private static let k3sSeconds = 300
     private static let backupSeconds = 120
 
     /// The member must serve its administrator, and nobody without a certificate.
@@ -27,42 +26,6 @@ extension StepRunner {
             else { continue }
             throw CommandError.failure("\(url) answers without a certificate: see `systemctl cat martlet`")
         }
-    }
-
-    /// Creates an object through k3s. While k3s is attached, the object must appear in the store.
-    func checkK3s() async throws {
-        let name = "martlet-check-" + HostNetwork.hostName.filter { $0.isLetter || $0.isNumber }
-        let kubectl = [
-            try UnitState(.k3s).command.first ?? "k3s", "kubectl", "--request-timeout=20s", "--namespace=default",
-        ]
-        let removal = kubectl + ["delete", "configmap", name, "--ignore-not-found"]
-        let isAttached = HostFiles.exists(HostFile.k3sTLS.rawValue)
-        let before = isAttached ? try await StoreAccess.withClient { try await $0.status().header.revision } : 0
-        var reason = "it has not started"
-        let isCreated: Bool? = try await poll(forSeconds: Self.k3sSeconds) {
-            guard try UnitState(.k3s).isActive else { return nil }
-            let (status, output) = try Program.attempt(kubectl + ["create", "configmap", name])
-            if status == 0 { return true }
-            reason = output
-            _ = try Program.attempt(removal)
-            return nil
-        }
-        guard isCreated == true else {
-            throw CommandError.failure(
-                "k3s takes no write after \(Self.k3sSeconds) s: \(reason). See `journalctl -u k3s`")
-        }
-        defer { _ = try? Program.attempt(removal) }
-        guard isAttached else { return }
-        let (status, output) = try Program.attempt(kubectl + ["get", "secrets", "--all-namespaces", "--output=name"])
-        guard status == 0 else {
-            throw CommandError.failure(
-                "k3s cannot read its Secrets: \(output). If the cluster encrypts them, add `secrets-encryption: true` to "
-                    + HostPath.k3sSettings)
-        }
-        let stored = try await StoreAccess.withClient { try await $0.entry("/registry/configmaps/default/" + name) }
-        guard stored?.modRevision ?? 0 <= before else { return }
-        throw CommandError.failure(
-            "k3s uses another datastore. Look for its setting in `systemctl cat k3s` and /etc/rancher/k3s")
     }
 
     /// Writes a key, and restores the backups with the host's recovery file until they have it.

@@ -31,6 +31,7 @@ extension StepRunner {
         }
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.utf8))
         let key = invitation.storeKey
+        invitation.cluster = try await StoreAccess.withClient { try await $0.cluster() }
         let members = try await StoreAccess.withClient { client in
             try await client.set(key, to: sealed, forSeconds: seconds + Self.transferSeconds)
             return try await client.memberList().members.filter { $0.id != replaced && !$0.isLearner }
@@ -63,7 +64,7 @@ extension StepRunner {
         let count: Int? = try await poll(forSeconds: Int(Int32.max)) {
             guard try UnitState(.martlet).isActive else {
                 throw CommandError.failure(
-                    "it has stopped:\n\(try UnitState.log(of: .martlet, since: beginning, count: 2))")
+                    "it has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
             }
             try watch.look()
             guard HostFiles.exists(StoreAccess.keyFolder + "ca.key"), HostFiles.exists(HostRecord().certificateFile),
@@ -105,6 +106,8 @@ extension StepRunner {
             do {
                 return try await StoreAccess.withClient(endpoints) { client in
                     if try await client.memberList().members.contains(where: { $0.id == id }) {
+                        // A removal may take effect although its answer is lost.
+                        wayBack = nil
                         _ = try await client.memberRemove(id: id)
                     }
                     return true

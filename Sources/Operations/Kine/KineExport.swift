@@ -8,12 +8,12 @@ package import DataTransfer
 import Diagnosis
 import IOInterfaces
 import Leasing
-import MVCC
+package import MVCC
 import MemberCore
-import Primitives
+package import Primitives
 import StateMachine
 import SystemIO
-import Wire
+package import Wire
 
 /// See the head of this file.
 package struct KineExport {
@@ -61,14 +61,15 @@ package struct KineExport {
     }
 
     /// Exports a stopped member, with the writes that are only in its log. Its files stay as they are.
-    package func run(dataDirectory: String, progress: KineProgress) throws -> Result {
+    package func run(dataDirectory: String, logDirectory: String = "", progress: KineProgress) throws -> Result {
         let store: String = DataLayout(dataDirectory).store
         let files: SystemFileSystem = SystemFileSystem()
         let remedy: String = "Start the member, and export from its endpoint"
         guard try files.exists(store) else {
             throw TransferError("\(dataDirectory) is not the data directory of a member: \(store) is missing")
         }
-        let saved: SavedSnapshot = try SavedSnapshot(path: store, checksHash: false, progress: progress.transfer)
+        let saved: SavedSnapshot = try SavedSnapshot(
+            path: store, checksHash: false, logDirectory: logDirectory, progress: progress.transfer)
         guard !saved.hasEtcdFormat else { throw TransferError("\(dataDirectory) is etcd's. \(remedy)") }
         if let reason = saved.reasonForGap {
             throw TransferError("\(store) may lack the last writes: \(reason). \(remedy)")
@@ -112,7 +113,7 @@ package struct KineExport {
     private func revision(ofOld path: String, _ progress: KineProgress) throws -> Int64 {
         try KineFile.checkUnused(path)
         let files: SystemFileSystem = SystemFileSystem()
-        guard try files.exists(path), try files.size(path) > 0 else { return 0 }
+        guard try files.exists(path), try files.size(path) > 0, !KineBlock.isBlock(path) else { return 0 }
         do { return try KineFile(path: path, progress: progress).revision } catch {
             guard replacesNewer else { throw Self.refusal("\(error)") }
             return 0
@@ -175,7 +176,7 @@ package struct KineExport {
     }
 
     /// Passes the current keys of a range to `body`, in key order, each with the number of keys in the range.
-    private static func forEachKey(
+    package static func forEachKey(
         of store: Store, from key: Bytes, to end: Bytes, _ body: (KeyValueView, _ count: Int) throws -> Void
     ) throws {
         let reader: StoreReader = try store.makeReader()

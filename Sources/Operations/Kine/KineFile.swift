@@ -49,6 +49,10 @@ package struct KineFile: KineSource {
         free(resolved)
         let files = SystemFileSystem()
         file = try files.open(path, .readOnly)
+        if KineBlock.isBlock(path) {
+            throw TransferError(
+                "\(path) has no data, because k3s uses Martlet. The old database is in a folder beside it")
+        }
         try Self.checkUnused(path)
         stamps = Self.stamps(path)
         guard try file.read(count: Self.magic.count, at: 0).array == Self.magic else {
@@ -74,7 +78,7 @@ package struct KineFile: KineSource {
         let table = try Self.table(reader, path)
         try reader.run("PRAGMA integrity_check(1)") { row in
             guard row.text(0) != "ok" else { return }
-            throw TransferError("\(path) is damaged: \(row.text(0).split(separator: "\n").last ?? "")")
+            throw TransferError.damage(of: path, String(row.text(0).split(separator: "\n").last ?? ""))
         }
         var revision = try reader.number("SELECT MAX(id) FROM \(table.name)")
         if try !reader.columns(of: "sqlite_sequence").isEmpty {
@@ -89,14 +93,19 @@ package struct KineFile: KineSource {
         try warnOfMissingLog()
     }
 
-    /// Estimates the number of keys in a file that kine may be writing. Returns nil if it cannot be read just now.
-    package static func keyCountWhileInUse(path given: String) -> Int? {
+    /// Reads one value, and counts the keys, in a file that kine may be writing. Nil if it cannot be read just now.
+    ///
+    /// - Parameter key: It has no quote.
+    package static func peek(at given: String, key: String) -> (value: [UInt8]?, keyCount: Int)? {
         guard let resolved = realpath(given, nil) else { return nil }
         defer { free(resolved) }
         let path: String = String(cString: resolved)
         do {
             let reader: SQLiteReader = try SQLiteReader(path: path, hasLog: try companion(path + "-wal") != nil)
-            return Int(try reader.number("SELECT COUNT(*) \(try table(reader, path).current)"))
+            let current: String = try table(reader, path).current
+            var value: [UInt8]?
+            try reader.run("SELECT value \(current) AND name = '\(key)'") { value = $0.bytes(0).array }
+            return (value, Int(try reader.number("SELECT COUNT(*) \(current)")))
         } catch { return nil }
     }
 

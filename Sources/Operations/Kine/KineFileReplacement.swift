@@ -57,7 +57,7 @@ struct KineFileReplacement {
         try file.syncData()
         try file.close()
         try KineFile.checkUnused(path)
-        let kept: String? = try setAside()
+        let kept: String? = KineBlock.isBlock(path) ? nil : try setAside()
         try files.rename(part, to: path)
         try files.syncDirectory(folder)
         return kept

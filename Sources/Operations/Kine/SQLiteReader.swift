@@ -97,6 +97,16 @@ final class SQLiteReader {
     private func failure(_ code: Int32) -> TransferError {
         let reason = message(connection).map { String(cString: $0) } ?? "error \(code)"
         let isDamage = code == Self.corrupt || code == Self.notADatabase
-        return TransferError(isDamage ? "\(path) is damaged: \(reason)" : "cannot read \(path): \(reason)")
+        return isDamage ? .damage(of: path, reason) : TransferError("cannot read \(path): \(reason)")
+    }
+}
+
+extension TransferError {
+    /// A wrong index and a wrong row look alike to SQLite's check, so the user decides.
+    static func damage(of path: String, _ reason: String) -> TransferError {
+        TransferError(
+            "\(path) is damaged: \(reason). Stop k3s, and keep a copy of that folder. If only an index is damaged, "
+                + "`sqlite3 \(path) REINDEX` mends it. Otherwise `sqlite3 \(path) .recover | sqlite3 NEW` rescues its rows "
+                + "into a file NEW, which can take its place")
     }
 }

@@ -76,7 +76,8 @@ package struct BackupLook {
     }
 
     package static func findings(_ request: RestoreRequest, on host: HostFindings) throws -> BackupFindings {
-        let files = [request.key, host.recoveryFile(.identity), host.recoveryFile(.recovery)].compactMap { $0 }
+        let files =
+            [request.key].compactMap { $0 } + [.identity, .recovery, .inheritance].compactMap(host.recoveryFile)
         var backup = BackupFindings()
         backup.settings = files.reversed().reduce(Settings()) { $0.overridden(by: $1.settings) }
             .overridden(by: host.settings.shared)
@@ -104,7 +105,7 @@ package struct BackupLook {
         if files.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }) {
             throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
         }
-        let tokens = [host.k3s.token, host.k3s.handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value) }]
+        let tokens = [host.k3s.token, host.k3s.handMadeSecret]
         try read(archive, request, tokens: files.flatMap(\.k3sTokens) + tokens.compactMap { $0 }, into: &backup)
         return backup
     }
@@ -126,6 +127,7 @@ package struct BackupLook {
                 let counts = counted.map { (name: $0.1, count: store.count(prefix: "/registry/\($0.0)/")) }
                 let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
                 backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
+                backup.cluster = try store.cluster()
                 backup.hasK3sData = store.count(prefix: "/bootstrap/") > 0
                 backup.k3sToken = tokens.first { store.count(prefix: StoreLook.bootstrapKey(of: $0)) > 0 }
             }
@@ -150,13 +152,5 @@ package struct BackupLook {
                 "--to-time takes a time such as 2026-01-31T12:00:00Z, or such as \"10m ago\"")
         }
         return .time(seconds)
-    }
-}
-
-extension Store {
-    fileprivate func count(prefix: String) -> Int {
-        let key: [UInt8] = prefix.isEmpty ? [0] : Array(prefix.utf8)
-        let end = KeyRange.prefixEnd(Array(prefix.utf8))
-        return key.withUnsafeBytes { key in end.withUnsafeBytes { usage(key: key, end: $0).keys } }
     }
 }

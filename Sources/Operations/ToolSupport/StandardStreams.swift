@@ -1,7 +1,13 @@
 import Glibc
+import Synchronization
 
 /// Writes to stdout and stderr without buffering.
 package enum Output {
+    private static let endsWithReader = Atomic(true)
+
+    /// From now on, the process goes on if nobody reads its output. For a command that must not end halfway.
+    package static func outliveReader() { endsWithReader.store(false, ordering: .relaxed) }
+
     /// Writes raw bytes to stdout, for etcdctl's formats. Ends the process if the reader has closed the pipe.
     package static func write(_ bytes: [UInt8]) { write(bytes, to: 1) }
 
@@ -21,6 +27,7 @@ package enum Output {
             if written > 0 {
                 rest = rest.dropFirst(written)
             } else if errno != EINTR {
+                guard endsWithReader.load(ordering: .relaxed) else { return }
                 exit(1)
             }
         }

@@ -20,7 +20,7 @@ extension Martletctl {
                 InviteCommand.self,
                 JoinCommand.self,
                 RestoreCommand.self,
-                LeaveCommand.self,
+                LeaveCommand.self, RecordServerCommand.self,
             ]),
         CommandGroup(
             name: "Backup and migration",

@@ -42,7 +42,7 @@ package final class LedgerFiles {
         copyPath = paths.copy
         // Without its ledger the doctor repeats messages, which is better than sending none.
         ledger = Self.read(paths.working) ?? paths.copy.flatMap(Self.read) ?? CallLedger()
-        let boot = SettingsFile.text(at: "/proc/sys/kernel/random/boot_id")?.trimmed ?? ""
+        let boot = (try? HostFiles.read("/proc/sys/kernel/random/boot_id"))?.trimmed ?? ""
         ledger.enter(boot: "boot " + boot, now: Self.now)
     }
 

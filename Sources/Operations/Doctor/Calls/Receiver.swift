@@ -59,10 +59,16 @@ package struct Receiver {
     }
 
     private func send(_ request: HTTPClient.Request) async throws(CommandError) {
-        let status: Int
+        let answer: HTTPClient.Answer
         do throws(ClientError) {
-            status = try await HTTPClient.send(request, to: endpoint, timeout: Self.timeout).status
+            answer = try await HTTPClient.send(request, to: endpoint, timeout: Self.timeout)
         } catch { throw CommandError(.badConnection, "\(flag): cannot reach \(endpoint): \(error)") }
+        // Healthchecks answers so for a check that does not exist.
+        if answer.text.trimmed == "OK (not found)" {
+            throw CommandError(
+                .badConnection, "\(flag): \(endpoint) answers \"OK (not found)\": it does not know this URL")
+        }
+        let status = answer.status
         guard (200..<300).contains(status) else {
             let hint = (300..<400).contains(status) ? ": give the URL to which it redirects" : ""
             throw CommandError(.badConnection, "\(flag): \(endpoint) answers with the status \(status)\(hint)")

@@ -46,13 +46,14 @@ struct DoctorCommand: AsyncParsableCommand {
         let host = own.serves(endpoints) ? own : nil
         let ignored = rules(ignore + (host != nil || calls.timer ? [settings.ignore] : []))
         let ledger = try caller.openLedger(endpoints: endpoints)
+        let isManaged = host?.record != nil || host?.unfinished != nil
         var verdict: Verdict
         let visit = ClusterVisit(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
-        do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn || host?.record != nil
-        {
+        do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn || isManaged {
             // The administrator's files are missing when the member's disk is, and somebody must hear of that.
             verdict = visit.unreachable(error)
         }
+        if let host { HostVisit(host).run(&verdict) }
         verdict.ignore(ignored)
         if !calls.timer { write(verdict) }
         try await caller.report(verdict, ignoring: ignored, to: ledger)

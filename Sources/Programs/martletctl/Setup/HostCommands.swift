@@ -22,7 +22,10 @@ struct ConsentOptions: ParsableArguments {
 
 /// The flag for the address at which the other members reach this one.
 struct AddressOption: ParsableArguments {
-    @Option(help: "This host's name or address for the other members; that of the default route unless given.")
+    @Option(
+        help:
+            "This host's name or address for the other members; k3s' node-ip, or that of the default route, unless given."
+    )
     var address: String?
 }
 
@@ -43,7 +46,8 @@ struct SetupCommand: AsyncParsableCommand {
         commandName: "setup", abstract: "Set up this host: the store, its backups, its messages, and k3s on it",
         discussion: """
             It works before k3s is installed, after it, and without it, and imports k3s' SQLite. Run again, it changes \
-            only what is asked for or has changed, such as the host's address. `--address localhost` makes the last \
+            only what is asked for or has changed, such as the host's address, and it finishes an interrupted \
+            `join` or `restore`. `--address localhost` makes the last \
             member of a cluster a single server again.
             """)
 
@@ -72,7 +76,8 @@ struct SetupCommand: AsyncParsableCommand {
 
     @Flag(
         inversion: .prefixedNo,
-        help: "After a reinstall of k3s: set the store's data aside, or keep them and set k3s' new data aside.")
+        help:
+            "If k3s and the store have different data: set the store's aside, or keep them and set those of k3s aside.")
     var afresh: Bool?
 
     @OptionGroup var consent: ConsentOptions
@@ -199,7 +204,7 @@ struct RestoreCommand: AsyncParsableCommand {
             request.address = network.address
             request.ignoresMembers = ignoreMembers
             request.endsHistory = endHistory
-            if rehearse { try HostCommand.rehearse(request) } else { try await command.restore(request) }
+            if rehearse { try await HostCommand.rehearse(request) } else { try await command.restore(request) }
         }
     }
 }
@@ -212,4 +217,17 @@ struct LeaveCommand: AsyncParsableCommand {
     @OptionGroup var consent: ConsentOptions
 
     func run() async throws { try await consent.run { try await $0.leave() } }
+}
+
+struct RecordServerCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "record-server", abstract: "Bring the backups' record of this k3s server up to date",
+        discussion: """
+            The timer and k3s' unit run it, so you need not. It also keeps k3s from starting on SQLite if it loses \
+            Martlet's settings. It writes only what has changed.
+            """)
+
+    func run() async throws {
+        do { try await ServerUpkeep.run() } catch { throw CommandError.failure("\(error)") }
+    }
 }

@@ -1,0 +1,65 @@
+import Diagnosis
+package import Host
+import HostPlans
+
+/// The rules for the outcome of `setup`, `invite`, `join`, `restore` and `leave`. They need no member that answers.
+package struct HostVisit {
+    private let own: OwnHost
+
+    package init(_ own: OwnHost) { self.own = own }
+
+    package func run(_ verdict: inout Verdict) {
+        // While a command runs, the host is as its plan has said.
+        guard !HostLock.isTaken else {
+            return verdict.skip(
+                ["unfinished", "k3s-down", "restore-blocked"], "this host, which a command is changing")
+        }
+        if let unfinished = own.unfinished {
+            // These follow from it, and their remedies would lead elsewhere.
+            let effects = ["unreachable", "endpoint-unreachable"] + HostChecks.rules + VolatileVisit.rules
+            verdict.findings.removeAll { effects.contains($0.rule) }
+            verdict.coverage.skippedRules.formUnion(effects)
+            return verdict.findings.insert(Self.finding(unfinished), at: 0)
+        }
+        guard own.record != nil else { return }
+        let isWanted = own.k3s != nil && ServiceSettings.isEnabled(Unit.k3s.rawValue, root: own.root)
+        if isWanted, verdict.coverage.isWhole, (try? UnitState(.k3s))?.isFailing(now: LedgerFiles.now) == true {
+            verdict.add([Self.k3sDown])
+        }
+        if let obstacle { verdict.add([obstacle]) }
+    }
+
+    static func finding(_ unfinished: Unfinished) -> Finding {
+        Finding(
+            unfinished == .trying ? .warning : .critical, "unfinished", "\(unfinished.title) has not ended.",
+            why: unfinished == .trying
+                ? "Nothing shows that a restore would work."
+                : "k3s may be stopped, or may not come back after a reboot.",
+            remedy: "This finishes it, or says what is in the way:", command: unfinished.finishingCommand)
+    }
+
+    private static var k3sDown: Finding {
+        Finding(
+            .critical, "k3s-down", "The k3s of this host is enabled, but does not stay up.",
+            why: "This host serves no Kubernetes API, and does not manage its pods.",
+            remedy: "If it is meant to stay off, disable it. Otherwise this starts it, or shows why it ends:",
+            command: "martletctl setup")
+    }
+
+    /// What would make `restore` refuse.
+    var obstacle: Finding? {
+        do {
+            let host = try HostLook.files(root: own.root)
+            try host.checkHandMadeSettings()
+            try host.checkHandMadeToken(against: host.k3s.token ?? "")
+            return nil
+        } catch {
+            let reason = "\(error)".split(separator: "\n").map { $0.drop { $0 == " " } }.joined(separator: " ")
+            return Finding(
+                .warning, "restore-blocked", "martletctl restore would refuse on this host: \(reason).",
+                why:
+                    "So would setup, invite and leave. On the day that you need them, you would have to mend this first.",
+                remedy: "Mend it now, and check with:", command: "martletctl restore --rehearse")
+        }
+    }
+}

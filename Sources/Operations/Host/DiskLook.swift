@@ -1,0 +1,64 @@
+import FoundationEssentials
+import Glibc
+import HostPlans
+import IOInterfaces
+
+/// Finds the disks on which the store and k3s have their data.
+enum DiskLook {
+    /// These keep neither owners nor the order of writes, or are on another machine.
+    private static let unfitSystems = ["vfat", "exfat", "ntfs", "fuse", "nfs", "cifs", "smb", "ceph", "9p", "virtiofs"]
+    /// The unit hides these folders from the service, and people erase the last with k3s.
+    private static let unfitFolders = [
+        "/home", "/root", "/usr", "/etc", "/boot", "/run", "/tmp", "/var/tmp", "/var/lib/rancher",
+    ]
+
+    static func findings(_ layout: HostLayout) -> DiskFindings {
+        var disks = DiskFindings()
+        if let link = try? FileManager.default.destinationOfSymbolicLink(atPath: HostPath.data) {
+            disks.isStoreTargetMissing = !HostFiles.exists(HostPath.data)
+            disks.storeTarget = disks.isStoreTargetMissing ? link : HostFiles.resolved(HostPath.data)
+            return disks
+        }
+        let system = device(of: parentDirectory(of: HostPath.data))
+        let k3sFolder = HostFiles.resolved(nearest(layout.k3sServer + "/db"))
+        guard device(of: nearest(HostPath.data)) == system, device(of: k3sFolder) != system, k3sFolder != "/",
+            let mount = mount(of: k3sFolder), mount.point != "/"
+        else { return disks }
+        disks.k3sFolder = k3sFolder
+        let closed = unfitFolders + [HostFiles.resolved(layout.k3sData)]
+        guard !unfitSystems.contains(where: mount.system.hasPrefix), isOpenToAll(mount.point),
+            !closed.contains(where: { (mount.point + "/").hasPrefix($0 + "/") }),
+            mount.point.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.".contains($0) })
+        else { return disks }
+        // A folder with files may be the store of an earlier card.
+        let candidates = (1...9).map { mount.point + "/martlet-store" + ($0 == 1 ? "" : "-\($0)") }
+        disks.folderBesideK3s = candidates.first { HostFiles.names(in: $0).isEmpty }
+        return disks
+    }
+
+    /// The mount that has the path, which must have no links.
+    static func mount(of path: String) -> (point: String, system: String)? {
+        let parts = path.split(separator: "/")
+        let lines = ((try? HostFiles.read("/proc/self/mounts")) ?? "").split(separator: "\n")
+        let mounts = lines.map { $0.split(separator: " ") }.filter {
+            $0.count > 2 && parts.starts(with: $0[1].split(separator: "/"))
+        }
+        // Of two at one point, the later hides the earlier.
+        return mounts.reversed().max { $0[1].count < $1[1].count }.map { (String($0[1]), String($0[2])) }
+    }
+
+    private static func nearest(_ path: String) -> String {
+        HostFiles.exists(path) || path == "/" ? path : nearest(parentDirectory(of: path))
+    }
+
+    private static func device(of path: String) -> dev_t? {
+        var about = stat()
+        return stat(path, &about) == 0 ? about.st_dev : nil
+    }
+
+    private static func isOpenToAll(_ folder: String) -> Bool {
+        var about = stat()
+        guard stat(folder, &about) == 0, about.st_mode & S_IXOTH != 0 else { return false }
+        return folder == "/" || isOpenToAll(parentDirectory(of: folder))
+    }
+}

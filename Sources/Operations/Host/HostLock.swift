@@ -1,0 +1,33 @@
+import Glibc
+import HostPlans
+import IOInterfaces
+import ToolSupport
+
+/// Lets one command at a time change this host. The programs that it starts inherit the lock, so that a repetition after
+/// a kill does not run beside them.
+package enum HostLock {
+    /// Holds the lock until the process ends.
+    package static func take(beforeWaiting: () -> Void) throws {
+        let descriptor = open(HostPath.lock, O_RDWR | O_CREAT, 0o600)
+        guard descriptor >= 0 else { throw CommandError.failure("\(HostPath.lock): \(errorText(errno))") }
+        guard flock(descriptor, LOCK_EX | LOCK_NB) != 0 else { return }
+        beforeWaiting()
+        while flock(descriptor, LOCK_EX) != 0 {
+            guard errno == EINTR else { throw CommandError.failure("\(HostPath.lock): \(errorText(errno))") }
+        }
+    }
+
+    /// Keeps the commands waiting until the process ends. Returns false if one runs.
+    package static func share() -> Bool {
+        let descriptor = open(HostPath.lock, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        return descriptor >= 0 && flock(descriptor, LOCK_SH | LOCK_NB) == 0
+    }
+
+    /// True while a command changes this host.
+    package static var isTaken: Bool {
+        let descriptor = open(HostPath.lock, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return flock(descriptor, LOCK_SH | LOCK_NB) != 0
+    }
+}

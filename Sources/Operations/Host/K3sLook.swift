@@ -1,0 +1,152 @@
+package import HostPlans
+import Kine
+import Primitives
+package import ToolSupport
+import YAML
+
+/// Reads the k3s of this host, and changes nothing.
+package enum K3sLook {
+    private static let shortFlags = ["t": "token", "s": "server", "d": "data-dir", "c": "config", "i": "node-ip"]
+    /// The variables that k3s reads. Each stands for the setting of the same name, except these two.
+    private static let renamedVariables = ["K3S_URL": "server", "K3S_CONFIG_FILE": "config"]
+    private static let variables = [
+        "K3S_TOKEN", "K3S_TOKEN_FILE", "K3S_URL", "K3S_CLUSTER_INIT", "K3S_CONFIG_FILE", "K3S_DATA_DIR",
+        "K3S_DATASTORE_ENDPOINT", "K3S_DATASTORE_CAFILE", "K3S_DATASTORE_CERTFILE", "K3S_DATASTORE_KEYFILE",
+        "K3S_AGENT_TOKEN", "K3S_AGENT_TOKEN_FILE", "K3S_NODE_NAME", "K3S_RESOLV_CONF", "K3S_SELINUX",
+        "K3S_SYSTEM_DEFAULT_REGISTRY", "K3S_KUBECONFIG_MODE", "K3S_KUBECONFIG_OUTPUT",
+    ]
+
+    /// The findings that need no process.
+    ///
+    /// - Parameter root: stands before every path; empty for this host.
+    static func findings(root: String) throws -> K3sFindings {
+        let unit = ServiceSettings(Unit.k3s.rawValue, root: root)
+        if let path = unit.unreadable { _ = try HostFiles.read(path) }
+        var k3s = K3sFindings()
+        let command = command(of: unit)
+        if unit.hasUnit, !command.contains("agent") { k3s.program = command.first ?? "k3s" }
+        let (variables, flags) = (variableSettings(of: unit), flagSettings(command.dropFirst()))
+        // Here alone the variable overrides the flag.
+        let named = [variables.last { $0.name == "config" }, flags.first { $0.name == "config" }]
+        k3s.settingsFile = named.compactMap { $0?.value }.first { !$0.isEmpty } ?? HostPath.k3sSettings
+        k3s.settings = variables + (try fileSettings(k3s.settingsFile, root: root)) + flags
+        for index in k3s.settings.indices where k3s.settings[index].name.hasSuffix("token-file") {
+            let path = k3s.settings[index].value
+            k3s.settings[index].values = [path.isEmpty ? "" : try HostFiles.read(root + path) ?? ""]
+        }
+        var layout = HostLayout()
+        layout.k3sData = root + k3s.dataFolder
+        let token = try HostFiles.read(layout.k3sServer + "/token").map(HostRecord.secret(ofK3sToken:))
+        k3s.token = token?.isEmpty == false ? token : nil
+        k3s.isSQLiteBlocked = KineBlock.isBlock(layout.sqlite)
+        k3s.hasSQLite = HostFiles.exists(layout.sqlite) && !k3s.isSQLiteBlocked
+        k3s.hasEmbeddedEtcd = HostFiles.exists(layout.k3sServer + "/db/etcd/member")
+        k3s.hasRun = HostFiles.exists(root + HostPath.k3sKubeconfig)
+        k3s.renamedUnit = HostFiles.names(in: root + "/etc/systemd/system").first {
+            $0.hasPrefix("k3s-") && $0.hasSuffix(".service") && Unit(rawValue: $0) == nil
+        }
+        return k3s
+    }
+
+    /// The words from k3s' program on, also if a shell starts it.
+    private static func command(of unit: ServiceSettings) -> [String] {
+        let isShell = ["sh", "bash"].contains(unit.command.first?.split(separator: "/").last)
+        let words = isShell ? unit.command.flatMap { Settings.words($0[...]) } : unit.command
+        let own = words.drop { $0.split(separator: "/").last != "k3s" }
+        return own.isEmpty ? words : Array(own)
+    }
+
+    private static func variableSettings(of unit: ServiceSettings) -> [K3sFindings.Setting] {
+        let sources = [(file: K3sFindings.unitOrigin, settings: unit.environment)] + unit.files
+        return sources.flatMap { origin, settings in
+            variables.compactMap { variable in
+                guard let value = settings[variable] else { return nil }
+                let plain = variable.dropFirst(4).lowercased().split(separator: "_").joined(separator: "-")
+                var setting = K3sFindings.Setting(
+                    origin: origin, name: renamedVariables[variable] ?? plain, value: value)
+                setting.source = .variable
+                setting.isOwn = origin == HostPath.k3sTokenLink
+                return setting
+            }
+        }
+    }
+
+    private static func flagSettings(_ words: ArraySlice<String>) -> [K3sFindings.Setting] {
+        var settings: [K3sFindings.Setting] = []
+        var rest = words
+        while let word = rest.popFirst() {
+            guard word.hasPrefix("-") else { continue }
+            let parts = word.drop { $0 == "-" }.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            let name = shortFlags[String(parts[0])] ?? String(parts[0])
+            // A server takes no other words than flags, so a flag that one follows has it as its value.
+            let hasNext = rest.first.map { !$0.hasPrefix("-") || name.hasSuffix("-arg") } ?? false
+            let value = parts.count == 2 ? String(parts[1]) : hasNext ? rest.removeFirst() : "true"
+            var setting = K3sFindings.Setting(origin: K3sFindings.unitOrigin, name: name, value: value)
+            setting.source = .flag
+            setting.appends = true
+            settings.append(setting)
+        }
+        return settings
+    }
+
+    private static func fileSettings(_ main: String, root: String) throws -> [K3sFindings.Setting] {
+        var layout = HostLayout()
+        layout.k3sSettings = main
+        let own = Set(HostFile.allCases.map(layout.path))
+        let more = HostFiles.names(in: root + main + ".d").filter {
+            $0.lowercased().hasSuffix(".yaml") || $0.lowercased().hasSuffix(".yml")
+        }
+        return try ([main] + more.map { "\(main).d/\($0)" }).flatMap { path -> [K3sFindings.Setting] in
+            let bytes = try HostFiles.bytes(root + path) ?? []
+            let members: [YAMLNode.Member]
+            do { members = try YAMLNode.documents(in: try YAMLNode.text(decoding: bytes)).first?.members() ?? [] } catch
+            {
+                throw CommandError.failure("k3s cannot read \(path): \(error)")
+            }
+            return members.map { member in
+                let appends = member.name.hasSuffix("+")
+                let name = String(member.name.dropLast(appends ? 1 : 0))
+                let values = (member.value.elements ?? [member.value]).compactMap(\.text).filter { !$0.isEmpty }
+                var setting = K3sFindings.Setting(origin: path, name: shortFlags[name] ?? name, values: values)
+                setting.appends = appends
+                setting.isOwn = own.contains(path)
+                return setting
+            }
+        }
+    }
+
+    // MARK: The program
+
+    /// Such as `v1.36.1+k3s1`; empty if it is unknown.
+    static func release(of program: String) throws -> String {
+        // The first line is such as `k3s version v1.36.1+k3s1 (0123abcd)`.
+        let words = try Program.attempt([program, "--version"]).output.split(whereSeparator: \.isWhitespace)
+        return String(words.first { $0.hasPrefix("v1.") } ?? "")
+    }
+
+    /// Runs k3s' kubectl.
+    package static func kubectl(_ words: [String], of k3s: K3sFindings, seconds: Int = 20) throws
+        -> (status: Int32, output: String)
+    {
+        // The server writes this file at each start, wherever `write-kubeconfig` points.
+        let kubeconfig = k3s.dataFolder + "/server/cred/admin.kubeconfig"
+        let variables = [
+            "KUBECONFIG": HostFiles.exists(kubeconfig) ? kubeconfig : "", "K3S_CONFIG_FILE": k3s.settingsFile,
+            "K3S_DATA_DIR": k3s.dataFolder,
+        ]
+        let usual = ["", HostPath.k3sSettings, HostPath.k3sData]
+        return try Program.attempt(
+            ["timeout", "\(2 * seconds + 30)", k3s.program ?? "k3s", "kubectl", "--request-timeout=\(seconds)s"]
+                + words,
+            settings: Settings(variables.filter { !usual.contains($0.value) }))
+    }
+
+    /// The UID of the cluster that k3s serves, or why it does not tell.
+    package static func servedUID(of k3s: K3sFindings, seconds: Int = 20) throws -> Result<String, CommandError> {
+        let question = ["get", "namespace", "kube-system", "--output=jsonpath={.metadata.uid}"]
+        let (status, output) = try kubectl(question, of: k3s, seconds: seconds)
+        // Warnings come first.
+        let last = output.split(whereSeparator: \.isNewline).last ?? ""
+        return status == 0 ? .success(String(last)) : .failure(.failure(output))
+    }
+}

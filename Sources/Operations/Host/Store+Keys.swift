@@ -1,0 +1,37 @@
+import Client
+package import HostPlans
+import Kine
+package import MVCC
+import Primitives
+import RemoteStore
+import Wire
+
+/// Reads the keys of a store that no member serves.
+extension Store {
+    package func count(prefix: String) -> Int {
+        let key: [UInt8] = prefix.isEmpty ? [0] : Array(prefix.utf8)
+        let end = KeyRange.prefixEnd(Array(prefix.utf8))
+        return key.withUnsafeBytes { key in end.withUnsafeBytes { usage(key: key, end: $0).keys } }
+    }
+
+    package func forEach(prefix: String, _ body: (_ key: String, _ value: [UInt8]) throws -> Void) throws {
+        let end = Bytes(KeyRange.prefixEnd(Array(prefix.utf8)))
+        try KineExport.forEachKey(of: self, from: Bytes(utf8: prefix), to: end) { pair, _ in
+            try body(String(decoding: pair.key, as: UTF8.self), Array(pair.value))
+        }
+    }
+
+    package func cluster() throws -> ClusterFindings {
+        var namespace: [UInt8]?
+        try forEach(prefix: HostKey.systemNamespace) { if $0 == HostKey.systemNamespace { namespace = $1 } }
+        return ClusterFindings(namespace: namespace, keyCount: Int64(count(prefix: "") - count(prefix: "/martlet/")))
+    }
+}
+
+extension ClusterFindings {
+    /// - Parameter namespace: The stored object `kube-system`, which may be encrypted.
+    init(namespace: [UInt8]?, keyCount: Int64) {
+        let header = namespace.flatMap { ObjectHeader($0) }
+        self.init(uid: header?.uid, createdSeconds: header?.creationSeconds, keyCount: keyCount)
+    }
+}

@@ -1,0 +1,29 @@
+/// The checks that several plans share.
+extension HostFindings {
+    /// Throws if the service cannot keep backups there.
+    func checkLocation(_ location: String) throws(Refusal) {
+        if location.hasPrefix("s3://") { return try checkCurlLibrary() }
+        guard location.hasPrefix("/"), !location.contains(where: \.isNewline) else {
+            throw Refusal("the backup location must be a folder or s3://BUCKET/PREFIX")
+        }
+        let parts = location.split(separator: "/")
+        let hidden = ["usr", "boot", "efi", "etc", "home", "root", "tmp", "var/tmp", "run", "dev", "var/lib/martlet"]
+        if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
+            throw Refusal("the service keeps no backups below /\(top): choose a folder below /mnt or /srv")
+        }
+        if let problem = folders[location]?.problem { throw Refusal(problem) }
+    }
+
+    func checkPorts() throws(Refusal) {
+        guard let port = takenPorts.first else { return }
+        throw Refusal("another program listens on port \(port), which Martlet needs: `ss -ltnp` names it")
+    }
+
+    func checkCurlLibrary() throws(Refusal) {
+        guard hasCurlLibrary else { throw Refusal("backups in a bucket need libcurl: apt-get install libcurl4") }
+    }
+
+    func checkSQLiteLibrary() throws(Refusal) {
+        guard hasSQLiteLibrary else { throw Refusal("SQLite's library is missing: apt-get install libsqlite3-0") }
+    }
+}

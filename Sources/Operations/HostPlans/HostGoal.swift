@@ -1,0 +1,163 @@
+/// What a host shall have after `setup`, and for each part the steps that it still lacks.
+struct HostGoal {
+    /// What k3s gets from this host.
+    enum Service {
+        /// The store has another API server.
+        case nothing
+        /// A single server, which needs no elections.
+        case single(keepsLeasesInMemory: Bool)
+        /// One of several servers.
+        case shared
+    }
+
+    let request: SetupRequest
+    let host: HostFindings
+    let situation: HostSituation
+    var member: MemberSettings
+    let location: String
+    let recovery: RecoveryFile
+    let service: Service
+    /// The files of the inherited settings that this host lacks.
+    let newAttachments: [String: String]
+
+    init(_ given: SetupRequest, on host: HostFindings) throws(Refusal) {
+        try host.checkHandMadeSettings()
+        try host.checkStoreDisk()
+        try Self.checkURLs(of: given)
+        let situation = try HostSituation(given, on: host)
+        let inherited = situation.isInherited ? host.recoveryFile(.inheritance) : given.key
+        var request = given
+        request.isGrowing = given.isGrowing || situation == .restored && inherited?.hadOtherMembers == true
+        let secrets = try Secrets(request, inherited: inherited, situation: situation, on: host)
+        let hasOthers = situation.keepsStore && host.store?.others.isEmpty == false
+        if hasOthers, host.store?.isEnrolled != true {
+            throw Refusal(
+                "this member is of a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
+        }
+        var member = try MemberSettings(request, isShared: request.isGrowing || hasOthers, on: host)
+        member.claim(inherited?.settings ?? Settings())
+        let location =
+            request.backupLocation ?? inherited?.settings[Settings.location] ?? host.settings[Settings.location]
+            ?? HostPath.localBackups
+        member.backUp(to: location, for: secrets.recipients)
+        var recovery = secrets.file
+        recovery.settings = member.effective.shared
+        for path in Settings.attachments.compactMap({ recovery.settings[$0] }) {
+            recovery.attachments[path] = inherited?.attachments[path] ?? host.attachments[path]
+        }
+        self.request = request
+        self.host = host
+        self.situation = situation
+        self.member = member
+        self.location = location
+        self.recovery = recovery
+        if Self.hasOtherAPIServer(situation, on: host) {
+            service = .nothing
+        } else {
+            service = member.address == nil ? .single(keepsLeasesInMemory: host.k3s.canKeepLeasesInMemory) : .shared
+        }
+        newAttachments = recovery.attachments.filter { host.attachments[$0.key] != $0.value }
+        try check()
+    }
+
+    private static func checkURLs(of request: SetupRequest) throws(Refusal) {
+        for (flag, url) in [("--notify", request.notifyURL ?? ""), ("--heartbeat", request.heartbeatURL ?? "")] {
+            let isURL = (url.hasPrefix("http://") || url.hasPrefix("https://")) && !url.contains(where: \.isWhitespace)
+            guard url.isEmpty || isURL else {
+                throw Refusal("\(flag) takes a URL that begins with https:// or http://")
+            }
+        }
+    }
+
+    private static func hasOtherAPIServer(_ situation: HostSituation, on host: HostFindings) -> Bool {
+        guard situation.keepsStore, !host.installed.contains(.k3s), !host.isK3sAttached else { return false }
+        guard let contents = host.store?.contents else { return host.record != nil && situation == .settled }
+        return contents.hasKubernetesData && !contents.hasK3sData
+    }
+
+    private func check() throws(Refusal) {
+        if isNewLocation { try host.checkLocation(location) }
+        try host.checkPorts()
+        if situation == .onSQLite { try host.checkSQLiteLibrary() }
+        if situation.keepsStore, host.isK3sOnSQLite, recovery.k3sToken.isEmpty,
+            host.store?.contents?.hasK3sData != false
+        {
+            throw Refusal("k3s needs the token of the store's cluster: give the recovery file with --key FILE")
+        }
+    }
+
+    var servesK3s: Bool { if case .nothing = service { false } else { true } }
+    var keepsLeasesInMemory: Bool { if case .single(true) = service { true } else { false } }
+    var isNewLocation: Bool { location != host.record?.backupLocation || request.backupLocation != nil }
+
+    var leasesLeaveMemory: Bool {
+        let wereInMemory = host.files[.k3sVolatile] != nil || host.store?.contents?.hasVolatileMark == true
+        return situation.keepsStore && wereInMemory && !keepsLeasesInMemory
+    }
+
+    /// True if this member is the first of its cluster to get a key for the backups.
+    var makesKeyOfCluster: Bool { recovery.keys == [host.freshKey] && host.store?.others.isEmpty == false }
+
+    // MARK: Martlet's files
+
+    var recordSteps: [Step] {
+        var record = HostRecord()
+        record.backupLocation = location
+        record.identityFile = HostFile.identity.rawValue
+        record.notifyURL = recovery.notifyURL
+        record.heartbeatURL = recovery.heartbeatURL
+        record.recoveryFile = HostFile.recovery.rawValue
+        record.k3sToken = recovery.k3sToken
+        record.invitation = situation == .restored ? "" : host.record?.invitation ?? ""
+        if case .joined(let invitation) = host.unfinished { record.invitation = invitation }
+        return host.writing(.record, record.text)
+    }
+
+    var recoverySteps: [Step] {
+        host.files[.identity] == recovery.text
+            ? [] : [.write(.recovery, recovery.text), .write(.identity, recovery.text)]
+    }
+
+    // MARK: k3s' files
+
+    /// The changes that k3s must have before it can start on the store. The last one connects it.
+    var k3sConnection: [Step] {
+        let unwanted = [HostFile.k3sOneServer, .k3sVolatile].filter { !k3sOptions.contains($0) }
+        let connection = servesK3s ? host.writing(.k3sTLS, HostFile.k3sTLS.fixedText) : []
+        return k3sSharedSteps + host.removing(unwanted) + connection
+    }
+
+    /// The changes that need the running stores.
+    var k3sAdditions: [Step] {
+        k3sOptions.flatMap { host.writing($0, $0.fixedText) } + host.removing([.k3sSocket, .k3sCluster])
+    }
+
+    private var k3sOptions: [HostFile] {
+        guard case .single(let keepsLeasesInMemory) = service else { return [] }
+        return keepsLeasesInMemory ? [.k3sOneServer, .k3sVolatile] : [.k3sOneServer]
+    }
+
+    /// Once k3s has the token in its folder, the token's file would only undo a rotation.
+    func tokenSteps(keepingFolder: Bool) -> [Step] {
+        let dropIn = servesK3s ? host.writing(.k3sDropIn, HostFile.k3sDropIn.fixedText) : []
+        let isNeeded = servesK3s && (host.k3s.token == nil || !keepingFolder) && !recovery.k3sToken.isEmpty
+        let text = Settings(["K3S_TOKEN": recovery.k3sToken]).text
+        return dropIn + (isNeeded ? host.writing(.k3sToken, text) : host.removing([.k3sToken]))
+            + host.removing([.k3sEarlierToken])
+    }
+
+    private var k3sSharedSteps: [Step] {
+        var lacking = servesK3s ? recovery.k3sSettings.filter { host.k3s.sharedSettings[$0.key] == nil } : [:]
+        guard !lacking.isEmpty else { return host.removing([.k3sShared, .k3sAgentToken]) }
+        let secret = lacking.removeValue(forKey: "agent-token").map { host.writing(.k3sAgentToken, $0 + "\n") }
+        if secret != nil { lacking["agent-token-file"] = HostFile.k3sAgentToken.rawValue }
+        let head = "# Written by martletctl: all servers of this cluster need these settings. None of them is secret.\n"
+        let lines = lacking.sorted { $0.key < $1.key }.map { Self.yamlLine($0.key, $0.value) }
+        return (secret ?? []) + host.writing(.k3sShared, head + lines.joined())
+    }
+
+    private static func yamlLine(_ name: String, _ value: String) -> String {
+        let escaped: String = value.map { $0 == "'" ? "''" : "\($0)" }.joined()
+        return "\(name): '\(escaped)'\n"
+    }
+}

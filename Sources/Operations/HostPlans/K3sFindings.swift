@@ -1,0 +1,129 @@
+import Primitives
+
+/// The k3s of a host: its settings as k3s combines them, and what its folder holds.
+package struct K3sFindings: Sendable {
+    /// One setting of k3s.
+    package struct Setting: Equatable, Sendable {
+        /// A later source overrides an earlier one.
+        package enum Source: Sendable {
+            case variable
+            case file
+            case flag
+        }
+
+        /// A file, or the unit.
+        package let origin: String
+        /// As in `config.yaml`, without a `+`.
+        package let name: String
+        /// Several for a list. For a setting that names a token's file, that file's content.
+        package var values: [String]
+        package var source = Source.file
+        /// True if a list goes on from the earlier one, as with `name+:` and with flags.
+        package var appends = false
+        /// True if it is in a file that the commands write.
+        package var isOwn = false
+
+        package init(origin: String, name: String, values: [String]) {
+            self.origin = origin
+            self.name = name
+            self.values = values
+        }
+
+        package init(origin: String, name: String, value: String) {
+            self.init(origin: origin, name: name, values: [value])
+        }
+
+        package var value: String { values.joined(separator: " ") }
+
+        /// Knows Go's and YAML's spellings of false.
+        var isOn: Bool { !["", "false", "f", "0", "no", "n", "off"].contains(value.lowercased()) }
+    }
+
+    package static let unitOrigin = "the unit k3s.service"
+    /// A server without the cluster's values of these cannot read the Secrets, or ends at its second start.
+    static let sharedNames = ["agent-token", "secrets-encryption", "secrets-encryption-provider"]
+
+    /// The path of the program; nil without a unit.
+    package var program: String?
+    /// Such as `1.36.1`; empty if it is unknown.
+    package var version = ""
+    package var settingsFile = HostPath.k3sSettings
+    /// In the order in which they override each other.
+    package var settings: [Setting] = []
+    /// The secret of the token in the server's folder.
+    package var token: String?
+    package var hasSQLite = false
+    /// What SQLite has; nil if it cannot be read now.
+    package var cluster: ClusterFindings?
+    /// True if a file in the place of SQLite keeps k3s from starting without Martlet.
+    package var isSQLiteBlocked = false
+    package var hasEmbeddedEtcd = false
+    /// True if k3s serves, or has left its kubeconfig.
+    package var hasRun = false
+    /// The UID that a k3s without Martlet has told; nil if it was not asked, or has not answered.
+    package var servedUID: String?
+    /// A unit that the installer has made with `INSTALL_K3S_NAME`.
+    package var renamedUnit: String?
+
+    package init() {}
+
+    /// The setting that counts.
+    package func setting(_ name: String) -> Setting? { settings.last { $0.name == name } }
+
+    /// The setting that would count without the commands' files.
+    func handMade(_ name: String) -> Setting? { settings.last { $0.name == name && !$0.isOwn } }
+
+    /// The elements of a list, as k3s gets them.
+    package func list(_ name: String) -> [String] {
+        settings.filter { $0.name == name }.reduce([]) { ($1.appends ? $0 : []) + $1.values }
+    }
+
+    package var dataFolder: String {
+        guard let path = setting("data-dir")?.value, !path.isEmpty else { return HostPath.k3sData }
+        // A service runs in the root folder.
+        return "/" + path.split(separator: "/").joined(separator: "/")
+    }
+
+    /// Empty for k3s' own SQLite or etcd. The URL of a database may have a password.
+    package var endpoints: [String] {
+        (setting("datastore-endpoint")?.value ?? "").split(separator: ",").map(\.trimmed)
+    }
+
+    /// True if the API server keeps some resources in the store with this URL.
+    package func hasOverride(to url: String) -> Bool {
+        list("kube-apiserver-arg").contains { $0.split { $0 == "#" || $0 == "," }.dropFirst().contains(url[...]) }
+    }
+
+    /// True if k3s reads the setting after this file of the commands.
+    func overrides(_ setting: Setting, _ file: HostFile) -> Bool {
+        var layout = HostLayout()
+        layout.k3sSettings = settingsFile
+        return setting.source == .flag || setting.source == .file && setting.origin > layout.path(file)
+    }
+
+    /// False if the user's arguments would hide Martlet's, or Martlet's the user's.
+    var canKeepLeasesInMemory: Bool {
+        let lists = settings.filter { $0.name == "kube-apiserver-arg" && !$0.isOwn }
+        if lists.contains(where: { !$0.appends && overrides($0, .k3sTLS) }) { return false }
+        let hasOverrides = lists.flatMap(\.values).contains {
+            $0.drop { $0 == "-" }.hasPrefix("etcd-servers-overrides=")
+        }
+        // Earlier versions keep only the last of repeated arguments.
+        let numbers = version.split(separator: ".").compactMap { Int($0) }
+        return !hasOverrides || numbers.count >= 2 && (numbers[0], numbers[1]) >= (1, 24)
+    }
+
+    /// The hand-made values of `sharedNames`.
+    var sharedSettings: [String: String] {
+        var shared: [String: String] = [:]
+        for name in Self.sharedNames { shared[name] = handMade(name)?.value.trimmed }
+        if let file = handMade("agent-token-file") { shared["agent-token"] = file.value.trimmed }
+        if let switched = handMade("secrets-encryption") { shared[switched.name] = "\(switched.isOn)" }
+        return shared.filter { !$0.value.isEmpty }
+    }
+
+    /// A token's file overrides a token, wherever each is given.
+    var handMadeToken: Setting? { ["token-file", "token"].compactMap(handMade).first { !$0.value.trimmed.isEmpty } }
+
+    package var handMadeSecret: String? { handMadeToken.map { HostRecord.secret(ofK3sToken: $0.value.trimmed) } }
+}

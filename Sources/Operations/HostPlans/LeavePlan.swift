@@ -1,0 +1,104 @@
+/// The plan of `leave`.
+extension HostPlan {
+    package static func leave(on host: HostFindings) throws(Refusal) -> HostPlan {
+        var plan = HostPlan()
+        guard host.record != nil || host.unfinished != nil else {
+            guard host.store == nil else { throw Refusal("`martletctl setup` has not made this host: run it first") }
+            plan.steps = [.report(Line("store", "this host has none"))]
+            return plan
+        }
+        try host.checkHandMadeSettings()
+        // What k3s has in SQLite afterwards; nil if it has nothing.
+        var sqlite: ClusterFindings? = host.k3s.hasSQLite ? host.k3s.cluster ?? ClusterFindings() : nil
+        if host.unfinished == .left {
+            plan.tell("store", "finish an interrupted `martletctl leave`")
+        } else if host.unfinished?.isJoining == true, host.store?.own?.isLearner != false {
+            plan.tell("store", "give up the join. The next one removes this host from `martletctl member list`")
+            plan.steps = host.isK3sAttached ? host.disabling([.k3s]) + [.setAsideK3s] : []
+            if host.isK3sAttached { sqlite = nil }
+        } else if let store = host.store, !store.others.isEmpty {
+            try plan.leaveOthers(store, on: host)
+            if !host.isK3sOnSQLite { sqlite = nil }
+        } else if (host.isK3sAttached || host.k3s.isSQLiteBlocked) && host.unfinished != .importing {
+            try plan.giveDataBack(on: host)
+            sqlite = host.store?.cluster ?? ClusterFindings()
+        } else {
+            plan.question = "Go on?"
+            plan.tell("store", "stop it, and set \(host.titleOfStore) aside")
+        }
+        plan.removeStore(sqlite: sqlite, on: host)
+        return plan
+    }
+
+    private mutating func leaveOthers(_ store: StoreFindings, on host: HostFindings) throws(Refusal) {
+        let voters = store.others.filter { !$0.isLearner }
+        let up = voters.filter { host.answering.contains($0.peerURL) }
+        guard store.hasQuorum, up.count > voters.count / 2 else {
+            let silent = store.others.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
+            throw Refusal(
+                "the other members would have no majority\(silent.isEmpty ? "" : ", because \(silent) cannot vote"). "
+                    + "Start them. Take out one that is lost with `martletctl member remove ID`, or in a cluster of "
+                    + "two with `martletctl invite --replace NAME`")
+        }
+        tell("store", "leave \(store.others.map(\.title).joined(separator: ", ")), and set this host's data aside")
+        if voters.count == 2 { tell("", "Two members stop when either fails. Add another, or let one more leave.") }
+        let hasServer = host.installed.contains(.k3s) && !host.isK3sOnSQLite
+        if hasServer {
+            tell("k3s", "stop and disable it. Its pods keep running, and Kubernetes may start them elsewhere too")
+            tell(
+                "",
+                "Drain this node first: k3s kubectl drain \(host.nodeName) --ignore-daemonsets --delete-emptydir-data")
+        }
+        question = "Go on?"
+        steps = [.mark(.leaving)] + (hasServer ? host.disabling([.k3s]) : [])
+        let endpoints = up.compactMap { MemberURL.host(of: $0.peerURL) }.map { MemberURL.make($0, port: 2379) }
+        steps += (store.own.map { [.removeMember($0.id, through: endpoints)] } ?? []) + [.noWayBack]
+        // With its folder, this k3s would start a second cluster with the keys of the first.
+        if !host.isK3sOnSQLite { steps.append(.setAsideK3s) }
+    }
+
+    private mutating func giveDataBack(on host: HostFindings) throws(Refusal) {
+        guard host.store != nil else {
+            throw Refusal(
+                "\(HostPath.data) has no data to give to k3s. Mount its disk, or run `martletctl restore` first")
+        }
+        try host.checkSQLiteLibrary()
+        try host.checkWayToSQLite()
+        question = host.running.contains(.k3s) ? "Stop k3s and go on?" : "Go on?"
+        tell("store", "stop it, and set its data aside")
+        tell("k3s", "stop it, and give it \(host.titleOfStore) in SQLite. Pods keep running")
+        if host.files[.k3sVolatile] != nil {
+            tell("Leases", "those in memory are dropped. Their owners make them again")
+        }
+        steps = [.mark(.leaving)] + (host.running.contains(.k3s) ? host.enabling(.k3s) + [.stop(.k3s)] : [])
+        // A store's file is complete only after its member has started and stopped in order.
+        steps += host.store?.contents == nil ? [.startMember(nil)] : []
+        steps += [.stop(.volatileStore), .stop(.martlet), .exportSQLite] + host.removing(HostFile.k3sConnections)
+    }
+
+    /// The steps that end every `leave`.
+    private mutating func removeStore(sqlite: ClusterFindings?, on host: HostFindings) {
+        // A k3s that has not started yet still needs the token of its data.
+        let keepsToken = host.k3s.token == nil && sqlite != nil
+        steps += [.mark(.left)] + host.removing(HostFile.k3sConnections + [.k3sVolatile, .k3sOneServer])
+        steps += host.removing(keepsToken ? [] : [.k3sToken, .k3sEarlierToken, .k3sDropIn])
+        steps += host.k3s.isSQLiteBlocked ? [.unblockSQLite] : []
+        steps += host.disabling([.doctorTimer, .volatileStore, .martlet]) + [.setAsideStore]
+        steps += host.removing([.dropIn, .settings, .inheritance, .invitation, .record]) + [.noWayBack]
+        if let sqlite, host.isK3sWanted {
+            steps += [.start(.k3s), .checkK3s(uid: sqlite.uid), .report(Line("k3s", "runs on SQLite"))]
+        } else if host.installed.contains(.k3s) {
+            let gone =
+                "stopped and disabled. Unless you have drained this node, end its pods with k3s-killall.sh. Only then, "
+                + "on another server: k3s kubectl delete node \(host.nodeName)"
+            let off = "is disabled, and stays off. To start it on SQLite: systemctl enable --now k3s"
+            steps.append(.report(Line("k3s", sqlite == nil ? gone : off)))
+        }
+        steps += [.report(Line("store", "stopped and disabled. The backups and their key stay")), .mark(nil)]
+    }
+}
+
+extension HostFindings {
+    /// The name of this host's Node.
+    package var nodeName: String { k3s.setting("node-name")?.value ?? fullHostName.lowercased() }
+}

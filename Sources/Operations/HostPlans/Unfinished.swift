@@ -1,0 +1,88 @@
+/// A command that has begun and not ended. It is the content of `HostFile.unfinished`.
+package enum Unfinished: Equatable, Sendable {
+    /// SQLite has the data, and the store may be anything.
+    case importing
+    /// The store is to be given up for an empty one.
+    case emptying
+    /// The store is new, and may not exist yet.
+    case founding
+    /// The services may run with other settings than their files have.
+    case changing
+    /// All runs, but no trial restore has passed.
+    case trying
+    case joining(invitation: String)
+    /// The member votes, and `HostFile.inheritance` has the secrets.
+    case joined(invitation: String)
+    /// The store has its old data, or already the backup. The command restores the same moment again.
+    case restoring(command: String)
+    /// The store has the backup, and `HostFile.inheritance` has the secrets.
+    case restored
+    /// The store still has the data.
+    case leaving
+    /// The data are with k3s or with the other members, and only the settings are left.
+    case left
+
+    /// An unknown text counts as `changing`, which gives nothing up.
+    package init(text: String) {
+        let lines = text.split(whereSeparator: \.isNewline).map { String($0) }
+        let detail = lines.count > 1 ? lines[1] : ""
+        let all: [Unfinished] = [
+            .importing, .emptying, .founding, .trying, .joining(invitation: detail), .joined(invitation: detail),
+            .restoring(command: detail), .restored, .leaving, .left,
+        ]
+        self = all.first { $0.name == lines.first } ?? .changing
+    }
+
+    package var text: String {
+        switch self {
+        case .joining(let detail), .joined(let detail), .restoring(let detail): "\(name)\n\(detail)\n"
+        default: name + "\n"
+        }
+    }
+
+    private var name: String {
+        switch self {
+        case .importing: "importing"
+        case .emptying: "emptying"
+        case .founding: "founding"
+        case .changing: "changing"
+        case .trying: "trying"
+        case .joining: "joining"
+        case .joined: "joined"
+        case .restoring: "restoring"
+        case .restored: "restored"
+        case .leaving: "leaving"
+        case .left: "left"
+        }
+    }
+
+    /// What has not ended, in words.
+    package var title: String {
+        switch self {
+        case .importing, .emptying, .founding: "The setup of this host"
+        case .changing: "A change of this host's settings"
+        case .trying: "The trial of this host's backups"
+        case .joining, .joined: "The join of this host"
+        case .restoring, .restored: "A restore on this host"
+        case .leaving, .left: "The leave of this host"
+        }
+    }
+
+    /// The one command that ends it.
+    package var finishingCommand: String {
+        switch self {
+        case .restoring(let command): command
+        case .leaving, .left: "martletctl leave"
+        default: "martletctl setup"
+        }
+    }
+
+    var hasInheritance: Bool {
+        switch self {
+        case .joined, .restored: true
+        default: false
+        }
+    }
+
+    var isJoining: Bool { if case .joining = self { true } else { false } }
+}

@@ -1,0 +1,19 @@
+import Host
+import HostPlans
+import Kine
+
+/// What can be done only once k3s has run on the store. k3s' unit calls it after each start, and the timer before each
+/// examination. It writes nothing unless something has changed.
+package enum ServerUpkeep {
+    package static func run() async throws {
+        // A command does all this itself.
+        guard HostLock.share() else { return }
+        let host = try HostLook.files()
+        guard host.record != nil, host.unfinished == nil || host.unfinished == .trying, host.files[.k3sTLS] != nil,
+            host.k3s.token != nil, host.k3s.endpoints == [HostRecord().endpoint], try UnitState(.k3s).isRunning
+        else { return }
+        // That file would undo a rotation. The timer may not change /etc, but k3s' unit may.
+        try? HostFiles.remove(HostFile.k3sToken.rawValue)
+        _ = try KineBlock.place(at: host.layout.sqlite)
+    }
+}

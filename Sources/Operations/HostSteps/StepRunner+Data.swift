@@ -1,0 +1,91 @@
+import DataTransfer
+import Glibc
+import Host
+import HostPlans
+import IOInterfaces
+import Kine
+import Restore
+import SystemIO
+import ToolSupport
+
+/// The steps that move data.
+extension StepRunner {
+    /// `db` goes first: with its stamp there, an old k3s would make new keys and not fetch the store's.
+    static let k3sKeys = ["db", "cred", "tls"]
+    /// The token goes last, because a repetition sees by it that the folder is of another cluster.
+    static let k3sTokens = ["agent-token", "node-token", "token"]
+
+    func setAsideStore() throws {
+        for folder in [HostPath.data, layout.log] where !folder.isEmpty { try setAside(folder, topic: "store") }
+        // Its Leases are those of the old data.
+        SystemFileSystem().removeTree("/run/martlet-volatile")
+    }
+
+    /// - Parameter topic: Nil to say nothing.
+    func setAside(_ folder: String, names: [String]? = nil, topic: String?) throws {
+        let aside = try SetAside(folder, names: names)
+        wayBack?.add(aside.undo)
+        if let target = aside.target, let topic { Line(topic, "the old data are in \(target)").print() }
+    }
+
+    func placeStore(in folder: String) throws {
+        let user = HostFiles.serviceUser
+        try Program.run(["install", "-d", "-m", "0700", "-o", user, "-g", user, folder])
+        rmdir(HostPath.data)
+        try Program.run(["ln", "--symbolic", "--no-target-directory", folder, HostPath.data])
+        wayBack?.add { try Program.run(["rm", "-rf", "--one-file-system", HostPath.data, folder]) }
+        try Program.run(["sync", "--file-system", folder, parentDirectory(of: HostPath.data)])
+    }
+
+    func importSQLite() throws {
+        let file = try KineFile(path: layout.sqlite, progress: .silent)
+        let copy = KineImport(file)
+        var plan = try KineImport.plan(
+            dataDirectory: HostPath.data, name: SnapshotRestore.defaultName, peerURLs: SnapshotRestore.defaultPeerURL)
+        plan.walDirectory = layout.log
+        let result = try copy.run(plan, progress: .silent)
+        for warning in file.warnings + [copy.warningOfLargeObjects].compactMap({ $0 }) { Output.error(warning) }
+        Line("store", copy.account(of: plan, result)).print()
+    }
+
+    func exportSQLite() throws {
+        let path = layout.sqlite
+        let export = KineExport(path: path, replacesNewer: true)
+        let result = try export.run(dataDirectory: HostPath.data, logDirectory: layout.log, progress: .silent)
+        wayBack?.add { _ = try KineBlock.place(at: path) }
+        for warning in result.warnings { Output.error(warning) }
+        for line in result.account(of: path) { Line("k3s", line).print() }
+    }
+
+    func restore(_ order: RestoreOrder) throws {
+        var settings = order.settings
+        settings[Settings.location] = order.choice.location
+        let keys = try [HostFile.inheritance, .identity, .recovery].flatMap {
+            try HostLook.keys(in: try HostFiles.read($0.rawValue) ?? "", of: $0.rawValue)
+        }
+        var restore = try BackupLook(settings, keys: keys).restore(
+            order.choice, into: HostPath.data, name: order.name, peerURL: order.peerURL)
+        restore.logDirectory = layout.log
+        restore.ignoresRunningMembers = order.ignoresMembers
+        restore.endsHistory = order.endsHistory
+        let outcome = try keepingSignalHandlers {
+            try restore.run(progress: { _, _, _ in }, warn: { Output.error("Warning: \($0)") })
+        }
+        for warning in outcome.warnings { Output.error("Warning: \(warning)") }
+        Line("store", outcome.report).print()
+        if !outcome.keptFolders.isEmpty {
+            Line("store", "The old data are in \(outcome.keptFolders.joined(separator: " and "))").print()
+        }
+    }
+
+    /// A restore sets handlers of its own, and ends with these signals ignored.
+    private func keepingSignalHandlers<Value>(_ body: () throws -> Value) rethrows -> Value {
+        let saved = [SIGINT, SIGTERM, SIGHUP, SIGQUIT].map { number in
+            var action = sigaction()
+            sigaction(number, nil, &action)
+            return (number, action)
+        }
+        defer { for (number, action) in saved { _ = withUnsafePointer(to: action) { sigaction(number, $0, nil) } } }
+        return try body()
+    }
+}

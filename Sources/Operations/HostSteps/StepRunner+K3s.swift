@@ -1,0 +1,93 @@
+import Client
+import EtcdAPI
+import Host
+import HostPlans
+import ToolSupport
+
+/// The check that k3s serves the right cluster from the right datastore.
+extension StepRunner {
+    private static let k3sSeconds = 300
+    /// k3s may end a few times while its store elects a leader.
+    private static let k3sRestartsMax = 5
+    private static let writeSeconds = 15
+
+    /// - Parameter uid: Nil for that of the store's data.
+    func checkK3s(uid: String?) async throws {
+        let host = try HostLook.files()
+        let served = try await awaitK3s(host.k3s)
+        let stored = host.isK3sAttached ? try await StoreAccess.withClient { try await $0.cluster().uid } : nil
+        if let expected = uid ?? stored, served != expected {
+            throw CommandError.failure(
+                "k3s serves the cluster \(served.prefix(8)), and not \(expected.prefix(8)). " + Self.otherDatastore)
+        }
+        guard host.isK3sAttached else { return }
+        // SQLite has the same UID.
+        try await checkWriteArrives(host)
+        let (status, output) = try K3sLook.kubectl(
+            ["get", "secrets", "--all-namespaces", "--output=name"], of: host.k3s)
+        guard status != 0 else { return }
+        throw CommandError.failure(
+            "k3s cannot read its Secrets: \(output). If the cluster encrypts them, k3s needs the same "
+                + "`secrets-encryption` or `encryption-provider-config` as before, in \(layout.k3sSettings)")
+    }
+
+    private static let otherDatastore =
+        "Look for another datastore or data-dir in `systemctl cat k3s` and /etc/rancher/k3s"
+
+    /// Returns the UID of its cluster.
+    private func awaitK3s(_ k3s: K3sFindings) async throws -> String {
+        var problem = "it has not started"
+        let restartsBefore = try UnitState(.k3s).restartCount
+        let answer: String?? = try await poll(forSeconds: Self.k3sSeconds) {
+            let state = try UnitState(.k3s)
+            if state.restartCount >= restartsBefore + Self.k3sRestartsMax || state.hasEnded && !state.isRunning {
+                problem = "it does not stay up"
+                return .some(nil)
+            }
+            guard state.isActive else { return nil }
+            switch try K3sLook.servedUID(of: k3s) {
+            case .success(let uid): return uid
+            case .failure(let error): problem = "it does not answer: \(error)"
+            }
+            return nil
+        }
+        if let uid = answer ?? nil { return uid }
+        let log = try UnitState.reason(of: .k3s, since: beginning)
+        throw CommandError.failure("\(problem). `journalctl -u k3s` ends with:\n\(log)")
+    }
+
+    /// Creates an object through k3s, which must appear in the store.
+    private func checkWriteArrives(_ host: HostFindings) async throws {
+        let name = "martlet-check-" + host.hostName.filter { $0.isLetter || $0.isNumber }
+        let object = ["configmap", name, "--namespace=kube-system"]
+        func remove() { _ = try? K3sLook.kubectl(["delete"] + object + ["--ignore-not-found"], of: host.k3s) }
+        let before = try await StoreAccess.withClient { try await $0.status().header.revision }
+        var refusal = ""
+        let isCreated: Bool? = try await poll(forSeconds: Self.writeSeconds) {
+            let (status, output) = try K3sLook.kubectl(["create"] + object, of: host.k3s)
+            if status == 0 { return true }
+            refusal = output
+            remove()
+            return nil
+        }
+        guard isCreated == true else { return try await accept(refusal, on: host) }
+        defer { remove() }
+        let stored = try await StoreAccess.withClient { try await $0.entry("/registry/configmaps/kube-system/" + name) }
+        if stored?.modRevision ?? 0 <= before {
+            throw CommandError.failure("a write of k3s does not arrive in this store. " + Self.otherDatastore)
+        }
+    }
+
+    /// A policy or a webhook may deny the write. k3s still uses this store if it serves and cannot open SQLite.
+    private func accept(_ refusal: String, on host: HostFindings) async throws {
+        let key = "/martlet/check"
+        try await StoreAccess.withClient { client in
+            try await client.set(key, to: [], forSeconds: 60)
+            try await client.remove(key)
+        }
+        guard host.k3s.isSQLiteBlocked, try UnitState(.k3s).isActive else {
+            throw CommandError.failure("k3s takes no write: \(refusal). See `journalctl -u k3s`")
+        }
+        Line("warning", "k3s serves, and the store takes writes, but k3s refuses a test write: \(refusal)").print()
+    }
+}

@@ -1,0 +1,81 @@
+import Glibc
+import Host
+import HostPlans
+import ToolSupport
+
+/// Remembers what the steps change, and puts back what ran before.
+struct WayBack {
+    /// In the order of their start.
+    private static let units: [Unit] = [.martlet, .volatileStore, .k3s, .doctorTimer, .backupTimer]
+    private static let startSeconds = 180
+
+    private let enabled: Set<Unit>
+    private let running: Set<Unit>
+    /// The units that served, and were not only starting.
+    private var served: Set<Unit> = []
+    private var touched: Set<Unit> = []
+    private var undos: [() throws -> Void] = []
+
+    init(_ host: HostFindings) {
+        enabled = host.enabled
+        running = host.running
+    }
+
+    var isEmpty: Bool { touched.isEmpty && undos.isEmpty }
+
+    /// Call this before a unit is started, stopped, enabled or disabled.
+    mutating func keep(_ unit: Unit) throws {
+        if touched.insert(unit).inserted, try UnitState(unit).isActive { served.insert(unit) }
+    }
+
+    /// Call this before a file is written or removed.
+    mutating func keep(file given: String) throws {
+        let path = HostFiles.resolved(given)
+        var about = stat()
+        guard let bytes = try HostFiles.bytes(path), stat(path, &about) == 0 else {
+            return undos.append { try HostFiles.remove(path) }
+        }
+        undos.append { [about] in
+            guard try HostFiles.bytes(path) != bytes else { return }
+            try HostFiles.write(bytes, to: path, isSecret: true)
+            chown(path, about.st_uid, about.st_gid)
+            chmod(path, about.st_mode & 0o777)
+        }
+    }
+
+    mutating func add(_ undo: @escaping () throws -> Void) { undos.append(undo) }
+
+    /// Undoes the changes, the last one first. So an interruption leaves a state that the plan has passed through.
+    func go(since beginning: Int) async throws {
+        let units = Self.units.filter(touched.contains)
+        for unit in units.reversed() { try Program.run(["systemctl", "stop", unit.rawValue]) }
+        for unit in units where !enabled.contains(unit) { try Units.setStartAtBoot(unit, false) }
+        for undo in undos.reversed() { try undo() }
+        try Program.run(["systemctl", "daemon-reload"])
+        for unit in units where enabled.contains(unit) { try Units.setStartAtBoot(unit, true) }
+        for unit in units where running.contains(unit) { try Units.start(unit) }
+        for unit in units where served.contains(unit) {
+            let serves: Bool? = try await poll(forSeconds: Self.startSeconds) {
+                try UnitState(unit).isActive ? true : nil
+            }
+            guard serves == nil else { continue }
+            throw CommandError.failure(
+                "\(unit.rawValue) does not start:\n\(try UnitState.reason(of: unit, since: beginning))")
+        }
+    }
+}
+
+/// Commands for systemd.
+enum Units {
+    /// systemd does not sync the link that it makes or removes.
+    static func setStartAtBoot(_ unit: Unit, _ isOn: Bool) throws {
+        try Program.run(["systemctl", "--quiet", isOn ? "enable" : "disable", unit.rawValue])
+        try Program.run(["sync", "--file-system", "/etc/systemd/system"])
+    }
+
+    /// Returns at once.
+    static func start(_ unit: Unit) throws {
+        _ = try Program.attempt(["systemctl", "reset-failed", unit.rawValue])
+        try Program.run(["systemctl", "start", "--no-block", unit.rawValue])
+    }
+}
