@@ -235,14 +235,14 @@ let package = Package(
                 "HostPlans", "Backups", "Client", "DataTransfer", "EtcdAPI", "IOInterfaces", "Kine", "MemberCore",
                 "MVCC",
                 "Primitives", "RemoteStore", "StateMachine", "SystemIO", "ToolSupport", "Transport",
-                "TransportSecurity", "Wire", "YAML", "COpenSSL", nio, posix, protobuf,
+                "TransportSecurity", "Wire", "YAML", nio, posix, protobuf,
             ], in: "Sources/Operations"),
         library(
             "Restore",
             [
                 "Host", "HostPlans", "Backups", "Client", "DataTransfer", "IOInterfaces", "MemberCore", "MVCC",
                 "Primitives", "RemoteStore", "StateMachine", "SystemIO", "ToolSupport", "Transport",
-                "TransportSecurity", nio, posix,
+                "COpenSSL", "YAML", "TransportSecurity", nio, posix,
             ], in: "Sources/Operations"),
         library(
             "Doctor",

@@ -117,6 +117,11 @@ package struct ClusterVisit {
         var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
         if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
+        if let host, host.record != nil, let found = try? HostLook.files(root: host.root) {
+            var servers = ServerVisit(host: found)
+            try await servers.read(through: sight.client)
+            verdict.add(servers.findings)
+        }
         guard scansObjects else { return verdict.skip([ObjectVisit.rule], "whether the objects can be decoded") }
         guard hasAPIServer else { return }
         var objects = ObjectVisit(store)

@@ -7,7 +7,7 @@ import Transport
 /// k3s that uses it. They are warnings on a host that `setup` made, because it has promised all that. Elsewhere they are
 /// notes, because the operator may have other means, and scripts rely on the exit code.
 struct HostChecks {
-    static let rules = ["no-backup", "open-port", "not-enabled", "k3s-elsewhere", "recovery-file-stale"]
+    static let rules = ["no-backup", "open-port", "not-enabled", "k3s-elsewhere"] + ServerVisit.rules
 
     let cluster: ClusterReport
     /// Nil unless the examined endpoints lead to this host's service.
@@ -16,7 +16,7 @@ struct HostChecks {
 
     private var severity: Finding.Severity { host?.record == nil ? .note : .warning }
 
-    var findings: [Finding] { [backups, ports, boot, datastore, recoveryFile].compactMap { $0 } }
+    var findings: [Finding] { [backups, ports, boot, datastore].compactMap { $0 } }
 
     private var backups: Finding? {
         let locations = cluster.members.map { $0.report?.flags.first { $0.name == "backup-to" }?.value }
@@ -69,14 +69,6 @@ struct HostChecks {
                 ? "It does not start, because its data are in this store."
                 : "Its objects are not in this store, and so not in this store's backups.",
             remedy: "Remove a setting that names another datastore, and then connect k3s:", command: "martletctl setup")
-    }
-
-    private var recoveryFile: Finding? {
-        guard let record = host?.record, let token = k3s?.token, token != record.k3sToken else { return nil }
-        return Finding(
-            .warning, "recovery-file-stale", "The recovery file is out of date: k3s has another token now.",
-            why: "On a new machine, k3s cannot read a restored store without that token.",
-            remedy: "Write the file anew, and then copy it to another machine:", command: "martletctl setup")
     }
 
     private func isEnabled(_ unit: String) -> Bool {

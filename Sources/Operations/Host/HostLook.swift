@@ -14,10 +14,10 @@ import ToolSupport
 package enum HostLook {
     /// - Parameters:
     ///   - folders: The backup locations that the command's arguments name.
-    ///   - k3sTokens: The tokens that they bring.
+    ///   - key: The recovery file that they bring.
     ///   - readsStoppedStore: False for a command that may meet a damaged store, and does not keep its data.
     package static func findings(
-        folders: [String?] = [], k3sTokens: [String] = [], readsStoppedStore: Bool = false
+        folders: [String?] = [], key: RecoveryFile? = nil, readsStoppedStore: Bool = false
     ) async throws -> HostFindings {
         var host = try files()
         var active: Set<Unit> = []
@@ -30,7 +30,13 @@ package enum HostLook {
         host.disks = DiskLook.findings(host.layout)
         if !host.disks.isStoreTargetMissing {
             host.store = try await StoreLook.findings(
-                host.layout, isRunning: active.contains(.martlet), k3sTokens: host.k3sTokens + k3sTokens)
+                host.layout, isRunning: active.contains(.martlet), k3sTokens: host.k3sTokens + (key?.k3sTokens ?? []),
+                keys: host.allKeys + (key?.keys ?? []))
+        }
+        for record in (host.store?.contents?.servers ?? [])
+            + [host.recoveryFile(.inheritance)?.server].compactMap({ $0 })
+        {
+            try addFiles(of: record, to: &host)
         }
         if !host.running.contains(.martlet) {
             host.takenPorts = [2379, 2380].filter { HostNetwork.listens("127.0.0.1", port: $0) }
@@ -45,7 +51,7 @@ package enum HostLook {
         }
         host.hasSQLiteLibrary = dlopen("libsqlite3.so.0", RTLD_LAZY) != nil
         host.hasCurlLibrary = dlopen("libcurl.so.4", RTLD_LAZY) != nil
-        host.freshKey = try key(AgeIdentity(bytes: AgeIdentity.randomBytes()))
+        host.freshKey = try Self.key(AgeIdentity(bytes: AgeIdentity.randomBytes()))
         host.freshToken = AgeIdentity.randomBytes().hex()
         return host
     }
@@ -74,6 +80,15 @@ package enum HostLook {
         return host
     }
 
+    /// Notes which of a record's files this host has.
+    package static func addFiles(of record: ServerRecord?, to host: inout HostFindings) throws {
+        let layout = host.layout
+        for path in (record?.files ?? []).map({ $0.path(on: layout) }) {
+            // What cannot be read is still there, and so is not overwritten.
+            host.note(file: path, HostFiles.exists(path) ? (try? HostFiles.bytes(path)) ?? [] : nil)
+        }
+    }
+
     /// The private keys in a recovery file. Throws if a line is damaged, because a rewrite would lose it.
     package static func keys(in text: String, of path: String) throws -> [RecoveryFile.Key] {
         try text.split(whereSeparator: \.isNewline).map(\.trimmed).filter { !$0.isEmpty && !$0.hasPrefix("#") }.map {
@@ -97,6 +112,9 @@ package enum HostLook {
         }
         for path in Settings.attachments.compactMap({ host.settings[$0] }) {
             host.attachments[path] = try HostFiles.read(path)
+        }
+        if let path = SharedSettings(host.k3s.recordedSettings).entries[SharedSettings.encryptionFile] {
+            host.attachments[path] = try? HostFiles.read(path)
         }
     }
 

@@ -41,6 +41,7 @@ package enum K3sLook {
         k3s.isSQLiteBlocked = KineBlock.isBlock(layout.sqlite)
         k3s.hasSQLite = HostFiles.exists(layout.sqlite) && !k3s.isSQLiteBlocked
         k3s.hasEmbeddedEtcd = HostFiles.exists(layout.k3sServer + "/db/etcd/member")
+        k3s.manifests = ServerLook.manifests(in: layout.manifests)
         k3s.hasRun = HostFiles.exists(root + HostPath.k3sKubeconfig)
         k3s.renamedUnit = HostFiles.names(in: root + "/etc/systemd/system").first {
             $0.hasPrefix("k3s-") && $0.hasSuffix(".service") && Unit(rawValue: $0) == nil

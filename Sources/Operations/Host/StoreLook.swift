@@ -15,7 +15,8 @@ import TransportSecurity
 /// Collects the findings about the member of this host.
 package enum StoreLook {
     /// Nil if the data directory holds no member.
-    package static func findings(_ layout: HostLayout, isRunning: Bool, k3sTokens: [String]) async throws
+    package static func findings(_ layout: HostLayout, isRunning: Bool, k3sTokens: [String], keys: [RecoveryFile.Key])
+        async throws
         -> StoreFindings?
     {
         let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
@@ -24,7 +25,8 @@ package enum StoreLook {
         store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyFolder + $0) }
         // A member that was set up by hand may have only one of the two.
         for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
-            if let served = try? await StoreAccess.withClient([endpoint], { try await ask($0, store, k3sTokens) }) {
+            if let served = try? await StoreAccess.withClient([endpoint], { try await ask($0, store, k3sTokens, keys) })
+            {
                 return served
             }
         }
@@ -62,7 +64,9 @@ package enum StoreLook {
         "/bootstrap/" + Array(token.utf8).withUnsafeBytes(Digest.sha256).prefix(6).hex()
     }
 
-    private static func ask(_ client: EtcdClient, _ known: StoreFindings, _ k3sTokens: [String]) async throws
+    private static func ask(
+        _ client: EtcdClient, _ known: StoreFindings, _ k3sTokens: [String], _ keys: [RecoveryFile.Key]
+    ) async throws
         -> StoreFindings
     {
         var store = known
@@ -75,7 +79,9 @@ package enum StoreLook {
         var contents = StoreFindings.Contents()
         contents.keyCount = try await keyCount - client.count(prefix: "/martlet/")
         contents.hasK3sData = try await client.count(prefix: "/bootstrap/") > 0
-        for token in k3sTokens where try await client.entry(bootstrapKey(of: token)) != nil {
+        contents.servers = try await ServerRecords.read(through: client, with: keys).compactMap(\.record)
+        for token in (k3sTokens + contents.servers.flatMap(\.tokens)).distinct
+        where try await client.entry(bootstrapKey(of: token)) != nil {
             contents.fittingK3sTokens.append(token)
         }
         contents.hasKubernetesData = try await client.count(prefix: "/registry/") > 0

@@ -20,10 +20,12 @@ extension HostFindings {
 
     /// Throws if the user has given k3s another token than the cluster's.
     package func checkHandMadeToken(against token: String) throws(Refusal) {
-        guard let given = k3s.handMadeToken, !token.isEmpty, k3s.handMadeSecret != token else {
-            return
-        }
-        throw Refusal("\(given.origin) gives k3s another token than that of this cluster: remove `\(given.name)` there")
+        if let secret = k3s.handMadeSecret, !token.isEmpty, secret != token { throw refusalOfHandMadeToken }
+    }
+
+    var refusalOfHandMadeToken: Refusal {
+        let (origin, name) = (k3s.handMadeToken?.origin ?? "", k3s.handMadeToken?.name ?? "")
+        return Refusal("\(origin) gives k3s another token than that of this cluster: remove `\(name)` there")
     }
 
     /// Throws if k3s would not use its SQLite without the commands' files.

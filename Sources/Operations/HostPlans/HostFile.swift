@@ -112,6 +112,7 @@ package enum HostPath {
     package static let k3sTokenLink = "/run/martlet-k3s.env"
     package static let lock = "/run/martlet-host.lock"
     package static let k3sData = "/var/lib/rancher/k3s"
+    package static let k3sRegistries = "/etc/rancher/k3s/registries.yaml"
     package static let k3sKubeconfig = "/etc/rancher/k3s/k3s.yaml"
     package static let k3sSettings = "/etc/rancher/k3s/config.yaml"
     /// The package has the manual there, and the tarball in its folder `docs`.
@@ -132,6 +133,7 @@ package struct HostLayout: Equatable, Sendable {
     package init() {}
 
     package var k3sServer: String { k3sData + "/server" }
+    package var manifests: String { k3sServer + "/manifests" }
     package var sqlite: String { k3sServer + "/db/state.db" }
 
     package func path(_ file: HostFile) -> String {
@@ -144,6 +146,8 @@ package struct HostLayout: Equatable, Sendable {
 package enum HostKey {
     /// The namespace whose UID names a cluster.
     package static let systemNamespace = "/registry/namespaces/kube-system"
+    /// A member's ID in hexadecimal follows.
+    package static let servers = "/martlet/servers/"
     package static let volatileMark = "/martlet/volatile-store"
     /// The backups' public key, in a cluster that had several members before its first `setup`.
     package static let recipient = "/martlet/backup-recipient"

@@ -29,6 +29,8 @@ package struct HostFindings: Sendable {
     /// Nil if the data directory holds no member.
     package var store: StoreFindings?
     package var k3s = K3sFindings()
+    /// The checksums of those files that a record of a server names, and that exist here.
+    var checksums: [String: String] = [:]
     package var disks = DiskFindings()
     /// The backup folders that the command may choose, by their paths.
     package var folders: [String: FolderFindings] = [:]
@@ -68,6 +70,13 @@ package struct HostFindings: Sendable {
         layout.log = settings[Settings.logFolder] ?? unitSettings[Settings.logFolder] ?? ""
         return layout
     }
+
+    /// The backups' keys that this host has.
+    package var allKeys: [RecoveryFile.Key] {
+        [HostFile.identity, .inheritance, .recovery].flatMap { keys[$0] ?? [] }.distinct
+    }
+
+    package var memberName: String { settings[Settings.name] ?? hostName }
 
     package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
@@ -122,6 +131,8 @@ package struct StoreFindings: Sendable {
         package var hasKubernetesData = false
         package var hasVolatileMark = false
         package var recipient: String?
+        /// The records that a key of this host has sealed.
+        package var servers: [ServerRecord] = []
 
         package init() {}
     }

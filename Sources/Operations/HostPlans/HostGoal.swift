@@ -17,6 +17,9 @@ struct HostGoal {
     let location: String
     let recovery: RecoveryFile
     let service: Service
+    let transfer: ServerTransfer?
+    /// The shared settings that k3s gets from the commands' file.
+    private let k3sSettings: SharedSettings
     /// The files of the inherited settings that this host lacks.
     let newAttachments: [String: String]
 
@@ -45,6 +48,15 @@ struct HostGoal {
         for path in Settings.attachments.compactMap({ recovery.settings[$0] }) {
             recovery.attachments[path] = inherited?.attachments[path] ?? host.attachments[path]
         }
+        let transfer = Self.transfer(inherited, situation, on: host)
+        // `join` and `restore` have checked that before their first step.
+        if !situation.isInherited, !request.keepsK3sSettings { try transfer?.check() }
+        let k3sSettings = Self.sharedSettings(request, inherited, transfer, situation, on: host)
+        let all = host.k3s.handMadeShared.entries.merging(k3sSettings.entries) { $1 }
+        recovery.k3sSettings = all.filter { K3sFindings.sharedNames.contains($0.key) }
+        if let path = all[SharedSettings.encryptionFile] { recovery.attachments[path] = host.attachments[path] }
+        self.transfer = transfer
+        self.k3sSettings = k3sSettings
         self.request = request
         self.host = host
         self.situation = situation
@@ -56,7 +68,7 @@ struct HostGoal {
         } else {
             service = member.address == nil ? .single(keepsLeasesInMemory: host.k3s.canKeepLeasesInMemory) : .shared
         }
-        newAttachments = recovery.attachments.filter { host.attachments[$0.key] != $0.value }
+        newAttachments = recovery.namedAttachments.filter { host.attachments[$0.key] != $0.value }
         try check()
     }
 
@@ -147,17 +159,41 @@ struct HostGoal {
     }
 
     private var k3sSharedSteps: [Step] {
-        var lacking = servesK3s ? recovery.k3sSettings.filter { host.k3s.sharedSettings[$0.key] == nil } : [:]
+        var lacking = servesK3s ? k3sSettings.settings : [:]
         guard !lacking.isEmpty else { return host.removing([.k3sShared, .k3sAgentToken]) }
-        let secret = lacking.removeValue(forKey: "agent-token").map { host.writing(.k3sAgentToken, $0 + "\n") }
-        if secret != nil { lacking["agent-token-file"] = HostFile.k3sAgentToken.rawValue }
-        let head = "# Written by martletctl: all servers of this cluster need these settings. None of them is secret.\n"
-        let lines = lacking.sorted { $0.key < $1.key }.map { Self.yamlLine($0.key, $0.value) }
-        return (secret ?? []) + host.writing(.k3sShared, head + lines.joined())
+        let secret = lacking.removeValue(forKey: SharedSettings.agentToken)
+        if secret != nil { lacking["agent-token-file"] = [HostFile.k3sAgentToken.rawValue] }
+        let head =
+            "# Written by martletctl: all servers of this cluster need these settings. You may change them here.\n"
+        return (secret.map { host.writing(.k3sAgentToken, $0[0] + "\n") } ?? [])
+            + host.writing(.k3sShared, head + ServerRecord.yaml(lacking))
     }
 
-    private static func yamlLine(_ name: String, _ value: String) -> String {
-        let escaped: String = value.map { $0 == "'" ? "''" : "\($0)" }.joined()
-        return "\(name): '\(escaped)'\n"
+    /// The record that this host is to follow; nil if it has its settings already.
+    private static func transfer(_ inherited: RecoveryFile?, _ situation: HostSituation, on host: HostFindings)
+        -> ServerTransfer?
+    {
+        // A k3s that was reinstalled has lost its settings and files.
+        let servers = situation.keepsStore && !host.isK3sAttached ? host.store?.contents?.servers ?? [] : []
+        let record =
+            situation.isInherited ? inherited?.server : ServerRecord.choose(from: servers, for: host.memberName)
+        let takesManifests = situation != .joined && (situation == .restored || record?.name == host.memberName)
+        return record.map { ServerTransfer(record: $0, host: host, takesManifests: takesManifests) }
+    }
+
+    private static func sharedSettings(
+        _ request: SetupRequest, _ inherited: RecoveryFile?, _ transfer: ServerTransfer?, _ situation: HostSituation,
+        on host: HostFindings
+    ) -> SharedSettings {
+        let isNew = situation == .empty || situation == .joined
+        var wanted = transfer?.record.shared ?? (isNew ? SharedSettings() : host.k3s.inheritedShared)
+        if transfer == nil {
+            wanted.entries.merge(SharedSettings(inherited?.k3sSettings.mapValues { [$0] } ?? [:]).entries) { $1 }
+        }
+        // A list of networks that k3s gets twice would stop it. A contradiction stays in sight of the doctor.
+        let own = host.k3s.handMadeShared.entries
+        let isSettled = request.keepsK3sSettings || transfer != nil || situation == .joined
+        wanted.entries = wanted.entries.filter { own[$0.key] == nil || own[$0.key] != $0.value && !isSettled }
+        return wanted
     }
 }

@@ -22,6 +22,10 @@ package struct Invitation: Equatable, Sendable {
     package var settings = Settings()
     /// Nil in a code of 0.5.0.
     package var cluster: ClusterFindings?
+    /// The outline of the inviting server's record; nil if k3s has not run yet.
+    package var server: ServerRecord?
+    /// See `hint(of:)`; nil while the store has no data of k3s.
+    package var tokenHint: String?
 
     package init() {}
 
@@ -45,10 +49,15 @@ package struct Invitation: Equatable, Sendable {
         peerURLs = (fields["p"] ?? "").split(separator: ",").map { String($0) }
         hasBackupsElsewhere = fields["b"] != nil
         settings = fields.shared
+        tokenHint = fields["t"]
+        server = fields["r"].map { ServerRecord(text: String($0.map { $0 == "," ? " " : $0 == ";" ? "\n" : $0 })) }
         cluster = fields["k"].flatMap { Int64($0) }.map {
             ClusterFindings(uid: fields["u"], createdSeconds: fields["c"].flatMap { Int64($0) }, keyCount: $0)
         }
     }
+
+    /// Sixteen bits that tell another token from k3s' own, and do not give that away.
+    package static func hint(of token: String) -> String { String(checksum(token).prefix(4)) }
 
     package var storeKey: String { "/martlet/invitations/" + id }
 
@@ -60,6 +69,8 @@ package struct Invitation: Equatable, Sendable {
         fields["n"] = names.joined(separator: ",")
         fields["p"] = peerURLs.joined(separator: ",")
         fields["b"] = hasBackupsElsewhere ? "1" : nil
+        fields["t"] = tokenHint
+        fields["r"] = server.map { String($0.text.map { $0 == " " ? "," : $0 == "\n" ? ";" : $0 }) }
         fields["u"] = cluster?.uid
         fields["c"] = cluster?.createdSeconds.map { "\($0)" }
         fields["k"] = cluster.map { "\($0.keyCount)" }
@@ -90,7 +101,11 @@ package struct PendingJoin {
         self.code = code
         request.name = fields["NAME"]
         request.address = fields["ADDRESS"]
+        request.keepsK3sSettings = fields["KEEP"] != nil
     }
 
-    var text: String { Settings(["CODE": code, "NAME": request.name ?? "", "ADDRESS": request.address ?? ""]).text }
+    var text: String {
+        let keep = request.keepsK3sSettings ? "1" : ""
+        return Settings(["CODE": code, "NAME": request.name ?? "", "ADDRESS": request.address ?? "", "KEEP": keep]).text
+    }
 }

@@ -40,7 +40,7 @@ package struct K3sFindings: Sendable {
     }
 
     package static let unitOrigin = "the unit k3s.service"
-    /// A server without the cluster's values of these cannot read the Secrets, or ends at its second start.
+    /// The shared settings that the recovery file has too, as in 0.5.0.
     static let sharedNames = ["agent-token", "secrets-encryption", "secrets-encryption-provider"]
 
     /// The path of the program; nil without a unit.
@@ -58,6 +58,8 @@ package struct K3sFindings: Sendable {
     /// True if a file in the place of SQLite keeps k3s from starting without Martlet.
     package var isSQLiteBlocked = false
     package var hasEmbeddedEtcd = false
+    /// The user's own files in k3s' folder `manifests`, by their paths from there.
+    package var manifests: [String] = []
     /// True if k3s serves, or has left its kubeconfig.
     package var hasRun = false
     /// The UID that a k3s without Martlet has told; nil if it was not asked, or has not answered.
@@ -111,15 +113,6 @@ package struct K3sFindings: Sendable {
         // Earlier versions keep only the last of repeated arguments.
         let numbers = version.split(separator: ".").compactMap { Int($0) }
         return !hasOverrides || numbers.count >= 2 && (numbers[0], numbers[1]) >= (1, 24)
-    }
-
-    /// The hand-made values of `sharedNames`.
-    var sharedSettings: [String: String] {
-        var shared: [String: String] = [:]
-        for name in Self.sharedNames { shared[name] = handMade(name)?.value.trimmed }
-        if let file = handMade("agent-token-file") { shared["agent-token"] = file.value.trimmed }
-        if let switched = handMade("secrets-encryption") { shared[switched.name] = "\(switched.isOn)" }
-        return shared.filter { !$0.value.isEmpty }
     }
 
     /// A token's file overrides a token, wherever each is given.

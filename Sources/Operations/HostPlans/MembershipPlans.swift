@@ -65,7 +65,7 @@ extension HostPlan {
         throw Refusal("no member is named \(name); the others are: \(others). To add a host, leave out --replace")
     }
 
-    /// - Parameter request: Only its name and its address count.
+    /// - Parameter request: Only its name, its address and `keepsK3sSettings` count.
     package static func join(
         _ invitation: Invitation, _ request: SetupRequest, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
@@ -80,7 +80,9 @@ extension HostPlan {
         }
         let isResumed = host.unfinished == .joining(invitation: invitation.id)
         var member = try MemberSettings(request, isShared: true, on: host)
+        let transfer = invitation.server.map { ServerTransfer(record: $0, host: host, takesManifests: false) }
         if !isResumed {
+            if !request.keepsK3sSettings { try transfer?.check() }
             try check(invitation, for: member, on: host)
             plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
         }
@@ -100,6 +102,7 @@ extension HostPlan {
         if let cluster = invitation.cluster, cluster.uid != nil {
             plan.tell("data", "k3s gets \(cluster.title(now: host.now))")
         }
+        transfer?.describe(in: &plan)
         plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
             // While the mark names another command, a repetition sets the old data aside.
@@ -135,6 +138,9 @@ extension HostPlan {
         }
         if host.now > invitation.expiry {
             throw Refusal("the code has expired, or this host's clock is ahead: run `martletctl invite` again")
+        }
+        if let secret = host.k3s.handMadeSecret, let hint = invitation.tokenHint, Invitation.hint(of: secret) != hint {
+            throw host.refusalOfHandMadeToken
         }
         if invitation.names.contains(member.name) {
             throw Refusal(

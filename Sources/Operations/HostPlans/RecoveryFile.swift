@@ -31,6 +31,8 @@ package struct RecoveryFile: Equatable, Sendable {
     package var attachments: [String: String] = [:]
     /// Set by a restore whose cluster is to grow again.
     var hadOtherMembers = false
+    /// The record that a new server follows. Only `join` and `restore` hand one over.
+    package var server: ServerRecord?
 
     package init() {}
 
@@ -52,6 +54,10 @@ package struct RecoveryFile: Equatable, Sendable {
             case "notify:": notifyURL = value
             case "heartbeat:": heartbeatURL = value
             case "other-members:": hadOtherMembers = true
+            case "server:":
+                server = Base64.standard.decode(value.utf8).map {
+                    ServerRecord(text: String(decoding: $0, as: UTF8.self))
+                }
             case "setting:": settings = settings.overridden(by: Settings(text: value).shared)
             case "file:":
                 let fields = value.split(separator: " ", maxSplits: 1)
@@ -67,6 +73,17 @@ package struct RecoveryFile: Equatable, Sendable {
         attachments.filter { file in Settings.attachments.contains { settings[$0] == file.key } }
     }
 
+    /// True if a copy of the other file does not lead to this one's backups.
+    func outdates(_ other: RecoveryFile) -> Bool {
+        func access(_ file: RecoveryFile) -> [String: String] {
+            file.settings.values.filter {
+                $0.key == Settings.location || $0.key.hasPrefix("ETCD_BACKUP_S3_") || $0.key.hasPrefix("AWS_")
+            }
+        }
+        return !keys.allSatisfy(other.keys.contains) || access(self) != access(other)
+            || namedAttachments != other.namedAttachments
+    }
+
     package var k3sTokens: [String] { ([k3sToken] + earlierK3sTokens).filter { !$0.isEmpty } }
 
     package var text: String {
@@ -78,6 +95,9 @@ package struct RecoveryFile: Equatable, Sendable {
         for (path, text) in attachments.sorted(by: { $0.key < $1.key }) {
             fields.append(("file", String(decoding: Base64.standard.encode(text.utf8), as: UTF8.self) + " " + path))
         }
+        if let server {
+            fields.append(("server", String(decoding: Base64.standard.encode(server.text.utf8), as: UTF8.self)))
+        }
         let head = "# Martlet's recovery file. On a new machine, run `martletctl restore LOCATION --key THIS-FILE`.\n"
         let comments: [String] = fields.filter { !$0.value.isEmpty }.map { "# \($0.name): \($0.value)\n" }
         let secrets: [String] = keys.map { $0.secret + "\n" }
@@ -87,5 +107,5 @@ package struct RecoveryFile: Equatable, Sendable {
 
 extension Array where Element: Equatable {
     /// The first occurrence of each element.
-    var distinct: [Element] { reduce([]) { $0.contains($1) ? $0 : $0 + [$1] } }
+    package var distinct: [Element] { reduce([]) { $0.contains($1) ? $0 : $0 + [$1] } }
 }

@@ -9,6 +9,8 @@ package struct RestoreRequest: Sendable {
     package var address: String?
     /// True to go on although something listens at another member's address.
     package var ignoresMembers = false
+    /// See `SetupRequest`.
+    package var keepsK3sSettings = false
     /// True if the cluster that made the backup will not run again.
     package var endsHistory = false
 
@@ -24,6 +26,7 @@ package struct RestoreRequest: Sendable {
         var words = ["martletctl", "restore", choice.location]
         words += options.flatMap { option in option.value.map { [option.flag, $0] } ?? [] }
         words += (ignoresMembers ? ["--ignore-members"] : []) + (endsHistory ? ["--end-history"] : [])
+        words += keepsK3sSettings ? ["--keep-k3s-settings"] : []
         return words.map(Settings.shellWord).joined(separator: " ").filter { !$0.isNewline }
     }
 }
@@ -51,47 +54,6 @@ package struct RestoreOrder: Equatable, Sendable {
     package let peerURL: String
     package let ignoresMembers: Bool
     package let endsHistory: Bool
-}
-
-/// What a trial has found in the backup that a request names.
-package struct BackupFindings: Sendable {
-    /// Names the same moment again, also later.
-    package var choice = BackupSelection()
-    package var location: String {
-        get { choice.location }
-        set { choice.location = newValue }
-    }
-    /// The settings for a bucket.
-    package var settings = Settings()
-    /// Such as "revision 7 of 2026-01-31T12:00:00Z".
-    package var moment = ""
-    package var revision: Int64 = 0
-    package var history = ""
-    /// The end of all backups at the location.
-    package var newestRevision: Int64 = 0
-    package var newestSeconds: Int64 = 0
-    /// The doubts about the choice.
-    package var warnings: [String] = []
-    package var hasSeveralHistories = false
-    package var members: [StoreFindings.Member] = []
-    /// Such as "612 keys, 4 namespaces".
-    package var contents = ""
-    package var cluster = ClusterFindings()
-    package var hasK3sData = false
-    /// The known token that opens k3s' data; nil if none does.
-    package var k3sToken: String?
-
-    package init() {}
-
-    package var summary: [Line] {
-        var lines = [Line("backup", "\(moment), in \(location)"), Line("content", contents)]
-        lines.append(Line("members", members.map(\.title).joined(separator: ", ")))
-        if hasK3sData {
-            let lack = "no known token opens its data: give the newest recovery file with --key"
-            lines.append(Line("k3s", k3sToken == nil ? lack : "the token opens its data"))
-        }
-        return lines + warnings.map { Line("warning", $0) }
-    }
 }
 
 extension HostPlan {
@@ -124,10 +86,15 @@ extension HostPlan {
         inheritance.hadOtherMembers = rest.isGrowing
         try host.checkHandMadeToken(against: inheritance.k3sToken)
         try host.checkPorts()
+        let transfer = backup.server.map { ServerTransfer(record: $0, host: host, takesManifests: true) }
+        let isNewServer = host.isNewServer(of: backup)
+        if isNewServer, !request.keepsK3sSettings { try transfer?.check() }
+        inheritance.server = isNewServer ? backup.server : nil
 
         var plan = HostPlan(summary: backup.summary)
         if backup.cluster.uid != nil { plan.tell("data", "k3s gets \(backup.cluster.title(now: host.now))") }
         let placing = host.store == nil ? member.placeNewStore(in: &plan) : []
+        if let transfer { plan.describe(transfer, isNewServer: isNewServer) }
         plan.describeLoss(request, backup, on: host)
         if let location = inheritance.settings[Settings.location], location != host.record?.backupLocation {
             plan.tell("backups", "go to \(location) from now on")
@@ -147,11 +114,51 @@ extension HostPlan {
         where host.attachments[path] == nil {
             plan.steps.append(.writeAttachment(path: path, text: text))
         }
+        if let transfer, !isNewServer, !transfer.differing.isEmpty { plan.steps += transfer.folderSteps }
         plan.steps.append(.write(.inheritance, inheritance.text))
         if !keepsMark { plan.steps.append(.mark(.restoring(command: request.command(choosing: backup.choice)))) }
         plan.steps += host.stopping([.k3s, .volatileStore, .martlet]) + placing
         plan.steps += [.restore(order), .noWayBack, .mark(.restored), .setUp(rest)]
+        plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         return plan
+    }
+
+    private mutating func describe(_ transfer: ServerTransfer, isNewServer: Bool) {
+        let host = transfer.host
+        if isNewServer {
+            transfer.describe(in: &self)
+        } else {
+            // The server keeps its settings, which the user may have changed on purpose.
+            let (own, then) = (SharedSettings(host.k3s.recordedSettings), transfer.record.shared)
+            for key in (own.contradictions(with: then) + then.contradictions(with: own)).distinct {
+                tell("k3s", own.difference(key, from: then, "at that moment"))
+            }
+            for file in transfer.differing where file.role != .manifest {
+                tell("file", "\(file.path) has changed since")
+            }
+            for file in transfer.missing { tell("file", "\(file.path(on: host.layout)) was removed since") }
+            if !transfer.differing.isEmpty { tell("file", "put the files of that moment into \(transfer.folder)") }
+        }
+        guard !transfer.changedManifests.isEmpty else { return }
+        tell(
+            "warning",
+            "these manifests are not as at that moment. k3s applies them at its start, and prunes what they lack: "
+                + transfer.changedManifests.joined(separator: ", "))
+    }
+
+    /// What Kubernetes does not mend by itself.
+    private static func adviceOnNodes(of backup: BackupFindings, isNewServer: Bool, on host: HostFindings) -> [String] {
+        var lines = backup.serverNodes.filter { $0 != host.nodeName && (isNewServer || backup.members.count > 1) }.map {
+            "If the machine \($0) is gone, its pods move only after: k3s kubectl delete node \($0)"
+        }
+        if isNewServer, backup.serverNodes.contains(host.nodeName) {
+            lines.append(
+                "If this is another machine than the old \(host.nodeName), it has another node password: k3s kubectl "
+                    + "--namespace kube-system delete secret \(host.nodeName).node-password.k3s")
+        }
+        guard !backup.agentNodes.isEmpty else { return lines }
+        let address = isNewServer ? ". If this server has a new address, first change their K3S_URL" : ""
+        return lines + ["On \(backup.agentNodes.joined(separator: ", ")): systemctl restart k3s-agent" + address]
     }
 
     /// The secrets and settings of the restored host. Those that it has already go first.
@@ -163,6 +170,9 @@ extension HostPlan {
         let own = host.settings[Settings.recipients]
         let hasOwnKey = host.recoveryFile(.identity) != nil
         file.earlierK3sTokens = file.k3sTokens
+        // The recovery file may be older than the server's settings.
+        if backup.server != nil { file.k3sSettings = [:] }
+        if backup.secrets == .inData { file.k3sSettings[SharedSettings.encryption] = "true" }
         file.attachments.merge(host.attachments) { $1 }
         let tokens = [
             backup.hasK3sData ? backup.k3sToken : host.k3s.handMadeSecret ?? backup.k3sToken, file.k3sToken,
@@ -210,8 +220,16 @@ extension HostPlan {
                     + "`martletctl backup list` on the other hosts")
             isDoubtful = true
         }
-        let lacksToken = backup.hasK3sData && backup.k3sToken == nil
+        let lacksToken = backup.hasK3sData && backup.k3sToken == nil || backup.secrets.isMissing
         needsPerson = (isDoubtful || lacksToken) && request.history == nil && request.chain == nil
         if needsPerson { tell("", "To take this backup without a question, give --yes --history \(backup.history).") }
+    }
+}
+
+extension HostFindings {
+    /// False if this host's k3s has served the backup's cluster, and so has its settings.
+    fileprivate func isNewServer(of backup: BackupFindings) -> Bool {
+        let hasOtherCluster = store?.cluster?.uid.map { $0 != backup.cluster.uid } ?? false
+        return record == nil || !isK3sAttached || k3s.token == nil || hasOtherCluster
     }
 }

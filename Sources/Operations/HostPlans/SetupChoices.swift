@@ -10,6 +10,8 @@ package struct SetupRequest: Equatable, Sendable {
     package var key: RecoveryFile?
     /// Whether to give up the store's data for k3s' present ones.
     package var startsAfresh: Bool?
+    /// True if this host's settings of k3s count where they differ from the cluster's.
+    package var keepsK3sSettings = false
     /// True if other hosts are to join.
     package var isGrowing = false
     /// The UID that the plan of `join` or `restore` has named.
@@ -45,10 +47,6 @@ struct Secrets {
         try host.checkHandMadeToken(against: token)
         file.k3sToken = token
         file.earlierK3sTokens = known.flatMap(\.k3sTokens).distinct.filter { $0 != token }
-        var own = host.files[.k3sShared] == nil || situation == .empty ? [:] : host.recoveryFile(.identity)?.k3sSettings
-        if case .joined = host.unfinished { own = nil }
-        file.k3sSettings = (own ?? [:]).merging(inherited?.k3sSettings ?? [:]) { $1 }
-            .merging(host.k3s.sharedSettings) { $1 }
         func url(_ given: String?, _ inherited: String?, _ own: String?) -> String {
             given ?? [inherited, own].compactMap { $0 }.first { !$0.isEmpty } ?? ""
         }

@@ -146,6 +146,7 @@ struct SetupPlanner {
         if course.restartsK3s, host.running.contains(.k3s) { steps = host.enabling(.k3s) + [.stop(.k3s)] }
         // The token is recorded before k3s' folder goes, and before k3s can start on the store.
         steps += goal.recoverySteps + course.newStore + goal.recordSteps + (course.k3sFolder.map { [$0] } ?? [])
+        steps += goal.transfer?.steps ?? []
         steps += goal.tokenSteps(keepingFolder: course.k3sFolder != .setAsideK3s) + goal.k3sConnection
         return steps + (course.newStore.isEmpty ? [] : [.mark(.founding)])
     }
@@ -200,6 +201,8 @@ struct SetupPlanner {
             steps.append(
                 .report(Line("k3s", host.installed.contains(.k3s) ? off : "uses this store once you install it")))
         }
+        if goal.servesK3s, host.installed.contains(.k3s) { steps.append(.recordServer) }
+        steps += goal.transfer?.advice.map { .report($0) } ?? []
         if goal.leasesLeaveMemory { steps.append(.report(Line("", Self.leaseAdvice))) }
         return steps + backupChecks(hasChanges: hasChanges) + advice.map { .report(Line("", $0)) }
     }
@@ -229,7 +232,8 @@ struct SetupPlanner {
 
     private var recoveryAdvice: [String] {
         let path = HostFile.recovery.rawValue
-        guard !goal.recoverySteps.isEmpty else {
+        // The backups have k3s' later tokens and keys.
+        guard host.recoveryFile(.identity).map(goal.recovery.outdates) ?? true else {
             return goal.request.isGrowing || host.files[.recovery] == nil
                 ? [] : ["Keep a copy of \(path) on another machine."]
         }
@@ -252,6 +256,7 @@ struct SetupPlanner {
         for (file, names) in goal.member.takenOver {
             plan.tell("store", "take over \(names.joined(separator: ", ")) from \(file)")
         }
+        goal.transfer?.describe(in: &plan)
         if goal.isNewLocation { plan.tell("backups", "to \(goal.location)") }
         if goal.leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
         if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, course.cluster?.uid != nil {

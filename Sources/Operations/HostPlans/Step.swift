@@ -30,6 +30,13 @@ package enum Step: Equatable, Sendable {
     case setAsideK3s
     /// k3s then takes them from the store. It ends if its own are newer, as after a restore to before a rotation.
     case setAsideK3sKeys
+    /// Names in k3s' folder `manifests`.
+    case setAsideManifests([String])
+    /// Writes a file for root alone, unless the path has one.
+    case install(path: String, [UInt8])
+    case makeFolder(String)
+    /// Brings this server's record in the store up to date.
+    case recordServer
     case importSQLite
     /// Sets SQLite aside, and puts a file in its place on which k3s does not start.
     case blockSQLite
@@ -84,6 +91,10 @@ extension Step {
         case .blockSQLite: "keep k3s from starting on \(layout.sqlite)"
         case .unblockSQLite: "let k3s start on \(layout.sqlite) again"
         case .setAsideK3sKeys: "set db, cred and tls in \(layout.k3sServer) aside"
+        case .setAsideManifests(let names): "set \(names.joined(separator: ", ")) in \(layout.manifests) aside"
+        case .install(let path, _): "write \(path)"
+        case .makeFolder(let path): "make the folder \(path)"
+        case .recordServer: "check that the store has k3s' settings and files, for the backups"
         case .importSQLite: "import \(layout.sqlite)"
         case .exportSQLite: "export the store to \(layout.sqlite)"
         case .restore: "restore the backup into \(HostPath.data)"

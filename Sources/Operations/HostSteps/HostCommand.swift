@@ -43,7 +43,7 @@ package struct HostCommand {
         try lock()
         let host = try await HostLook.findings(
             folders: [request.backupLocation, request.key?.settings[Settings.location]],
-            k3sTokens: request.key?.k3sTokens ?? [], readsStoppedStore: true)
+            key: request.key, readsStoppedStore: true)
         if let join = PendingJoin(on: host), request == SetupRequest() {
             return try await self.join(try Invitation(code: join.code), join.request)
         }
@@ -74,6 +74,7 @@ package struct HostCommand {
     private func join(_ invitation: Invitation, _ request: SetupRequest) async throws {
         var host = try await HostLook.findings(folders: [invitation.settings[Settings.location]])
         host.answering = HostNetwork.answering(invitation.peerURLs)
+        try HostLook.addFiles(of: invitation.server, to: &host)
         try await carryOut(try HostPlan.join(invitation, request, on: host), on: host)
     }
 
@@ -81,6 +82,7 @@ package struct HostCommand {
         try lock()
         var host = try await HostLook.findings(folders: [request.location])
         let backup = try BackupLook.findings(request, on: host)
+        try HostLook.addFiles(of: backup.server, to: &host)
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
             host.folders[path] = BackupFolders.findings(path)
         }
@@ -95,12 +97,13 @@ package struct HostCommand {
         let canRestore = geteuid() == 0 && hasSystemd
         if geteuid() == 0 { host = canRestore ? try await HostLook.findings() : try HostLook.files() }
         let backup = try BackupLook.findings(request, on: host)
-        for line in backup.summary { line.print() }
-        guard !backup.hasK3sData || backup.k3sToken != nil else {
+        for line in backup.summary + backup.outlook { line.print() }
+        guard !backup.hasK3sData || backup.k3sToken != nil, !backup.secrets.isMissing else {
             throw CommandError.failure("the store can be restored, but k3s could not use it")
         }
         // A host that only rehearses need not be able to restore.
         if canRestore, host.record != nil {
+            try HostLook.addFiles(of: backup.server, to: &host)
             do { _ = try HostPlan.restore(request, from: backup, on: host) } catch {
                 throw CommandError.failure("the backup is sound, but `martletctl restore` would refuse here: \(error)")
             }

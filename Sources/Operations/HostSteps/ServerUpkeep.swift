@@ -1,3 +1,4 @@
+import Client
 import Host
 import HostPlans
 import Kine
@@ -15,5 +16,9 @@ package enum ServerUpkeep {
         // That file would undo a rotation. The timer may not change /etc, but k3s' unit may.
         try? HostFiles.remove(HostFile.k3sToken.rawValue)
         _ = try KineBlock.place(at: host.layout.sqlite)
+        // The doctor reports a member that does not answer.
+        guard (try? await StoreAccess.withClient(seconds: 3, { try await $0.count(prefix: HostKey.servers) })) != nil
+        else { return }
+        try await ServerRecords.renew(on: host)
     }
 }

@@ -16,10 +16,12 @@ extension StepRunner {
     private static let transferSeconds: Int64 = 3600
 
     func invite(replacing replaced: UInt64?, seconds: Int64) async throws {
-        guard let secrets = try HostFiles.read(HostFile.identity.rawValue) else {
+        let host = try HostLook.files()
+        guard var secrets = host.recoveryFile(.identity) else {
             throw CommandError.failure("\(HostFile.identity.rawValue) is missing: run `martletctl setup`")
         }
-        let settings = RecoveryFile(text: secrets, keys: []).settings
+        secrets.server = try await ServerRecords.renew(on: host)
+        let settings = secrets.settings
         var invitation = Invitation()
         invitation.id = AgeIdentity.randomBytes().prefix(8).hex()
         invitation.secret = AgeIdentity.randomBytes()
@@ -29,8 +31,13 @@ extension StepRunner {
                 settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
             invitation.hasBackupsElsewhere = !BackupFolders.findings(folder).isOnStoreDisk
         }
-        let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.utf8))
+        let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))
         let key = invitation.storeKey
+        invitation.server = secrets.server?.outline
+        let bootstrap = try await StoreAccess.withClient {
+            try await $0.entry(StoreLook.bootstrapKey(of: secrets.k3sToken))
+        }
+        if bootstrap != nil { invitation.tokenHint = Invitation.hint(of: secrets.k3sToken) }
         invitation.cluster = try await StoreAccess.withClient { try await $0.cluster() }
         let members = try await StoreAccess.withClient { client in
             try await client.set(key, to: sealed, forSeconds: seconds + Self.transferSeconds)
@@ -116,6 +123,8 @@ extension StepRunner {
             return nil
         }
         guard isRemoved == true else { throw CommandError.failure(reason) }
+        // The timers of the others remove it too.
+        try? await StoreAccess.withClient(endpoints) { try await $0.remove(ServerRecords.key(of: id)) }
         Line("store", "has left the cluster").print()
     }
 }

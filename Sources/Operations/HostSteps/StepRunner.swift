@@ -48,7 +48,7 @@ final class StepRunner {
         case .write(.identity, _), .write(.recovery, _): break
         case .mark: try wayBack?.keep(file: HostFile.unfinished.rawValue)
         case .write(let file, _), .remove(let file): try wayBack?.keep(file: layout.path(file))
-        case .takeOver(_, let path), .writeAttachment(let path, _): try wayBack?.keep(file: path)
+        case .takeOver(_, let path), .writeAttachment(let path, _), .install(let path, _): try wayBack?.keep(file: path)
         case .enable(let unit), .disable(let unit), .stop(let unit), .start(let unit): try wayBack?.keep(unit)
         case .startMember: try wayBack?.keep(.martlet)
         case .startVolatileStore: try wayBack?.keep(.volatileStore)
@@ -85,6 +85,11 @@ final class StepRunner {
         case .placeStore(let folder): try placeStore(in: folder)
         case .setAsideK3s: try setAside(layout.k3sServer, names: Self.k3sKeys + Self.k3sTokens, topic: "k3s")
         case .setAsideK3sKeys: try setAside(layout.k3sServer, names: Self.k3sKeys, topic: nil)
+        case .setAsideManifests(let names): try setAside(layout.manifests, names: names, topic: "k3s")
+        case .install(let path, let content):
+            if !HostFiles.exists(path) { try HostFiles.write(content, to: path, isSecret: true) }
+        case .makeFolder(let path): try Program.run(["mkdir", "-p", "-m", "0700", path])
+        case .recordServer: try await ServerRecords.renew(on: try HostLook.files())
         case .importSQLite: try importSQLite()
         case .exportSQLite: try exportSQLite()
         case .blockSQLite: _ = try KineBlock.place(at: layout.sqlite)

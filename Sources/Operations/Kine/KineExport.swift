@@ -45,6 +45,8 @@ package struct KineExport {
     private static let leftOutKeys: [Bytes] = [
         KineRecord.markerKey, Bytes(utf8: VolatileUse.key), "/martlet/volatile-socket",
     ]
+    /// The records of the servers are for the store's backups.
+    private static let leftOutPrefix: String = "/martlet/servers/"
 
     private let path: String
     private let revisionAbove: Int64
@@ -144,7 +146,9 @@ package struct KineExport {
         let table: KineTableWriter = try KineTableWriter(path: path)
         var taken: Set<Int64> = []
         try forEachKey(of: store, from: Bytes([0]), to: Bytes([0])) { pair, count in
-            guard !leftOutKeys.contains(Bytes(copying: pair.key)) else { return }
+            guard !leftOutKeys.contains(Bytes(copying: pair.key)), !pair.key.starts(with: leftOutPrefix.utf8) else {
+                return
+            }
             var row: KineTableWriter.Row = KineTableWriter.Row(
                 revision: pair.modRevision, key: pair.key, value: pair.value, createRevision: pair.createRevision,
                 ttlSeconds: ttlSeconds[LeaseID(pair.lease)] ?? 0)

@@ -105,14 +105,23 @@ package struct BackupLook {
         if files.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }) {
             throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
         }
-        let tokens = [host.k3s.token, host.k3s.handMadeSecret]
-        try read(archive, request, tokens: files.flatMap(\.k3sTokens) + tokens.compactMap { $0 }, into: &backup)
+        let keys = files.flatMap(\.keys)
+        let saved = try read(archive, request, keys: keys, into: &backup)
+        saved.describe(in: &backup, later: [], files: files, on: host)
+        let isWhole = backup.k3sToken != nil && backup.server != nil && !backup.secrets.isMissing
+        guard backup.hasK3sData, !isWhole, backup.revision < backup.newestRevision else { return backup }
+        let later = try? BackupLook(settings, keys: keys).archive(history: backup.choice.history)
+            .withState(at: .newest, warn: { _ in }) { state, _, _ in
+                try state.withStore(in: scratchParent) { try SavedServer.records(in: $0, keys: keys) }
+            }
+        saved.describe(in: &backup, later: later ?? [], files: files, on: host)
         return backup
     }
 
     private static func read(
-        _ archive: BackupArchive, _ request: RestoreRequest, tokens: [String], into backup: inout BackupFindings
-    ) throws {
+        _ archive: BackupArchive, _ request: RestoreRequest, keys: [RecoveryFile.Key], into backup: inout BackupFindings
+    ) throws -> SavedServer {
+        var server = SavedServer()
         if let text = request.toTime, UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
         let target = try target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
         var doubts: [BackupDoubt] = []
@@ -128,8 +137,7 @@ package struct BackupLook {
                 let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }
                 backup.contents = (["keys: \(store.count(prefix: ""))"] + parts).joined(separator: ", ")
                 backup.cluster = try store.cluster()
-                backup.hasK3sData = store.count(prefix: "/bootstrap/") > 0
-                backup.k3sToken = tokens.first { store.count(prefix: StoreLook.bootstrapKey(of: $0)) > 0 }
+                server = try SavedServer(store, keys: keys)
             }
         }
         let end = archive.histories.first { $0.id?.hex(width: 16) == backup.history }?.end
@@ -142,6 +150,7 @@ package struct BackupLook {
         backup.choice.chain = request.chain
         if case .revision(let revision) = target { backup.choice.toRevision = revision }
         if case .time(let seconds) = target { backup.choice.toTime = UTCTime.text(seconds) }
+        return server
     }
 
     private static func target(of request: BackupSelection) throws -> BackupTarget {

@@ -29,6 +29,13 @@ struct AddressOption: ParsableArguments {
     var address: String?
 }
 
+/// The flag for a host whose k3s differs from the cluster's servers.
+struct K3sSettingsOption: ParsableArguments {
+    @Flag(
+        name: .customLong("keep-k3s-settings"), help: "Keep this host's settings of k3s where the cluster has others.")
+    var keeps = false
+}
+
 /// A bucket's URL as it is, and a folder as an absolute path without a slash at its end.
 private func backupLocation(_ text: String) throws(CommandError) -> String {
     guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
@@ -80,6 +87,7 @@ struct SetupCommand: AsyncParsableCommand {
             "If k3s and the store have different data: set the store's aside, or keep them and set those of k3s aside.")
     var afresh: Bool?
 
+    @OptionGroup var k3s: K3sSettingsOption
     @OptionGroup var consent: ConsentOptions
 
     func run() async throws {
@@ -92,6 +100,7 @@ struct SetupCommand: AsyncParsableCommand {
             request.address = network.address
             request.key = try key.map(HostCommand.readKey)
             request.startsAfresh = afresh
+            request.keepsK3sSettings = k3s.keeps
             try await command.setup(request)
         }
     }
@@ -128,7 +137,7 @@ struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join", abstract: "Make this host a member, with the code of `invite`",
         discussion: """
-            The host gets the cluster's data, k3s' token, and the settings for backups and messages. Data that it had \
+            The host gets the cluster's data, k3s' token and shared settings, and the settings for backups and messages. Data that it had \
             are set aside. The command returns when the member votes.
             """)
 
@@ -138,11 +147,13 @@ struct JoinCommand: AsyncParsableCommand {
     @Option(help: "The member's name; the host's unless given.")
     var name: String?
 
+    @OptionGroup var k3s: K3sSettingsOption
     @OptionGroup var network: AddressOption
     @OptionGroup var consent: ConsentOptions
 
     func run() async throws {
         var request = SetupRequest()
+        request.keepsK3sSettings = k3s.keeps
         request.name = name
         request.address = network.address
         try await consent.run { try await $0.join(code: code, request) }
@@ -185,6 +196,7 @@ struct RestoreCommand: AsyncParsableCommand {
     @Flag(help: "On a new machine: the old cluster will not run again, so its backups age out like this one's.")
     var endHistory = false
 
+    @OptionGroup var k3s: K3sSettingsOption
     @OptionGroup var network: AddressOption
     @OptionGroup var consent: ConsentOptions
 
@@ -204,6 +216,7 @@ struct RestoreCommand: AsyncParsableCommand {
             request.address = network.address
             request.ignoresMembers = ignoreMembers
             request.endsHistory = endHistory
+            request.keepsK3sSettings = k3s.keeps
             if rehearse { try await HostCommand.rehearse(request) } else { try await command.restore(request) }
         }
     }

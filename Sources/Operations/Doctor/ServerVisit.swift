@@ -1,0 +1,76 @@
+import Client
+import Diagnosis
+import EtcdAPI
+import Host
+import HostPlans
+
+/// The rules for the servers' records: a restore must find k3s' token, and all servers must share some settings.
+struct ServerVisit {
+    static let rules = ["recovery-file-stale", "k3s-settings-differ", "server-record-incomplete"]
+
+    let host: HostFindings
+    /// The authentic records of the present members.
+    var records: [ServerRecord] = []
+    /// False if the store has data of k3s that no saved token opens.
+    var hasSavedToken = true
+
+    mutating func read(through client: EtcdClient) async throws {
+        let stored = try await ServerRecords.read(through: client, with: host.allKeys)
+        let members = try await client.memberList().members.map { ServerRecords.key(of: $0.id) }
+        records = stored.filter { members.contains($0.key) }.compactMap(\.record)
+        guard try await client.count(prefix: "/bootstrap/") > 0 else { return }
+        hasSavedToken = false
+        for token in stored.flatMap({ $0.record?.tokens ?? [] }) + (host.recoveryFile(.identity)?.k3sTokens ?? []) {
+            if try await client.entry(StoreLook.bootstrapKey(of: token)) != nil { hasSavedToken = true }
+        }
+    }
+
+    var findings: [Finding] { [token, contradiction, gap].compactMap { $0 } }
+
+    private var token: Finding? {
+        guard !hasSavedToken else { return nil }
+        return Finding(
+            .critical, Self.rules[0], "Neither the backups nor the recovery file have the token of k3s' data.",
+            why: "On a new machine, k3s cannot read a restored store without that token.",
+            remedy: "Save it from a server whose k3s runs. After a rotation, that is the one on which you rotated:",
+            command: "martletctl setup")
+    }
+
+    private var contradiction: Finding? {
+        guard host.k3s.program != nil else { return nil }
+        let (handMade, inherited) = (host.k3s.handMadeShared, host.k3s.inheritedShared)
+        let overridden = handMade.contradictions(with: inherited).filter { inherited.entries[$0] != nil }
+        var problems = overridden.map { handMade.difference($0, from: inherited, "in martlet-shared.yaml") }
+        let own = SharedSettings(host.k3s.recordedSettings)
+        for record in records where record.name != host.memberName {
+            let keys = (own.contradictions(with: record.shared) + record.shared.contradictions(with: own)).distinct
+            problems += keys.map { own.difference($0, from: record.shared, "on \(record.name)") }
+            let files = records.first { $0.name == host.memberName }?.files ?? []
+            for file in record.files where file.role == .policy {
+                guard files.contains(where: { $0.path == file.path && $0.checksum != file.checksum }) else { continue }
+                problems.append("\(file.path) is not the same here and on \(record.name)")
+            }
+        }
+        guard !problems.isEmpty else { return nil }
+        return Finding(
+            .warning, Self.rules[1], "Settings of k3s contradict each other: \(problems.joined(separator: "; ")).",
+            why: "Servers that differ give out addresses of other networks, remove each other's components, or cannot "
+                + "read each other's Secrets.",
+            remedy:
+                "Give every server the same values, in one place each, and restart k3s. They are in its unit, and in "
+                + "the files that this lists:",
+            command: "ls -R /etc/rancher/k3s")
+    }
+
+    private var gap: Finding? {
+        guard let paths = records.first(where: { $0.name == host.memberName })?.leftOut, !paths.isEmpty else {
+            return nil
+        }
+        return Finding(
+            .note, Self.rules[2], "The backups lack these files of k3s: \(paths.joined(separator: ", ")).",
+            why:
+                "They are programs, or do not fit into \(Wording.bytes(ServerRecord.filesBytesMax)) beside the others.",
+            remedy: "Keep a copy with the recovery file. This shows what a new machine would get:",
+            command: "martletctl restore --rehearse")
+    }
+}

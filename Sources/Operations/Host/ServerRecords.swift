@@ -1,0 +1,84 @@
+import Backups
+package import Client
+import EtcdAPI
+import FoundationEssentials
+package import HostPlans
+import Primitives
+import ToolSupport
+
+/// The servers' records in the store.
+///
+/// Root acts on a record, and any client of the store can write its key. So a value is the record encrypted for the
+/// backups' key, after 32 bytes of a MAC over the store's key and that ciphertext, which only the private key can make.
+package enum ServerRecords {
+    private static let purpose = "martlet server record 1"
+    private static let tagBytes = 32
+
+    static func seal(_ record: ServerRecord, at key: String, with secret: RecoveryFile.Key) throws -> [UInt8] {
+        guard let identity = AgeIdentity(text: secret.secret) else {
+            throw CommandError.failure("the backups' key is damaged")
+        }
+        let sealed = try identity.encrypt(Array(record.text.utf8))
+        return identity.tag(Array(key.utf8) + [0] + sealed, purpose: purpose) + sealed
+    }
+
+    /// Nil unless one of the keys has sealed the value for this place.
+    package static func open(_ value: [UInt8], at key: String, with secrets: [RecoveryFile.Key]) -> ServerRecord? {
+        guard value.count > tagBytes else { return nil }
+        let sealed = Array(value.dropFirst(tagBytes))
+        for identity in secrets.compactMap({ AgeIdentity(text: $0.secret) }) {
+            let tag = identity.tag(Array(key.utf8) + [0] + sealed, purpose: purpose)
+            guard zip(tag, value).reduce(0, { $0 | ($1.0 ^ $1.1) }) == 0, let text = identity.decrypt(sealed) else {
+                continue
+            }
+            return ServerRecord(text: String(decoding: text, as: UTF8.self))
+        }
+        return nil
+    }
+
+    /// All keys of records, each with its record if that is authentic.
+    package static func read(through client: EtcdClient, with secrets: [RecoveryFile.Key]) async throws
+        -> [(key: String, record: ServerRecord?)]
+    {
+        var request = Etcdserverpb_RangeRequest()
+        request.key = Data(HostKey.servers.utf8)
+        request.rangeEnd = Data(KeyRange.prefixEnd(Array(HostKey.servers.utf8)))
+        request.keysOnly = true
+        var found: [(key: String, record: ServerRecord?)] = []
+        // One at a time, because each may be large.
+        for key in try await client.range(request).kvs.map({ String(decoding: $0.key, as: UTF8.self) }) {
+            guard let entry = try await client.entry(key) else { continue }
+            found.append((key, open(Array(entry.value), at: key, with: secrets)))
+        }
+        return found
+    }
+
+    package static func key(of member: UInt64) -> String { HostKey.servers + member.hex() }
+
+    /// Writes this server's record if it has changed, and removes those of former members. Until k3s has run here, it
+    /// changes nothing: the record of a restored server is then the only one that has its settings.
+    ///
+    /// - Returns: The record that a new server should follow.
+    @discardableResult
+    package static func renew(on host: HostFindings) async throws -> ServerRecord? {
+        try await StoreAccess.withClient { client in
+            let stored = try await read(through: client, with: host.allKeys)
+            let recipients = (host.settings[Settings.recipients] ?? "").split(separator: ",").map {
+                $0.trimmed.lowercased()
+            }
+            let secret = recipients.lazy.compactMap { name in host.allKeys.first { $0.recipient == name } }.first
+            guard host.k3s.token != nil, host.isK3sAttached, let secret = secret ?? host.allKeys.first else {
+                return ServerRecord.choose(from: stored.compactMap(\.record), for: host.memberName)
+            }
+            let list = try await client.memberList()
+            let own = key(of: list.header.memberID)
+            let value = try await client.entry(own).map { Array($0.value) }
+            let earlier = value.flatMap { open($0, at: own, with: [secret]) }
+            let record = try ServerLook.record(of: host, after: earlier)
+            if record != earlier { try await client.set(own, to: try seal(record, at: own, with: secret)) }
+            let current = list.members.map { key(of: $0.id) }
+            for (key, _) in stored where !current.contains(key) { try await client.remove(key) }
+            return record
+        }
+    }
+}

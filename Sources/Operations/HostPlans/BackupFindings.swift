@@ -1,0 +1,89 @@
+/// What a trial has found in the backup that a request names.
+package struct BackupFindings: Sendable {
+    /// Names the same moment again, also later.
+    package var choice = BackupSelection()
+    package var location: String {
+        get { choice.location }
+        set { choice.location = newValue }
+    }
+    /// The settings for a bucket.
+    package var settings = Settings()
+    /// Such as "revision 7 of 2026-01-31T12:00:00Z".
+    package var moment = ""
+    package var revision: Int64 = 0
+    package var history = ""
+    /// The end of all backups at the location.
+    package var newestRevision: Int64 = 0
+    package var newestSeconds: Int64 = 0
+    /// The doubts about the choice.
+    package var warnings: [String] = []
+    package var hasSeveralHistories = false
+    package var members: [StoreFindings.Member] = []
+    /// Such as "612 keys, 4 namespaces".
+    package var contents = ""
+    package var cluster = ClusterFindings()
+    package var hasK3sData = false
+    /// The known token that opens k3s' data; nil if none does.
+    package var k3sToken: String?
+
+    /// The record that this host would follow: that of the moment, with the keys that fit its Secrets.
+    package var server: ServerRecord?
+    package var secrets = SecretKeys.notEncrypted
+    package var serverNodes: [String] = []
+    package var agentNodes: [String] = []
+
+    package init() {}
+
+    /// What a restore on a new machine would bring back, and what not.
+    package var outlook: [Line] {
+        guard hasK3sData else { return [] }
+        guard let server else {
+            return [Line("server", "the backup has no record of it: a new machine would lack k3s' settings and files")]
+        }
+        let files = server.files.count { $0.role != .machine }
+        let own = server.machineSettings.keys.sorted() + server.files.filter { $0.role == .machine }.map(\.path)
+        let brought =
+            "k3s \(server.release) of \(server.name); shared settings: \(server.shared.entries.count), files: \(files)"
+        var lines = [Line("server", brought)]
+        if !own.isEmpty {
+            lines.append(Line("server", "a new machine gets only a copy of: " + own.joined(separator: ", ")))
+        }
+        return lines + server.leftOut.map { Line("warning", "a new machine would lack \($0)") }
+    }
+
+    package var summary: [Line] {
+        var lines = [Line("backup", "\(moment), in \(location)"), Line("content", contents)]
+        lines.append(Line("members", members.map(\.title).joined(separator: ", ")))
+        if hasK3sData {
+            let lack = "no known token opens its data: give the newest recovery file with --key"
+            lines.append(Line("k3s", k3sToken == nil ? lack : "the token opens its data"))
+        }
+        if let text = secrets.text { lines.append(Line("Secrets", text)) }
+        return lines + warnings.map { Line("warning", $0) }
+    }
+}
+
+/// Whether a backup's Secrets can be decrypted.
+package enum SecretKeys: Equatable, Sendable {
+    case notEncrypted
+    /// k3s keeps its own keys in its data.
+    case inData
+    /// A file of the API server has them.
+    case inFile(path: String)
+    /// A KMS plugin has them, which no backup has.
+    case inService
+    case missing(names: [String])
+
+    package var isMissing: Bool { if case .missing = self { true } else { false } }
+
+    var text: String? {
+        switch self {
+        case .notEncrypted: nil
+        case .inData: "can be decrypted: k3s has their keys in its data"
+        case .inFile(let path): "can be decrypted with the keys of \(path)"
+        case .inService: "need the KMS plugin that has encrypted them, which the backups lack"
+        case .missing(let names):
+            "cannot be decrypted: no saved encryption-provider-config has the key \(names.joined(separator: ", "))"
+        }
+    }
+}

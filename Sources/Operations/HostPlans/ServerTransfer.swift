@@ -1,0 +1,112 @@
+/// Gives this host what another server's record has. It overwrites no file, and installs no program.
+struct ServerTransfer {
+    private static let folders = "/etc/martlet/servers/"
+
+    let record: ServerRecord
+    let host: HostFindings
+    /// False for a server beside others. It would apply their manifests too, and prune what its own copies lack.
+    let takesManifests: Bool
+
+    /// Throws if the host has the shared settings otherwise.
+    func check() throws(Refusal) {
+        let (own, cluster) = (host.k3s.handMadeShared, record.shared)
+        // An outline has no secret.
+        let keys = own.contradictions(with: cluster).filter {
+            $0 != SharedSettings.agentToken || !record.tokens.isEmpty
+        }
+        var problems = keys.map { own.difference($0, from: cluster, "in the cluster") }
+        problems += differing.filter { $0.role == .policy }.map { "\($0.path) differs from the cluster's" }
+        guard !problems.isEmpty else { return }
+        throw Refusal(
+            "all servers must share these settings of k3s:" + problems.map { "\n  " + $0 }.joined()
+                + "\nRemove them on this host, which then gets the cluster's. To keep them, give --keep-k3s-settings")
+    }
+
+    func describe(in plan: inout HostPlan) {
+        var lacking = record.shared
+        lacking.entries = lacking.entries.filter { host.k3s.handMadeShared.entries[$0.key] == nil }
+        if !lacking.entries.isEmpty { plan.tell("k3s", "give it the cluster's settings: \(lacking.summary)") }
+        for file in missing { plan.tell("file", "write \(file.path(on: host.layout))") }
+        for file in differing where file.role != .manifest { plan.tell("file", "keep \(file.path), which differs") }
+        for path in record.leftOut { plan.tell("warning", "the backups lack \(path)") }
+        if !takesManifests, !ownManifests.isEmpty {
+            let names = ownManifests.joined(separator: ", ")
+            plan.tell("k3s", "set its manifests aside, because it would apply them to the cluster: \(names)")
+        }
+        if !folderFiles.isEmpty { plan.tell("file", "put what belongs to \(record.name) alone into \(folder)") }
+        if let versionAdvice { plan.tell("k3s", versionAdvice) }
+    }
+
+    var steps: [Step] {
+        var steps: [Step] = takesManifests || ownManifests.isEmpty ? [] : [.setAsideManifests(ownManifests)]
+        steps += missing.compactMap { file in file.content.map { .install(path: file.path(on: host.layout), $0) } }
+        return steps + folderSteps + (record.shared.auditFolder.map { [.makeFolder($0)] } ?? [])
+    }
+
+    var folderSteps: [Step] { folderFiles.map { .install(path: folder + "/" + $0.path, $0.content) } }
+
+    /// What the user must know afterwards.
+    var advice: [Line] {
+        let names = record.machineSettings.keys.sorted().joined(separator: ", ")
+        let own = "has not got these settings of \(record.name): \(names). They are in \(folder)/config.yaml"
+        return (names.isEmpty ? [] : [Line("k3s", own)]) + (versionAdvice.map { [Line("k3s", $0)] } ?? [])
+    }
+
+    /// The name tells the records of one server apart, so no folder is written twice.
+    var folder: String {
+        Self.folders + record.name.filter { $0 != "/" } + "-" + ServerRecord.File.checksum(Array(record.text.utf8))
+    }
+
+    /// The manifests that k3s would apply otherwise than at the time of the record.
+    var changedManifests: [String] {
+        let recorded = record.files.filter { $0.role == .manifest }.map(\.path)
+        let further = host.k3s.manifests.filter {
+            !recorded.contains($0) && !record.leftOut.contains(host.layout.manifests + "/" + $0)
+        }
+        return (differing.filter { $0.role == .manifest }.map(\.path) + further).sorted()
+    }
+
+    /// The files that this host has with another content.
+    var differing: [ServerRecord.File] {
+        record.files.filter { file in
+            file.role != .machine && host.checksums[file.path(on: host.layout)].map { $0 != file.checksum } == true
+        }
+    }
+
+    var missing: [ServerRecord.File] {
+        record.files.filter { file in
+            let isWanted = file.role != .machine && (file.role != .manifest || takesManifests || file.isSkip)
+            return isWanted && host.checksums[file.path(on: host.layout)] == nil
+        }
+    }
+
+    private var ownManifests: [String] {
+        host.k3s.manifests.filter { !$0.hasSuffix(".skip") }.map { String($0.prefix { $0 != "/" }) }.distinct
+    }
+
+    private var folderFiles: [(path: String, content: [UInt8])] {
+        let files = record.files.filter { $0.role == .machine } + differing
+        var entries: [(path: String, content: [UInt8])] = files.compactMap { file in
+            file.content.map { (file.role == .manifest ? "manifests/" + file.path : "files" + file.path, $0) }
+        }
+        let settings = record.machineSettings
+        if !settings.isEmpty { entries.append(("config.yaml", Array(ServerRecord.yaml(settings).utf8))) }
+        return entries
+    }
+
+    private var versionAdvice: String? {
+        let version = record.release.dropFirst().prefix { $0.isNumber || $0 == "." }
+        guard !version.isEmpty, version != host.k3s.version else { return nil }
+        let install = "INSTALL_K3S_VERSION=\(record.release)"
+        return host.installed.contains(.k3s)
+            ? "is \(host.k3s.version) here, and \(version) in the cluster. Its installer takes \(install)"
+            : "install it with \(install), and without the flags that it gets from this command"
+    }
+}
+
+extension HostFindings {
+    /// Notes the content of a file that a record names.
+    package mutating func note(file path: String, _ content: [UInt8]?) {
+        checksums[path] = content.map(ServerRecord.File.checksum)
+    }
+}

@@ -1,0 +1,89 @@
+import COpenSSL
+import Host
+import HostPlans
+import MVCC
+import Primitives
+import YAML
+
+/// The keys that the Secrets of a store need.
+///
+/// An API server stores `k8s:enc:PROVIDER:v1:KEY:` and the ciphertext. Source: Kubernetes' "Encrypting Confidential Data
+/// at Rest".
+struct EncryptedSecrets {
+    private struct Key: Hashable {
+        let provider: String
+        let name: String
+    }
+
+    /// The beginnings of the names that k3s gives its own keys.
+    private static let k3sNames = ["aescbckey", "secretboxkey"]
+    private static let blockBytes = 16
+
+    /// For each key, the first two blocks of one ciphertext.
+    private var samples: [Key: [UInt8]] = [:]
+
+    init() {}
+
+    init(_ store: Store) throws { try store.forEach(prefix: "/registry/secrets/") { add($1) } }
+
+    mutating func add(_ value: [UInt8]) {
+        guard value.starts(with: "k8s:enc:".utf8) else { return }
+        let parts = value.split(separator: UInt8(ascii: ":"), maxSplits: 5, omittingEmptySubsequences: false)
+        guard parts.count == 6 else { return }
+        let key = Key(
+            provider: String(decoding: parts[2], as: UTF8.self), name: String(decoding: parts[4], as: UTF8.self))
+        samples[key] = Array(parts[5].prefix(2 * Self.blockBytes))
+    }
+
+    /// Says where the keys are, and returns the first of the API server's files that has them all.
+    func keys(among files: [ServerRecord.File]) -> (keys: SecretKeys, file: ServerRecord.File?) {
+        guard !samples.isEmpty else { return (.notEncrypted, nil) }
+        let local = samples.filter { $0.key.provider != "kms" }
+        guard local.count == samples.count else { return (.inService, nil) }
+        var lacking = Array(local.keys)
+        for file in files {
+            let secrets = Self.secrets(in: file.content ?? [])
+            let closed = local.filter { key, sample in !secrets.contains { $0.key == key && Self.opens(sample, $0) } }
+            if closed.isEmpty { return (.inFile(path: file.path), file) }
+            if closed.count < lacking.count { lacking = Array(closed.keys) }
+        }
+        if local.keys.allSatisfy({ Self.k3sNames.contains(where: $0.name.hasPrefix) }) { return (.inData, nil) }
+        return (.missing(names: lacking.map(\.name).sorted()), nil)
+    }
+
+    private static func secrets(in bytes: [UInt8]) -> [(key: Key, secret: [UInt8])] {
+        func field(_ name: String, of node: YAMLNode?) -> YAMLNode? {
+            (try? node?.members())?.first { $0.name == name }?.value
+        }
+        let root = (try? YAMLNode.documents(in: String(decoding: bytes, as: UTF8.self)))?.first
+        let entries = (field("resources", of: root)?.elements ?? []).flatMap {
+            field("providers", of: $0)?.elements ?? []
+        }
+        return entries.flatMap { (try? $0.members()) ?? [] }.flatMap { provider in
+            (field("keys", of: provider.value)?.elements ?? []).compactMap { entry in
+                guard let name = field("name", of: entry)?.text, let text = field("secret", of: entry)?.text,
+                    let secret = Base64.standard.decode(text.utf8)
+                else { return nil }
+                return (Key(provider: provider.name, name: name), secret)
+            }
+        }
+    }
+
+    /// With `aescbc`, the first block is the initial vector, and the second must give the beginning of an object. For
+    /// the other providers, the key's name counts.
+    private static func opens(_ sample: [UInt8], _ candidate: (key: Key, secret: [UInt8])) -> Bool {
+        guard candidate.key.provider == "aescbc" else { return true }
+        let ciphers = [16: EVP_aes_128_cbc(), 24: EVP_aes_192_cbc(), 32: EVP_aes_256_cbc()]
+        guard sample.count == 2 * blockBytes, let cipher = ciphers[candidate.secret.count],
+            let context = EVP_CIPHER_CTX_new()
+        else { return false }
+        defer { EVP_CIPHER_CTX_free(context) }
+        var plain = [UInt8](repeating: 0, count: 2 * blockBytes)
+        var count: Int32 = 0
+        let isDone =
+            EVP_DecryptInit_ex(context, cipher, nil, candidate.secret, sample) == 1
+            && EVP_CIPHER_CTX_set_padding(context, 0) == 1
+            && EVP_DecryptUpdate(context, &plain, &count, Array(sample[blockBytes...]), Int32(blockBytes)) == 1
+        return isDone && (plain.starts(with: "k8s\0".utf8) || plain.starts(with: "{\"".utf8))
+    }
+}
