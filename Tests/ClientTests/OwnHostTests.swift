@@ -91,7 +91,7 @@ import Testing
         var cluster = ClusterReport()
         cluster.members = [ObservedMember(id: "1", name: "pi1", isLearner: false, clientURLs: ["https://pi1:2379"])]
         cluster.members[0].report = report
-        return HostChecks(cluster: cluster, host: OwnHost(root: root), k3s: K3sDatastore.read(root: root)).findings
+        return HostChecks(cluster: cluster, host: OwnHost(root: root), k3s: OwnHost(root: root).k3s).findings
     }
 
     @Test("backups, ports and the boot are notes, and warnings on a host that setup made")
@@ -105,8 +105,6 @@ import Testing
         try write("/etc/systemd/system/multi-user.target.wants/martlet.service")
         try write("/etc/systemd/system/timers.target.wants/martlet-backup.timer")
         #expect(findings(backupTo: "none").isEmpty)
-        try write("/var/lib/rancher/k3s/server/token", "K10abc::server:new\n")
-        #expect(findings().map(\.rule) == ["recovery-file-stale"])
     }
 
     @Test("k3s' datastore is read from its files, and a flag in its unit wins")
@@ -128,7 +126,7 @@ import Testing
         try write(
             unit, "ExecStart=/usr/local/bin/k3s \\\n  server \\\n\t'--datastore-endpoint' \\\n\t'mysql://u:pw@db' \\\n")
         let problem = try #require(findings().first).problem
-        #expect(problem.contains("--datastore-endpoint in the unit k3s") && !problem.contains("pw"))
+        #expect(problem.contains("the unit k3s.service names") && !problem.contains("pw"))
     }
 
     @Test("no finding cites a page of the manual, which the package does not have")

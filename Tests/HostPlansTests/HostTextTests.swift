@@ -40,15 +40,29 @@ import Testing
         }
     }
 
-    @Test func theRecordNoticesAnotherToken() throws {
-        let path = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path
-        defer { try? FileManager.default.removeItem(atPath: path) }
+    @Test func theRecordKeepsItsFields() throws {
         let record = try #require(ModelHost.single.found.record)
         #expect(HostRecord(text: record.text) == record)
-        #expect(!record.isRecoveryFileOutOfDate(k3sTokenPath: path))
-        for (token, isOutOfDate) in [("K10ab::server:own\n", false), ("own", false), ("K10ab::server:o:wn\n", true)] {
-            try token.write(toFile: path, atomically: false, encoding: .utf8)
-            #expect(record.isRecoveryFileOutOfDate(k3sTokenPath: path) == isOutOfDate)
+        for (token, secret) in [("K10ab::server:own\n", "own"), ("own", "own"), ("K10ab::server:o:wn\n", "o:wn")] {
+            #expect(HostRecord.secret(ofK3sToken: token) == secret)
         }
+    }
+
+    @Test func theMarksOf050KeepTheirMeaning() {
+        #expect(Unfinished(text: "restored\n/mnt/nas - - - -\n") == .restored)
+        #expect(Unfinished(text: "joining\n\n") == .joining(invitation: ""))
+        #expect(Unfinished(text: "of a later release\n") == .changing)
+        for mark in [
+            Unfinished.importing, .trying, .joined(invitation: "a"), .restoring(command: "x y"), .leaving, .left,
+        ] {
+            #expect(Unfinished(text: mark.text) == mark)
+        }
+    }
+
+    @Test func aClusterIsShownByItsAgeAndSize() {
+        let cluster = ClusterFindings(uid: "3f2a9c1b-0000", createdSeconds: 100, keyCount: 612)
+        #expect(cluster.title(now: 100 + 41 * 86400) == "the cluster 3f2a9c1b (41 days old, 612 keys)")
+        #expect(cluster.title(now: 5) == "the cluster 3f2a9c1b (612 keys)")
+        #expect(ClusterFindings(keyCount: 1).title(now: 5) == "data without a Kubernetes cluster (1 key)")
     }
 }

@@ -1,3 +1,5 @@
+import Testing
+
 @testable import HostPlans
 
 /// A host on which steps act as they do on a real one. It knows which cluster's data are where.
@@ -13,11 +15,16 @@ struct ModelHost: Sendable {
     var aside: [String] = []
     /// The steps that were carried out, those of nested plans too.
     var done: [Step] = []
+    /// What `join` fetches.
+    var secrets = ModelHost.recoveryFile
+    /// The files that `Step.install` has written.
+    var installed: [String: [UInt8]] = [:]
 
     /// A machine with the package, and without k3s.
     static var bare: ModelHost {
         var host = ModelHost()
         host.found.hostName = "pi1"
+        host.found.fullHostName = "pi1"
         host.found.addresses = ["10.0.0.1"]
         host.found.installed = [.martlet, .volatileStore, .doctorTimer, .backupTimer]
         host.found.freshKey = key
@@ -47,6 +54,7 @@ struct ModelHost: Sendable {
         invitation.names = [partner.name]
         invitation.peerURLs = [partner.peerURL]
         invitation.hasBackupsElsewhere = true
+        invitation.cluster = cluster("cluster theirs")
         invitation.settings = recoveryFile.settings
         return invitation
     }
@@ -59,6 +67,11 @@ struct ModelHost: Sendable {
         file.notifyURL = "https://ntfy.example/lab"
         file.settings = Settings([Settings.location: "/mnt/nas/martlet", Settings.recipients: "age1theirs"])
         return file
+    }
+
+    /// The name of some data stands for their cluster's UID.
+    static func cluster(_ data: String?) -> ClusterFindings? {
+        data.map { $0 == "empty" ? ClusterFindings() : ClusterFindings(uid: $0, createdSeconds: 0, keyCount: 612) }
     }
 
     /// The data that k3s would serve if it started now.
@@ -88,6 +101,16 @@ struct ModelHost: Sendable {
         found.k3s.token = token
         found.k3s.hasSQLite = true
         sqlite = "cluster " + token
+        found.k3s.cluster = Self.cluster(sqlite)
+        found.k3s.hasRun = true
+    }
+
+    /// Gives k3s a hand-made setting.
+    mutating func set(_ name: String, _ value: String, in origin: String = HostPath.k3sSettings) {
+        var setting = K3sFindings.Setting(origin: origin, name: name, value: value)
+        if origin == K3sFindings.unitOrigin { setting.source = .flag }
+        setting.appends = setting.source == .flag
+        found.k3s.settings.append(setting)
     }
 
     mutating func uninstallK3s() {
@@ -115,7 +138,22 @@ struct ModelHost: Sendable {
         switch step {
         case .mark(let mark): found.files[.unfinished] = mark?.text
         case .write(let file, let text): write(file, text)
-        case .remove(let file): found.files[file] = nil
+        case .remove(let file):
+            found.files[file] = nil
+            found.k3s.settings.removeAll { $0.origin == file.rawValue }
+        case .install(let path, let content):
+            installed[path] = installed[path] ?? content
+            found.note(file: path, installed[path])
+        case .placeStore(let folder):
+            found.disks = DiskFindings()
+            found.disks.storeTarget = folder
+        case .blockSQLite:
+            aside += [sqlite.take()].compactMap { $0 }
+            found.k3s.hasSQLite = false
+            found.k3s.isSQLiteBlocked = true
+        case .unblockSQLite: found.k3s.isSQLiteBlocked = false
+        case .checkK3s(let uid):
+            #expect(found.running.contains(.k3s) && served != nil && (uid == nil || uid == served))
         case .takeOver(let names, let file):
             for index in found.handMade.indices where found.handMade[index].file == file {
                 for name in names { found.handMade[index].settings[name] = nil }
@@ -138,13 +176,16 @@ struct ModelHost: Sendable {
             aside += [sqlite.take()].compactMap { $0 }
             if step == .setAsideK3s { found.k3s.token = nil }
             found.k3s.hasSQLite = false
+            found.k3s.isSQLiteBlocked = false
         case .importSQLite: replaceStore(by: sqlite)
         case .exportSQLite:
             aside += [sqlite].compactMap { $0 }
             sqlite = stored
             found.k3s.hasSQLite = true
+            found.k3s.isSQLiteBlocked = false
+            found.k3s.cluster = Self.cluster(sqlite)
         case .restore: replaceStore(by: "backup")
-        case .fetchSecrets: write(.inheritance, Self.recoveryFile.text)
+        case .fetchSecrets: write(.inheritance, secrets.text)
         case .removeMember: found.store?.own = nil
         default: break
         }
@@ -152,22 +193,41 @@ struct ModelHost: Sendable {
 
     private mutating func write(_ file: HostFile, _ text: String) {
         found.files[file] = text
+        if file == .k3sShared { readSharedSettings(text) }
         found.keys[file] = text.split(separator: "\n").filter { $0.hasPrefix("AGE-") }.map {
             RecoveryFile.Key(
                 secret: String($0), recipient: "age1" + $0.dropFirst("AGE-SECRET-KEY-1".count).lowercased())
         }
     }
 
+    private mutating func readSharedSettings(_ text: String) {
+        let origin = HostFile.k3sShared.rawValue
+        found.k3s.settings.removeAll { $0.origin == origin }
+        for line in text.split(separator: "\n") where !line.hasPrefix("#") {
+            let values = line.split(separator: "'").dropFirst().map { String($0) }
+            guard !line.hasPrefix(" ") else {
+                found.k3s.settings[found.k3s.settings.count - 1].values += values
+                continue
+            }
+            var setting = K3sFindings.Setting(
+                origin: origin, name: String(line.prefix { $0 != ":" && $0 != "+" }), values: values)
+            setting.isOwn = true
+            setting.appends = values.isEmpty
+            found.k3s.settings.append(setting)
+        }
+    }
+
     private mutating func start(_ unit: Unit) {
         found.running.insert(unit)
         guard unit == .k3s, let file = found.files[.k3sToken] else { return }
-        found.k3s.token = String(file.split(separator: "'")[1])
+        found.k3s.token = found.k3s.handMadeSecret ?? Settings(text: file)["K3S_TOKEN"]
     }
 
     private mutating func replaceStore(by data: String?) {
         aside += [stored].compactMap { $0 }
         stored = data
         found.store = data.map { _ in StoreFindings() }
+        found.store?.cluster = Self.cluster(data)
     }
 
     private mutating func startMember(_ flag: Step.OneTimeFlag?) {
@@ -182,6 +242,7 @@ struct ModelHost: Sendable {
         contents.keyCount = stored == "empty" ? 0 : 612
         contents.hasK3sData = stored != "empty" && stored != "kubeadm"
         store.contents = contents
+        store.cluster = Self.cluster(stored)
         store.own = StoreFindings.Member(id: 1, name: found.hostName, peerURL: found.settings[Settings.peerURL] ?? "")
         store.isEnrolled = store.isEnrolled || flag != nil
         store.hasQuorum = true

@@ -35,11 +35,11 @@ struct Situation: Sendable, CustomTestStringConvertible {
             request.key = ModelHost.recoveryFile
             var backup = BackupFindings()
             backup.location = "/mnt/nas/martlet"
+            backup.cluster = ClusterFindings(uid: "backup")
             backup.hasK3sData = true
             backup.k3sToken = "theirs"
             backup.newestSeconds = found.now
             change(&backup)
-            if let rest = try HostPlan.finishRestore(request, on: found) { return rest }
             return try .restore(request, from: backup, on: found)
         case .leave: return try .leave(on: found)
         }
@@ -65,6 +65,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
     }
     static let byHand = ModelHost.single.changed {
         $0.found.files = [.k3sSocket: "socket", .k3sOneServer: "one server"]
+        $0.found.k3s.isSQLiteBlocked = false
         $0.found.store?.isEnrolled = false
         $0.found.enabled.insert(.backupTimer)
         let settings = ["ETCD_LISTEN_CLIENT_URLS": HostPath.socket, Settings.location: "/mnt/backups"]
@@ -105,7 +106,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
                     $0.found.k3s.settings = [
                         .init(
                             origin: HostPath.k3sSettings, name: "kube-apiserver-arg",
-                            value: "v=2 etcd-servers-overrides=/events#x")
+                            values: ["v=2", "etcd-servers-overrides=/events#x"])
                     ]
                 }, .setup()),
             End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sOneServer])
@@ -146,6 +147,10 @@ struct Situation: Sendable, CustomTestStringConvertible {
             Situation("a list in the unit", k3s(K3sFindings.unitOrigin, "kube-apiserver-arg", "v=2"), .setup()),
             End(served: "cluster own", token: "own")
         ),
+        (
+            Situation("a later list", k3s(HostPath.k3sSettings + ".d/z.yaml", "kube-apiserver-arg", "v=2"), .setup()),
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sOneServer])
+        ),
         (Situation("join with a k3s", invited.changed { $0.installK3s(token: "own") }, .join), joined),
         (
             Situation("join with old data", .single.changed { $0.found.answering = invited.found.answering }, .join),
@@ -183,7 +188,12 @@ struct Situation: Sendable, CustomTestStringConvertible {
             End(token: "", k3sFiles: [], asks: false)
         ),
         (
-            Situation("the last one leaves", .single.changed { $0.stored = "later writes" }, .leave),
+            Situation(
+                "the last one leaves",
+                .single.changed {
+                    $0.stored = "later writes"
+                    $0.found.store?.cluster = ModelHost.cluster($0.stored)
+                }, .leave),
             End(served: "later writes", k3sFiles: [], peerURL: nil, recipients: nil)
         ),
         (
@@ -242,9 +252,49 @@ struct Situation: Sendable, CustomTestStringConvertible {
         }
     }
 
+    @Test("after a kill at any step, the command that the doctor names reaches the same end", arguments: table)
+    func finishingCommand(_ situation: Situation, _ end: End) throws {
+        let steps = try situation.plan(on: situation.host.found).steps
+        var whole = situation.host
+        try whole.run(steps)
+        for count in 0..<whole.done.count {
+            var host = situation.host
+            try host.run(steps, limit: count)
+            guard let mark = host.found.unfinished, mark != situation.host.found.unfinished else { continue }
+            let note: Comment = "killed after \(String(describing: host.done.last))"
+            do {
+                if mark.finishingCommand == "martletctl setup", PendingJoin(on: host.found) == nil {
+                    try host.run(try HostPlan.setup(SetupRequest(), on: host.found).steps)
+                } else {
+                    try host.run(try situation.plan(on: host.found).steps)
+                }
+            } catch {
+                Issue.record(error, note)
+            }
+            #expect(host.found.unfinished == nil, note)
+            #expect(host.found.running.contains(.k3s) == whole.found.running.contains(.k3s), note)
+            // A restore or an --afresh that has changed nothing yet ends with the old cluster.
+            #expect(host.served == end.served || mark == .changing && host.served == situation.host.served, note)
+        }
+    }
+
+    @Test("nothing is undone once k3s or another member can have seen the new data", arguments: table)
+    func noWayBack(_ situation: Situation, _ end: End) throws {
+        var host = situation.host
+        try host.run(try situation.plan(on: host.found).steps)
+        let undone = host.done.prefix { $0 != .noWayBack }
+        let hasChanged = undone.contains { if case .mark(.some) = $0 { true } else { false } }
+        for step in [Step.start(.k3s), .blockSQLite, .awaitVote, .startMember(.forceNewCluster), .mark(.restored)] {
+            #expect(!hasChanged || !undone.contains(step))
+        }
+        if let start = host.done.lastIndex(of: .start(.k3s)) {
+            #expect(host.done[start...].contains { if case .checkK3s = $0 { true } else { false } })
+        }
+    }
+
     @Test func aSecondSetupOnlyChecks() throws {
         let steps = try HostPlan.setup(SetupRequest(), on: ModelHost.single.found).steps
-        #expect(steps.compactMap(\.text).allSatisfy { $0.hasPrefix("check ") })
+        #expect(steps.compactMap { $0.text(on: HostLayout()) }.allSatisfy { $0.hasPrefix("check ") })
     }
 
     @Test func aJoinAsksTheMembersBeforeItChangesAnything() throws {
@@ -255,7 +305,9 @@ struct Situation: Sendable, CustomTestStringConvertible {
 
     @Test func aNewBucketIsTriedBeforeAnythingChanges() throws {
         let situation = Situation("", .onSQLite, .setup { $0.backupLocation = "s3://bucket/lab" })
-        #expect(try situation.plan(on: situation.host.found).steps.first?.text == "check that the bucket takes a file")
+        #expect(
+            try situation.plan(on: situation.host.found).steps.first?.text(on: HostLayout())
+                == "check that the bucket takes a file")
         let later = situation.host.after { try situation.plan(on: $0) }
         #expect(try HostPlan.setup(SetupRequest(), on: later.found).steps.first == .checkClosed)
     }
@@ -311,7 +363,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
     }
 
     static func k3s(_ origin: String, _ name: String, _ value: String) -> ModelHost {
-        .onSQLite.changed { $0.found.k3s.settings = [.init(origin: origin, name: name, value: value)] }
+        .onSQLite.changed { $0.set(name, value, in: origin) }
     }
 
     static func service(_ name: String, _ value: String) -> ModelHost {
@@ -338,10 +390,6 @@ struct Situation: Sendable, CustomTestStringConvertible {
                     $0.found.installed.remove(.k3s)
                     $0.found.k3s.renamedUnit = "k3s-lab.service"
                 }, .setup()), "k3s-lab.service"
-        ),
-        (
-            Situation("a later list", k3s(HostPath.k3sSettings + ".d/z.yaml", "kube-scheduler-arg", ""), .setup()),
-            "arg+:"
         ),
         (Situation("another token", k3s(HostPath.k3sSettings, "token", "mine"), .restore()), "another token"),
         (

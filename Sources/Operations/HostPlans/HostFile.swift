@@ -118,7 +118,7 @@ package enum HostPath {
     /// The package has the manual there, and the tarball in its folder `docs`.
     private static let pages = "/usr/share/martlet/docs/"
     static let moves = pages + "getting-started/k3s-migration.md"
-    package static let manual = pages + "operating/by-hand.md"
+    package static let manual = pages + "reference/by-hand.md"
 }
 
 /// The paths that depend on a host's settings.

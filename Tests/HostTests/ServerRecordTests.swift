@@ -1,0 +1,98 @@
+import Backups
+import Diagnosis
+import HostPlans
+import Primitives
+import Testing
+
+@testable import Doctor
+@testable import Host
+@testable import Restore
+
+/// The record of a server: what it takes from a host, who can make one, and what it says of the Secrets.
+@Suite struct ServerRecordTests {
+    private let root = FakeRoot()
+
+    private func record() throws -> ServerRecord {
+        try ServerLook.record(of: try HostLook.files(root: root.path), after: nil, root: root.path)
+    }
+
+    private static func key(_ byte: UInt8) throws -> RecoveryFile.Key {
+        let identity = AgeIdentity(bytes: Array(repeating: byte, count: 32))
+        return RecoveryFile.Key(secret: identity.text, recipient: try identity.recipientText())
+    }
+
+    @Test func itHasTheSettingsAndTheFilesThatTheyName() throws {
+        let manifests = HostLayout().manifests
+        try root.install(k3sFlags: "--token secret --service-cidr=10.96.0.0/16 --kubelet-arg config=/etc/kubelet.yaml")
+        try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
+        try root.write(
+            HostPath.k3sSettings,
+            "kube-apiserver-arg: [admission-control-config-file=/etc/psa.yaml, audit-log-path=/audit.log]\nhook: /hook\n"
+        )
+        try root.write("/etc/psa.yaml", "plugins: [{path: /etc/inner.yaml}]")
+        try root.write(HostPath.k3sRegistries, "configs: {lab: {tls: {ca_file: \"/etc/lab.crt\"}}}")
+        try root.write("/hook", "#!/bin/sh\n")
+        try root.write(manifests + "/huge.yaml", String(repeating: "x", count: ServerRecord.filesBytesMax))
+        for path in ["/etc/inner.yaml", "/etc/lab.crt", "/etc/kubelet.yaml", "/audit.log"] { try root.write(path, "x") }
+        for name in ["coredns.yaml", "metrics-server/a.yaml", "traefik.yaml.skip", "own/app.yaml"] {
+            try root.write("\(manifests)/\(name)", "x")
+        }
+        let record = try record()
+        #expect(
+            record.files.map { "\($0.role) \($0.path)" } == [
+                "policy /etc/psa.yaml", "policy /etc/inner.yaml", "registry " + HostPath.k3sRegistries,
+                "registry /etc/lab.crt", "manifest traefik.yaml.skip", "machine /etc/kubelet.yaml",
+                "manifest own/app.yaml",
+            ])
+        #expect(record.leftOut == ["/hook", manifests + "/huge.yaml"] && record.tokens == ["secret"])
+        #expect(record.settings.keys.sorted() == ["hook", "kube-apiserver-arg", "kubelet-arg", "service-cidr"])
+        #expect(try self.record() == record)
+
+        var visit = ServerVisit(host: try HostLook.files(root: root.path), records: [record])
+        #expect(visit.findings.map(\.rule) == ["server-record-incomplete"])
+        var other = record
+        other.name = "another"
+        other.settings["node-ip"] = ["10.0.0.9"]
+        visit.records = [other]
+        #expect(visit.findings.isEmpty)
+        visit.records[0].settings["service-cidr"] = nil
+        visit.hasSavedToken = false
+        #expect(visit.findings.map(\.severity) == [.critical, .warning])
+        #expect(visit.findings.last?.problem.contains("10.96.0.0/16 here, and 10.43.0.0/16 on another") == true)
+    }
+
+    @Test func onlyThePrivateKeyMakesARecordThatCounts() throws {
+        var record = ServerRecord()
+        record.tokens = ["secret"]
+        let (own, foreign) = (try Self.key(1), try Self.key(2))
+        let sealed = try ServerRecords.seal(record, at: "a", with: own)
+        #expect(ServerRecords.open(sealed, at: "a", with: [foreign, own]) == record)
+        #expect(ServerRecords.open(sealed, at: "b", with: [own]) == nil)
+        #expect(ServerRecords.open(sealed, at: "a", with: [foreign]) == nil)
+        // Anybody can encrypt for the public key.
+        let encrypted = try #require(AgeIdentity(text: own.secret)).encrypt(Array(record.text.utf8))
+        #expect(ServerRecords.open(sealed.prefix(32) + encrypted, at: "a", with: [own]) == nil)
+        #expect(ServerRecords.open([], at: "a", with: [own]) == nil)
+    }
+
+    @Test func theSecretsNeedTheRightKeyAndNotOnlyItsName() throws {
+        func file(_ path: String, secret: UInt8) -> ServerRecord.File {
+            let text = String(decoding: Base64.standard.encode([UInt8](repeating: secret, count: 32)), as: UTF8.self)
+            let yaml = "resources: [{providers: [{aescbc: {keys: [{name: own, secret: '\(text)'}]}}, {identity: {}}]}]"
+            return ServerRecord.File(.policy, path, Array(yaml.utf8))
+        }
+        func keys(_ prefix: String, among files: [ServerRecord.File]) -> SecretKeys {
+            var secrets = EncryptedSecrets()
+            // AES-256-CBC of "k8s\0" and twelve dots, with a key of 32 bytes "a" and a vector of 16 colons.
+            let block: [UInt8] = [189, 52, 143, 180, 115, 228, 107, 211, 181, 197, 48, 113, 211, 94, 76, 189]
+            secrets.add(Array((prefix + String(repeating: ":", count: 16)).utf8) + block)
+            return secrets.keys(among: files).keys
+        }
+        let (rotated, right) = (file("/new", secret: 98), file("/old", secret: 97))
+        #expect(keys("k8s:enc:aescbc:v1:own:", among: [rotated, right]) == .inFile(path: "/old"))
+        #expect(keys("k8s:enc:aescbc:v1:own:", among: [rotated]) == .missing(names: ["own"]))
+        #expect(keys("k8s:enc:aescbc:v1:aescbckey-2026:", among: [right]) == .inData)
+        #expect(keys("k8s:enc:kms:v2:vault:", among: []) == .inService)
+        #expect(keys("k8s\0", among: []) == .notEncrypted)
+    }
+}
