@@ -13,12 +13,16 @@ package enum ServerUpkeep {
         guard host.record != nil, host.unfinished == nil || host.unfinished == .trying, host.files[.k3sTLS] != nil,
             host.k3s.token != nil, host.k3s.endpoints == [HostRecord().endpoint], try UnitState(.k3s).isRunning
         else { return }
-        // That file would undo a rotation. The timer may not change /etc, but k3s' unit may.
-        try? HostFiles.remove(HostFile.k3sToken.rawValue)
         _ = try KineBlock.place(at: host.layout.sqlite)
         // The doctor reports a member that does not answer.
         guard (try? await StoreAccess.withClient(seconds: 3, { try await $0.count(prefix: HostKey.servers) })) != nil
         else { return }
+        try await record(host)
+    }
+
+    static func record(_ host: HostFindings) async throws {
+        // Once k3s has the token, this file would undo a rotation. The timer may not change /etc, but k3s' unit may.
+        if host.k3s.token != nil { try? HostFiles.remove(HostFile.k3sToken.rawValue) }
         try await ServerRecords.renew(on: host)
     }
 }

@@ -23,7 +23,12 @@ struct SetAside {
         while HostFiles.exists(target) { target += "+" }
         // The folder stays, with its owner, so that the next data are on the same disk.
         try Program.run(["install", "-d", "-m", "0700", target])
-        try Self.move(moved, from: folder, to: target)
+        do { try Self.move(moved, from: folder, to: target) } catch {
+            // Between two disks, the room can end after some of the entries.
+            let gone = moved.filter { !HostFiles.names(in: folder).contains($0) }
+            if !gone.isEmpty { try Self.move(gone, from: target, to: folder) }
+            throw error
+        }
         self.target = target
     }
 

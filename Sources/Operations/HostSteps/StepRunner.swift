@@ -89,7 +89,7 @@ final class StepRunner {
         case .install(let path, let content):
             if !HostFiles.exists(path) { try HostFiles.write(content, to: path, isSecret: true) }
         case .makeFolder(let path): try Program.run(["mkdir", "-p", "-m", "0700", path])
-        case .recordServer: try await ServerRecords.renew(on: try HostLook.files())
+        case .recordServer: try await ServerUpkeep.record(try HostLook.files())
         case .importSQLite: try importSQLite()
         case .exportSQLite: try exportSQLite()
         case .blockSQLite: _ = try KineBlock.place(at: layout.sqlite)
