@@ -18,4 +18,30 @@ struct StartRuleTests {
         examination.checkCluster()
         #expect(examination.findings.contains { $0.rule == "stranger-dials" } != hasJoined)
     }
+
+    private func findings(answering: Int, rivals: [Rival] = []) -> [Finding] {
+        var cluster = ClusterReport()
+        cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
+        var report = MemberReport()
+        report.leader = "1"
+        report.start.rivals = rivals
+        cluster.members[0].report = report
+        for index in 0..<3 { cluster.members[index].answers = index < answering }
+        var examination = Examination(cluster)
+        examination.isSetUp = true
+        examination.checkCluster()
+        return examination.findings
+    }
+
+    @Test func aSplitIsCriticalAndNamesBothSides() throws {
+        #expect(!findings(answering: 3).contains { $0.rule == "cluster-split" })
+        let rival = Rival(name: "copy", place: "https://copy:2380", kinship: "descendant")
+        let finding = try #require(findings(answering: 3, rivals: [rival]).first { $0.rule == "cluster-split" })
+        #expect(finding.severity == .critical && finding.problem.hasPrefix("m1 and copy at https://copy:2380"))
+    }
+
+    @Test func aMemberThatIsCutOffIsNotToldToReplaceTheMajority() throws {
+        let finding = try #require(findings(answering: 1).first { $0.rule == "quorum-lost" })
+        #expect(finding.remedy.contains("cut off") && !finding.remedy.contains("--replace"))
+    }
 }

@@ -204,22 +204,31 @@ import Testing
         #expect(cause(name: "m1", founding: 7) == nil && cause(name: "m1", founding: 0) == nil)
     }
 
-    @Test func aServingMemberIsDisplacedOnlyOnEvidence() {
-        func step(foundedAt: [String] = ["p1"], _ change: (inout Membership) -> Void) -> StartStep {
-            var caller = Self.cluster(3)
-            change(&caller)
-            return Self.step { findings, disk in
+    @Test func onlyAMemberThatBeganEmptyIsDisplaced() {
+        func step(foundedAt: [String]) -> StartStep {
+            Self.step { findings, disk in
                 (disk.store, disk.log, disk.stored, disk.foundedAt) = (.sound, .sound, Self.cluster(1), foundedAt)
-                findings.earlierLife = .met(caller)
+                findings.earlierLife = .met(Self.cluster(3))
             }
         }
-        #expect(step { _ in } == .giveWay(.displaced))
-        #expect(step { ($0.clusterID, $0.hasLeader) = (2, true) } == .giveWay(.displaced))
-        #expect(step { $0.clusterID = 2 } == .serve)
-        #expect(step { $0.members[0].name = "another" } == .serve)
-        #expect(step { $0.hasData = false } == .serve)
-        #expect(step(foundedAt: ["elsewhere"]) { _ in } == .serve)
-        #expect(step(foundedAt: []) { _ in } == .serve)
+        #expect(step(foundedAt: ["p1"]) == .giveWay(.displaced))
+        #expect(step(foundedAt: []) == .serve)
+    }
+
+    @Test func anOutgrownMemberServesOnlyAfterAForce() {
+        func step(_ life: StartFindings.EarlierLife, _ markers: Set<StartMarker>, _ force: StartFindings.Force)
+            -> StartStep
+        {
+            Self.step { findings, disk in
+                (disk.store, disk.log, disk.stored, disk.markers) = (.sound, .sound, Self.cluster(1), markers)
+                (findings.earlierLife, findings.flags.force) = (life, force)
+            }
+        }
+        let refusal = StartRefusal(.outgrown(isForceLeftOn: false), member: Self.cluster(1).own)
+        #expect(step(.outgrown, [], .absent) == .giveWay(.outgrown))
+        #expect(step(.none, [.outgrown], .absent) == .refuse(refusal))
+        #expect(step(.none, [.outgrown], .given) == .force)
+        #expect(step(.none, [.beside], .absent) == .serve)
     }
 
     @Test func aFounderWithoutALeaderBelievesAPartnerThatHasNone() {
@@ -297,6 +306,7 @@ import Testing
             .restart, .rebuild(own), .restore, .restoreOrRebuild, .allowRepair(own), .keepOrRebuild(nil),
             .chooseCluster(isForceLeftOn: true), .startOthers, .addMember, .nameCluster, .startAsNewMember,
             .putKeyBack(own), .shrinkFirst, .followRestore(isForceLeftOn: false), .findDataOrFound, .putFileBack(own),
+            .followDescendant(isForceLeftOn: false),
         ]
         let refused = hasOwnAuthority ? ["member add", "--initial-cluster"] : ["member replace", "--join"]
         for repairs in [false, true] {

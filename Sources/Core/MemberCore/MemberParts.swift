@@ -97,16 +97,5 @@ package struct MemberParts {
         package var firstMembers: [ClusterMember] = []
         /// See `StartFindings.origin`.
         package var origin: Origin?
-
-        /// Returns the origin of the running member's data, if a caller's cluster may still claim its address.
-        ///
-        /// - Parameters:
-        ///   - isAlone: it leads without peers, has applied its whole log, and has never had another member.
-        ///   - lastIndex: that of its log.
-        ///   - isPeer: the caller is a member of this one's cluster, as this member knows it.
-        package func claimableOrigin(isAlone: Bool, lastIndex: LogIndex, isPeer: Bool) -> Origin? {
-            // A peer tells an empty founder by Raft's messages, and the founder then recovers with its files.
-            isAlone || lastIndex <= Founding.position.index && !isPeer ? origin : nil
-        }
     }
 }

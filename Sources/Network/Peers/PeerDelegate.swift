@@ -60,6 +60,12 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// Answers a server that wants to become a member. The caller is not authenticated. `reply` is as for `answer`.
     func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 
+    /// Answers a member of any cluster that describes itself. After UNIMPLEMENTED, the caller asks for the members.
+    /// Called on an event loop.
+    ///
+    /// - Parameter isAnonymous: true if members are admitted by their keys, and the caller has shown no certificate.
+    func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus>
+
     /// Returns whether a member has the key with this digest. If members are admitted by their keys, only they get
     /// `membersBytes`. Called on an event loop.
     func hasMember(withKey digest: [UInt8]) -> Bool
@@ -73,14 +79,14 @@ package protocol PeerDelegate: AnyObject, Sendable {
     /// True if this member knows a leader. Any thread.
     var hasLeader: Bool { get }
 
-    /// Returns whether this member's data were restored from a backup of that cluster. Called on an event loop.
+    /// Returns whether this member's data are a restore that was meant to end that cluster. Called on an event loop.
     func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool
 
     /// Called on an event loop when this member has dialled `member`, and the holder of that member's key has answered
     /// that it was restored from a backup of this cluster.
     func foundRestored(_ member: MemberID)
 
-    /// The answer to every call but `Members` and `Join`; nil to take the calls. Read on an event loop.
+    /// The answer to every call but `Members`, `Join` and `Meet`; nil to take the calls. Read on an event loop.
     var refusal: RPCStatus? { get }
 
     /// Called on an event loop when a member of any cluster opens its stream of messages, before the call is checked.
@@ -100,6 +106,10 @@ extension PeerDelegate {
     package func foundRestored(_ member: MemberID) {}
     package func distrusted(_ address: SocketAddress?, reason: String) {}
     package func hasMember(withKey digest: [UInt8]) -> Bool { false }
+
+    package func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus> {
+        .failure(RPCStatus(.unimplemented, "the member does not run yet"))
+    }
 
     package func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
         reply(.failure(RPCStatus(.unavailable, "the member does not serve yet")))

@@ -86,8 +86,10 @@ final class PeerDialer: Sendable {
         do throws(RPCStatus) {
             let channel = try await RPCChannel.connect(
                 to: url.address, from: localAddress, on: eventLoop, configuration: configuration, security: observed)
-            let connection = PeerConnection(channel: channel, url: url, failure: failure)
-            do throws(RPCStatus) { try keys?.check(server.withLockedValue { $0 }, of: member) } catch {
+            let certificate: PeerCertificate? = server.withLockedValue { $0 }
+            let connection = PeerConnection(
+                channel: channel, url: url, serverKey: certificate?.keyDigest ?? [], failure: failure)
+            do throws(RPCStatus) { try keys?.check(certificate, of: member) } catch {
                 connection.close()
                 throw error
             }
@@ -117,17 +119,21 @@ final class PeerConnection: Sendable {
     let channel: RPCChannel
     /// The dialled URL; nil for a connection that the other member has lent.
     let url: ServerURL?
+    /// The digest of the dialled server's key; empty if it has shown none.
+    let serverKey: [UInt8]
     private let failure: NIOLockedValueBox<TLSError?>
 
-    init(channel: RPCChannel, url: ServerURL, failure: NIOLockedValueBox<TLSError?>) {
+    init(channel: RPCChannel, url: ServerURL, serverKey: [UInt8], failure: NIOLockedValueBox<TLSError?>) {
         self.channel = channel
         self.url = url
+        self.serverKey = serverKey
         self.failure = failure
     }
 
     init(borrowed channel: RPCChannel) {
         self.channel = channel
         url = nil
+        serverKey = []
         failure = NIOLockedValueBox(nil)
     }
 

@@ -33,11 +33,11 @@ final class PeerDispatcher: RPCDispatcher {
         case .probe: return ProbeAnswer(call: call, member: member, core: core)
         case .call: return CallAnswer(call: call, member: member, core: core)
         case .lend: return Borrowing.begin(call, from: member, core: core)
-        case .members, .join: return nil
+        case .members, .join, .meet: return nil
         }
     }
 
-    /// Answers `Members` and `Join`, whose callers name no member.
+    /// Answers `Members`, `Join` and `Meet`, whose callers name no member.
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
         if call.method.index == PeerProtocol.Method.join.rawValue {
@@ -47,6 +47,11 @@ final class PeerDispatcher: RPCDispatcher {
             }
         }
         let certificate = call.connection?.peerIdentity as? PeerCertificate
+        if call.method.index == PeerProtocol.Method.meet.rawValue {
+            let address: String? = call.connection?.remoteAddress?.unmapped.ipAddress
+            let isAnonymous: Bool = core.keys != nil && certificate == nil
+            return call.answer(delegate.meet(Bytes(copying: message), from: address, isAnonymous: isAnonymous))
+        }
         if core.keys != nil, certificate.map({ delegate.hasMember(withKey: $0.keyDigest) }) != true {
             return call.fail(RPCStatus(.permissionDenied, "the caller's key is not that of a member"))
         }

@@ -11,7 +11,7 @@ enum PeerProtocol {
     static let version = "2"
 
     enum Method: Int, CaseIterable {
-        case messages, snapshot, probe, members, call, lend, join
+        case messages, snapshot, probe, members, call, lend, join, meet
     }
 
     static let messagesPath = RPCPath("/martlet.Peer/Messages")
@@ -21,6 +21,7 @@ enum PeerProtocol {
     static let callPath = RPCPath("/martlet.Peer/Call")
     static let lendPath = RPCPath("/martlet.Peer/Lend")
     static let joinPath = RPCPath("/martlet.Peer/Join")
+    static let meetPath = RPCPath("/martlet.Peer/Meet")
 
     /// The largest size in bytes of a probe, of a part of a snapshot including its raft message, and of a request for
     /// the members.
@@ -28,6 +29,7 @@ enum PeerProtocol {
     static let snapshotPartBytesMax = (1 << 20) + (64 << 10)
     static let membersRequestBytesMax = 1 << 10
     static let joinRequestBytesMax = 16 << 10
+    static let meetRequestBytesMax = 48 << 10
     /// The largest size in bytes of a message on a lent connection. It exceeds the size of any single socket read.
     static let lentBytesMax = 1 << 20
     /// The most bytes of data in one part of a snapshot; the size of a usual chunk.
@@ -41,11 +43,11 @@ enum PeerProtocol {
                 ("/martlet.Peer/Messages", .clientStreaming), ("/martlet.Peer/Snapshot", .bidirectional),
                 ("/martlet.Peer/Probe", .clientStreaming), ("/martlet.Peer/Members", .unary),
                 ("/martlet.Peer/Call", .clientStreaming), ("/martlet.Peer/Lend", .bidirectional),
-                ("/martlet.Peer/Join", .unary),
+                ("/martlet.Peer/Join", .unary), ("/martlet.Peer/Meet", .unary),
             ],
             messageBytesMax: [
                 limits.receivedBatchBytesMax, snapshotPartBytesMax, probeBytesMax, membersRequestBytesMax,
-                limits.callBytesMax + 64, lentBytesMax, joinRequestBytesMax,
+                limits.callBytesMax + 64, lentBytesMax, joinRequestBytesMax, meetRequestBytesMax,
             ])
     }
 
@@ -61,7 +63,7 @@ enum PeerProtocol {
         static let urls: StaticString = "martlet-peer-urls"
     }
 
-    /// The metadata of every call except `Members` and `Join`.
+    /// The metadata of every call except `Members`, `Join` and `Meet`.
     static func metadata(cluster: UInt64, from: MemberID, to: MemberID) -> [(name: String, value: String)] {
         [
             ("\(Header.cluster)", cluster.hex()), ("\(Header.from)", "\(from)"),

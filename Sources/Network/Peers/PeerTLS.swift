@@ -27,7 +27,7 @@ package struct PeerTLS: Sendable, Equatable {
     /// `--peer-auto-tls`: does not verify the certificates of other members.
     package var isAutomatic = false
     /// True if members are admitted by their keys (`PeerNetwork.setKeys`). A caller without a certificate may then
-    /// connect, and call `Join` only.
+    /// connect, and call only `Join` and `Meet`.
     package var admitsByKey = false
     /// The certificates of dialled members must be valid for this name; nil for the host of their URL.
     package var serverName: String?

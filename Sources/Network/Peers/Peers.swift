@@ -12,6 +12,7 @@
 //   /martlet.Peer/Call       unary: a call that a follower forwards to another member
 //   /martlet.Peer/Lend       bidirectional: the bytes of a connection that the called member uses as a client
 //   /martlet.Peer/Join       unary: a server without a certificate shows a join token
+//   /martlet.Peer/Meet       unary: two members of any clusters describe themselves to each other
 //
 // Threads: the state of a link (`PeerLink`, `SnapshotSending`) belongs to its event loop, an incoming stream to the
 // event loop of its connection. One thread receives snapshots, because their commits block, and another produces the
@@ -24,8 +25,8 @@
 // - A snapshot never delays a heartbeat, because it has a connection of its own.
 // - A connection on which bytes move is alive, however long a message takes.
 // - The delegate is told exactly once, for each snapshot message given to `send`, whether the snapshot was sent.
-// - The message of a call, except `Members` and `Join`, is processed only after the cluster, receiver, sender and
-//   protocol version in its headers were checked.
+// - The message of a call, except `Members`, `Join` and `Meet`, is processed only after the cluster, receiver, sender
+//   and protocol version in its headers were checked.
 
 package import NIOCore
 package import Primitives

@@ -153,6 +153,12 @@ package struct DirectoryVisit {
                 why: "It refuses to start beside the restored cluster, and keeps its files.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
+        if try StartMarkers(in: logDirectory, files).has(.outgrown) {
+            examination.add(
+                .critical, "outgrown", "The member's files are an old image from when it was alone.",
+                why: "It refuses to start beside the cluster that has come from them, and keeps its files.",
+                remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
+        }
         if let fault = store.opening.catalogFault {
             examination.add(
                 .warning, "unusable-catalog", "The store's catalog cannot be used: \(fault).",

@@ -7,6 +7,7 @@ import Primitives
 import StateMachine
 import SystemIO
 import ToolSupport
+import Transport
 
 /// `snapshot restore --replace`: a restore into the directory of a stopped member.
 extension SnapshotRestore {
@@ -38,6 +39,8 @@ extension SnapshotRestore {
         staged.walDirectory = replacement.newLog
         staged.ending.replaced = old.lineage
         staged.ending.replacedLogEnd = old.lastIndex
+        staged.formerPeerURLs =
+            (old.otherMembers ?? []).flatMap(\.peerURLs) + FormerPeers.urls(in: directory.log, files)
         UnfinishedStore.removeOnSignal(staged: DataLayout(replacement.newData), logDirectory: replacement.newLog)
         if let others = old.otherMembers { try checkStopped(others, plan) }
         var backupRevision: Int64 = 0
@@ -58,6 +61,9 @@ extension SnapshotRestore {
         }
         try succession.check(clusterID: outcome.result.clusterID)
         if old.otherMembers == nil, let stored, stored.all.count > 1 { try checkStopped(stored.all, plan) }
+        let stagedLog = DataDirectory(staged.dataDirectory, logDirectory: staged.walDirectory).log
+        let known = (old.otherMembers ?? []) + (stored?.all ?? [])
+        let noteOfOthers = try settleOldMembers(known, plan, replacement, stagedLog: stagedLog)
         UnfinishedStore.ignoreSignals()
         let stamp = UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
         try failingCommand { try replacement.commit(stamp: stamp) }
@@ -70,7 +76,7 @@ extension SnapshotRestore {
         ].compactMap { $0 }
         outcome.keptFolders = replacement.keptFolders
         outcome.memberID = plan.memberID
-        outcome.notes = notes(plan, stored, replacement)
+        outcome.notes = notes(plan, stored, replacement) + (noteOfOthers.map { [$0] } ?? [])
         return outcome
     }
 
@@ -82,8 +88,33 @@ extension SnapshotRestore {
         throw .failure(
             "other members of the old cluster still answer: \(running.joined(separator: ", ")). Clients could write to "
                 + "both clusters, and lose those writes. Nothing was changed. Stop the service on those hosts, and run "
-                + "this command again. If only this member is broken, let it join them again instead. For a rehearsal "
-                + "that no client reaches, add --ignore-running-members")
+                + "this command again. If only this member is broken, let it join them again instead. To rehearse, "
+                + "restore into another directory. If those addresses belong to another cluster now, add "
+                + "--ignore-running-members")
+    }
+
+    /// Decides whether the members of the old cluster stop when they reach the restored one, and says so.
+    ///
+    /// They do only if all are silent now. A restore beside members that run may be a rehearsal, and stops nobody.
+    private func settleOldMembers(
+        _ known: [ClusterMember], _ plan: DataDirectoryRestore.Plan, _ replacement: DirectoryReplacement,
+        stagedLog: String
+    ) throws -> String? {
+        let files = SystemFileSystem()
+        let urls = FormerPeers.urls(in: stagedLog, files).filter { (try? ServerURL($0))?.host != "localhost" }
+        guard plan.members.count == 1, !urls.isEmpty else { return nil }
+        let former = urls.map { url in
+            ClusterMember(id: .none, name: known.first { $0.peerURLs.contains(url) }?.name ?? "", peerURLs: [url])
+        }
+        let names = former.map { $0.name.isEmpty ? $0.peerURLs[0] : $0.name }.joined(separator: ", ")
+        // Only a member with its old key can prove the restore to the others.
+        guard replacement.hasAuthority, !ignoresRunningMembers, RunningMembers.find(among: former).isEmpty else {
+            return
+                "Old members that run, or start later, go on with their old data: \(names). `martletctl doctor` then "
+                + "reports two clusters"
+        }
+        try failingCommand { try StartMarkers(in: stagedLog, files).clear(.beside) }
+        return "Old members that are started serve their old data until they reach this host, and then stop: \(names)"
     }
 
     private func warningOfMissingLog(keptIn kept: String?) -> String {

@@ -6,6 +6,7 @@
 package import Backups
 package import DataTransfer
 import Glibc
+import HostPlans
 import IOInterfaces
 import MemberCore
 package import Primitives
@@ -36,6 +37,11 @@ package struct SnapshotRestore {
 
     /// Hears of a doubt at once, because it may explain a failure that follows.
     package typealias Warn = (String) -> Void
+
+    private static let noteOfVolatileMark: String =
+        "The backup has the mark of a volatile store for Leases, so the cluster refuses further members. Unless this is "
+        + "a single server that keeps its Leases in memory, start the member and run `martletctl del "
+        + "\(HostKey.volatileMark)`"
 
     package static let defaultName = "default"
     package static let defaultPeerURL = "http://localhost:2380"
@@ -74,7 +80,16 @@ package struct SnapshotRestore {
             marksCompacted: revisionBump > 0, salt: random.next())
         plan.walDirectory = logDirectory
         plan.ending.endsRestored = endsHistory
-        if replaces { return try replaceData(plan, progress, warn) }
+        plan.soughtKey = Bytes(utf8: HostKey.volatileMark)
+        var outcome = replaces ? try replaceData(plan, progress, warn) : try makeData(plan, progress, warn)
+        if outcome.result.hasSoughtKey { outcome.notes.append(Self.noteOfVolatileMark) }
+        return outcome
+    }
+
+    private func makeData(
+        _ plan: DataDirectoryRestore.Plan, _ progress: @escaping TransferProgress, _ warn: Warn
+    ) throws -> Outcome {
+        var plan = plan
         let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
         UnfinishedStore.removeOnSignal(DataLayout(plan.dataDirectory), logDirectory: directory.log)
         let name = name ?? Self.defaultName

@@ -43,6 +43,10 @@ package enum DataDirectoryRestore {
         package var rereadsRecords = true
         /// The histories that end with this restore.
         package var ending = HistoryEnding()
+        /// The peer URLs of the members that the replaced data knew. Those in the image are added (`FormerPeers`).
+        package var formerPeerURLs: [String] = []
+        /// A key that the caller wants to know about; empty for none.
+        package var soughtKey = Bytes()
 
         package init(
             dataDirectory: String, members: [ClusterMember], memberID: MemberID, revisionBump: Int64,
@@ -86,6 +90,8 @@ package enum DataDirectoryRestore {
         package var clusterID: UInt64
         package var currentRevision: Int64
         package var compactRevision: Int64
+        /// True if the restored store has `Plan.soughtKey`.
+        package var hasSoughtKey = false
     }
 
     /// Changes the image's meta entries before they are committed.
@@ -103,19 +109,19 @@ package enum DataDirectoryRestore {
     ) throws(StartError) -> Result {
         try checkAbsent(plan, fileSystem)
         let restart = try restart(plan, image)
-        let result = Result(
+        var result = Result(
             clusterID: clusterID(plan, image, restart, sha1), currentRevision: restart.currentRevision,
             compactRevision: restart.compactRevision)
         let layout = DataLayout(plan.dataDirectory)
         let path = layout.restorePart
         try orStop { () throws(IOError) in try fileSystem.createDirectoryAndParents(layout.snap) }
-        try fillStore(at: path, plan, image, result, restart, fill)
+        let imageURLs: [String] = try fillStore(at: path, plan, image, &result, restart, fill)
         try orStop { () throws(IOError) in
             // LMDB's lock file; a server makes it again.
             if try fileSystem.exists(path + "-lock") { try fileSystem.remove(path + "-lock") }
             try fileSystem.syncDirectory(layout.snap)
         }
-        try createLog(plan, result, fileSystem)
+        try createLog(plan, result, formerURLs: plan.formerPeerURLs + imageURLs, fileSystem)
         try orStop { () throws(IOError) in
             try fileSystem.rename(path, to: layout.store)
             try fileSystem.syncDirectory(layout.snap)
@@ -192,18 +198,23 @@ package enum DataDirectoryRestore {
 
     // MARK: Steps
 
+    /// Returns the peer URLs of the image's members.
     private static func fillStore(
-        at path: String, _ plan: Plan, _ image: Image, _ result: Result, _ restart: ImageRestart,
+        at path: String, _ plan: Plan, _ image: Image, _ result: inout Result, _ restart: ImageRestart,
         _ fill: (any Backend, Adjustment) throws -> Void
-    ) throws(StartError) {
+    ) throws(StartError) -> [String] {
+        var members: [ClusterMember] = []
+        let clusterID: UInt64 = result.clusterID
         let backend = try orStop { () throws(StoreError) in try LMDBBackend.open(path: path) }
         defer { backend.close() }
         try orStop {
             try fill(backend) { meta in
                 let alarms = meta.compactMap { inheritedAlarm($0.key, plan, image) }
-                recordEnds(in: &meta, plan, image, result.clusterID)
+                members = meta.filter { $0.key.array.starts(with: MetaKeys.memberPrefix.array) }
+                    .compactMap { $0.value.flatMap { try? MemberCodec.decode($0) } }
+                recordEnds(in: &meta, plan, image, clusterID)
                 Ancestor.record(in: &meta, index: image.appliedIndex)
-                replaceCluster(&meta, plan.members, result.clusterID)
+                replaceCluster(&meta, plan.members, clusterID)
                 meta += alarms.map { MetaChange(key: $0, value: Bytes()) }
                 restart.apply(to: &meta)
             }
@@ -216,6 +227,10 @@ package enum DataDirectoryRestore {
             throw StartError("\(path): the restored store is not at the revision it should be")
         }
         do { _ = try StateMachine.members(in: store) } catch { throw StartError("\(path): \(error)") }
+        let noEnd = UnsafeRawBufferPointer(start: nil, count: 0)
+        result.hasSoughtKey =
+            plan.soughtKey.count > 0 && plan.soughtKey.withUnsafeBytes { store.usage(key: $0, end: noEnd).keys } > 0
+        return members.flatMap(\.peerURLs)
     }
 
     private static func recordEnds(in meta: inout [MetaChange], _ plan: Plan, _ image: Image, _ clusterID: UInt64) {
@@ -261,7 +276,7 @@ package enum DataDirectoryRestore {
     }
 
     private static func createLog(
-        _ plan: Plan, _ result: Result, _ fileSystem: SystemFileSystem
+        _ plan: Plan, _ result: Result, formerURLs: [String], _ fileSystem: SystemFileSystem
     ) throws(StartError) {
         let directory = plan.walDirectory.isEmpty ? DataLayout(plan.dataDirectory).defaultLog : plan.walDirectory
         let start = Founding.position
@@ -275,5 +290,11 @@ package enum DataDirectoryRestore {
         }
         // The old data knew whether --force-new-cluster was left in the settings. In doubt it must not count.
         try orStop { () throws(IOError) in try StartMarkers(in: directory, fileSystem).set(.forced) }
+        let kept: [String] = plan.members.flatMap(\.peerURLs)
+        try orStop {
+            try FormerPeers.add(formerURLs.filter { !kept.contains($0) }, in: directory, fileSystem)
+            // The command removes this if it tells the operator that the old members will stop.
+            try StartMarkers(in: directory, fileSystem).set(.beside)
+        }
     }
 }

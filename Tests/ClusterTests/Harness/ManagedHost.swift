@@ -88,6 +88,12 @@ final class ManagedHost {
         port = try FreePorts.next(2)
     }
 
+    /// Stops both members, and gives their next starts each other's ports.
+    func swapPorts(with other: ManagedHost) {
+        for host in [self, other] { host.kill() }
+        swap(&port, &other.port)
+    }
+
     func remove() {
         kill()
         folder.remove()

@@ -22,12 +22,11 @@ extension Opening {
         var changes: [MemberTable.Change] = own.isLearner ? [.promote(own.id)] : []
         let others = table.members.map(\.id).filter { $0 != own.id }
         changes += others.map { .remove($0) }
-        // A removal of the last other member that got no quorum needs no entry, but must still be committed.
-        guard !changes.isEmpty || hasUncommittedChange else { return [] }
         // A term that no other member and no other copy of this directory has used. A torn append may have lost the last
         // entry's term.
         let last = recovered.entries.last?.term ?? store.appliedTerm
         let term = Term(max(recovered.hardState.term, store.appliedTerm, last).rawValue + termStep(&random))
+        if changes.isEmpty { changes = Self.trace(ofForceIn: term, by: own.id) }
         var entries: [Entry] = []
         for change in changes {
             let index = log.lastIndex.advanced(by: entries.count + 1)
@@ -47,6 +46,14 @@ extension Opening {
         recovered.lastIndex = log.lastIndex
         self.log?.recovered = recovered
         return others
+    }
+
+    /// Adds and removes a learner that never exists. Without this trace, a forced member that was alone would pass for an
+    /// old image of the cluster that has grown from it, and give way to that (`Standing.descends`).
+    private static func trace(ofForceIn term: Term, by own: MemberID) -> [MemberTable.Change] {
+        var random = PRNG(seed: own.rawValue ^ term.rawValue)
+        let learner = ClusterMember(id: MemberID(random.next() | 1), name: "", peerURLs: [], isLearner: true)
+        return [.add(learner, learnersMax: 0), .remove(learner.id)]
     }
 
     /// Returns false only if store and log show that none of the other members has ever started.

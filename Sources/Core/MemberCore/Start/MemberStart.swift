@@ -153,8 +153,7 @@ package final class MemberStart {
         try orStop { () throws(IOError) in
             try lostLog.endRecovery()
             try Origin.forget(in: options.logDirectory, fileSystem)
-            try markers.clear(.displaced)
-            try markers.clear(.superseded)
+            for marker in [StartMarker.displaced, .superseded, .outgrown] { try markers.clear(marker) }
             try markers.set(.forced)
         }
         findings.flags.force = .settled

@@ -1,7 +1,5 @@
 package import IOInterfaces
 import Primitives
-import StateMachine
-import WriteAheadLog
 
 /// Where a member's data began empty. Such a founding may be a mistake, made on a disk that was wiped or not mounted.
 ///
@@ -10,29 +8,9 @@ import WriteAheadLog
 package struct Origin: Sendable, Equatable {
     package static let fileName = "founded"
 
-    private let name: String
-    private let peerURLs: [String]
-    private let owner: WALMetadata
-    /// False for one of several founders that has never had a leader. It has taken no write, and is still an empty member.
-    private let serves: Bool
+    let peerURLs: [String]
 
-    init(name: String, peerURLs: [String], owner: WALMetadata, serves: Bool) {
-        self.name = name
-        self.peerURLs = peerURLs
-        self.owner = owner
-        self.serves = serves
-    }
-
-    /// Returns whether the caller's cluster has evidence that the founding has taken the place of one of its members.
-    ///
-    /// A member that serves needs more than a caller's word: a cluster without a leader and with other IDs may be what is
-    /// left of one that the operator has given up.
-    package func isClaimed(by cluster: Membership) -> Bool {
-        guard cluster.hasServed, let listed = cluster.own else { return false }
-        guard serves else { return true }
-        return listed.name == name && listed.peerURLs.contains(where: peerURLs.contains)
-            && (cluster.hasLeader || cluster.owner == owner)
-    }
+    package init(peerURLs: [String]) { self.peerURLs = peerURLs }
 
     // MARK: The file
 

@@ -14,6 +14,7 @@ package enum Remedy: Sendable, Equatable {
     case keepOrRebuild(ClusterMember?)
     case chooseCluster(isForceLeftOn: Bool)
     case followRestore(isForceLeftOn: Bool)
+    case followDescendant(isForceLeftOn: Bool)
     /// No member has data.
     case findDataOrFound
     case recoverOrFound
@@ -66,6 +67,9 @@ package struct Remedies: Sendable {
         case .followRestore(let isForceLeftOn):
             "If the restore was a mistake, stop the restored member, and here \(forcing(isForceLeftOn)). To join the "
                 + "restored cluster, which gives up the writes that its backup lacks, \(clearing), and \(adding)"
+        case .followDescendant(let isForceLeftOn):
+            "To serve these files, stop the other members, and here \(forcing(isForceLeftOn)). To return to the cluster "
+                + "instead, which gives up the writes that only this image has, \(rebuilding(nil))"
         case .findDataOrFound:
             "If a disk is not mounted, mount it. If you have a backup, restore it. To begin a new cluster without the old "
                 + "data, stop all members, on each host \(clearing), and start them again"

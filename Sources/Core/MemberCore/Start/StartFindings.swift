@@ -169,10 +169,12 @@ package struct StartFindings: Sendable, Equatable {
         case storeDiffers
         /// A peer has proved that the log lacks entries. The text says how.
         case logLost(String)
-        /// A caller's cluster has claimed this member's address (`Origin.isClaimed`).
+        /// A caller's cluster has claimed this member's address (`Meeting.Reason.displaced`).
         case met(Membership)
         /// Another member of this one's cluster serves a restore of its history.
         case superseded
+        /// See `Meeting.Reason.outgrown`.
+        case outgrown
         /// The member waits for data, and all other members are without them (`Membership.isWithoutData`).
         case nobodyHasData
     }
@@ -197,6 +199,6 @@ package struct StartFindings: Sendable, Equatable {
         guard let disk, let stored = disk.stored, !disk.foundedAt.isEmpty, !disk.hasRemovedMembers,
             stored.others.isEmpty || disk.log == .untouched
         else { return nil }
-        return Origin(name: flags.name, peerURLs: disk.foundedAt, owner: stored.owner, serves: stored.others.isEmpty)
+        return Origin(peerURLs: disk.foundedAt)
     }
 }

@@ -15,6 +15,10 @@ package enum StartMarker: String, Sendable, CaseIterable {
     case displaced
     /// The member has found another member of its cluster serving a restore.
     case superseded
+    /// The member was alone, and has met a cluster that has come from its data since.
+    case outgrown
+    /// A restore has made these files, and has not said that the members of the old cluster will stop.
+    case beside
 }
 
 /// The markers of one member.

@@ -82,6 +82,8 @@ package struct StartPlan {
         // A forced member leaves the others, so it needs neither their trust nor its address.
         guard flags.force != .given else { return nil }
         if findings.earlierLife == .superseded { return .giveWay(.superseded) }
+        if findings.earlierLife == .outgrown { return .giveWay(.outgrown) }
+        if disk.markers.contains(.outgrown) { return refuse(.outgrown(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.superseded) { return refuse(.superseded(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.displaced) { return refuse(.displaced(isForceLeftOn: flags.force == .settled)) }
         guard hasOthers, let own = known.own else { return nil }
@@ -135,7 +137,7 @@ package struct StartPlan {
 
     private var withData: StartStep {
         switch findings.earlierLife {
-        case .met(let cluster) where findings.origin?.isClaimed(by: cluster) == true:
+        case .met(let cluster) where findings.origin != nil:
             // A sole founder may have taken writes, which only the operator can give up.
             guard hasOthers, flags.repairs else { return .giveWay(.displaced) }
             return .setAside(cluster, reason: "cluster \(cluster.clusterID.hex()) knows this member from before")

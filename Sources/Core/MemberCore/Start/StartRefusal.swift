@@ -28,6 +28,7 @@ package struct StartRefusal: Sendable, Equatable {
         case clusterUnknown
         case displaced(isForceLeftOn: Bool)
         case superseded(isForceLeftOn: Bool)
+        case outgrown(isForceLeftOn: Bool)
         case clone
         case joinOnDisk(of: String)
         case tokenOfOtherHistory
@@ -70,6 +71,7 @@ package struct StartRefusal: Sendable, Equatable {
         case .lostFile: .putFileBack(member)
         case .lostMember: .recoverOrFound
         case .superseded(let isForceLeftOn): .followRestore(isForceLeftOn: isForceLeftOn)
+        case .outgrown(let isForceLeftOn): .followDescendant(isForceLeftOn: isForceLeftOn)
         case .loss(_, .alone), .loss(_, .forced), .nothingToForce, .removedBeforeForce: .restore
         case .loss(_, .unknownPeers), .logWithoutStore, .unreadablePeers: .restoreOrRebuild
         case .loss(_, .unknownMember), .loss(_, .tooOften), .tokenOfOtherHistory: .rebuild(member)
@@ -110,6 +112,9 @@ package struct StartRefusal: Sendable, Equatable {
         case .superseded:
             "this member's cluster has been restored from a backup, and another of its hosts runs the restored data. "
                 + "This member serves nobody, and its files in \(directory) are unchanged"
+        case .outgrown:
+            "\(directory) is an old image of a member that was alone: its cluster has grown or was restored since, and "
+                + "runs on other hosts. This member serves nobody, and its files are unchanged"
         case .clone:
             "another process runs as member \(member?.id ?? .none) at \(member?.peerURLs.joined(separator: ",") ?? ""), "
                 + "so \(directory) is a copy of that member, or has its settings"

@@ -43,7 +43,7 @@ package enum StartStep: Sendable, Equatable {
     case beginRecovery(reason: String)
     /// Gives up waiting for a cluster whose members are all empty, so that the flags found theirs.
     case beginAnew
-    /// Records, by the marker `displaced` or `superseded`, that this member must not serve beside another cluster.
+    /// Records, by a marker, that this member must not serve beside another cluster.
     case giveWay(StartMarker)
     /// Records that this start is without `--force-new-cluster`.
     case forgetForce

@@ -91,7 +91,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
             """)
     var endHistory = false
 
-    @Flag(help: "With --replace: go on although other members of the old cluster still answer.")
+    @Flag(help: "With --replace: go on although other members of the old cluster still answer. They are not stopped.")
     var ignoreRunningMembers = false
 
     @Flag(help: "Rescue what is intact in the damaged data directory of a stopped member.")

@@ -6,6 +6,7 @@ package struct StartReport: Report {
     package var wasEmpty = false
     /// A description of each member of another cluster that has dialled in the last minute.
     package var strangers: [String] = []
+    package var rivals: [Rival] = []
 
     package init() {}
 
@@ -13,5 +14,6 @@ package struct StartReport: Report {
         field("ignoredForce", &ignoredForce)
         field("wasEmpty", &wasEmpty)
         field("strangers", &strangers)
+        field("rivals", &rivals)
     }
 }

@@ -14,13 +14,18 @@ extension Examination {
         guard answering >= needed else {
             // If all members answer, the finding about their recovery says it all.
             if silent.isEmpty { return }
+            // Going on alone beside a majority that is only cut off would lose the writes that it takes.
+            let advice: String =
+                silent.count(where: { !$0.isLearner }) >= needed
+                ? "This member may only be cut off, while the others take writes. Check its network, and run martletctl "
+                    + "doctor on their hosts. Only if you have seen that they are lost, follow \"A majority is lost\" in "
+                    + "the manual."
+                : "Check the network first: the members that do not answer may run. If their data is lost, "
+                    + "\(wayAlone(without: silent))."
             return add(
                 .critical, "quorum-lost", problem,
                 why: "Writes and linearizable reads fail until \(needed) members reach each other." + reasons,
-                remedy: refusal?.remedy
-                    ?? "Check the network first: the members that do not answer may run, and have a quorum among "
-                    + "themselves. If their data is lost, \(wayAlone(without: silent)). If they are stopped, run on "
-                    + "their hosts:",
+                remedy: refusal?.remedy ?? "\(advice) If they are stopped, run on their hosts:",
                 command: refusal?.command ?? "systemctl start \(service)")
         }
         if cluster.newest?.leader == "" {

@@ -16,6 +16,7 @@ extension Examination {
                 remedy: "Before you accept a loss, look for the disk on its host. Mount it, and restart the member:",
                 command: "lsblk --fs")
         }
+        for rival in report.start.rivals { addSplit(between: member, and: rival) }
         // A caller of the last minute may have joined this cluster since.
         let peerURLs: [String] = cluster.members.filter(\.answers).flatMap(\.peerURLs)
         for stranger in report.start.strangers {
@@ -28,5 +29,24 @@ extension Examination {
                     + "address from that cluster, or run this on the caller's host:",
                 command: "systemctl disable --now \(service)")
         }
+    }
+
+    private mutating func addSplit(between member: ObservedMember, and rival: Rival) {
+        let descent: String =
+            switch rival.kinship {
+            case "descendant": "That one was restored, forced or grown from this one's data."
+            case "ancestor": "This one was restored, forced or grown from that one's data."
+            default: "Both were restored, forced or copied from the same data."
+            }
+        let adding: String = isSetUp ? "with martletctl invite" : "as new members, with empty data directories"
+        add(
+            .critical, "cluster-split",
+            "\(member.title) and \(rival.name) at \(rival.place) serve as two different clusters.",
+            why: "\(descent) Each takes writes that the other never gets.",
+            remedy:
+                "If both are meant to run, remove the file member/wal/former-peers where the restore or the force was "
+                + "made, and give each its own addresses. Otherwise choose the cluster to keep, and save a snapshot of "
+                + "the other. Then run this on the other's hosts, and add them to the kept cluster \(adding):",
+            command: "systemctl disable --now \(service)")
     }
 }

@@ -22,6 +22,30 @@ struct AddressChange {
     let recorded: [String]
     let given: [String]
 
+    /// - Parameter recorded: those that are only another spelling of a given URL are left out.
+    init(recorded: [String], given: [String]) {
+        self.recorded = recorded.filter { !Self.isAmong(given, $0) }
+        self.given = given
+    }
+
+    /// Returns whether a URL is a spelling of one of these normalised URLs.
+    static func isAmong(_ urls: [String], _ url: String) -> Bool {
+        urls.contains((try? ServerURL(url))?.description ?? url)
+    }
+
+    /// The URLs to record. No two members may have the same text, so two that have received each other's addresses
+    /// would wait for each other for ever. A URL that another member still holds is therefore written with a zero before
+    /// its port, until that member has moved on. Every release dials it like the plain one.
+    func urlsToRecord(by own: MemberID, _ table: MemberTable) -> [String] {
+        let taken: [String] = table.members.filter { $0.id != own }.flatMap(\.peerURLs)
+        return given.map { taken.contains($0) ? Self.interimSpelling(of: $0) : $0 }
+    }
+
+    static func interimSpelling(of url: String) -> String {
+        guard let colon = url.lastIndex(of: ":") else { return url }
+        return "\(url[...colon])0\(url[colon...].dropFirst())"
+    }
+
     var request: Bytes { TextFields.encode(recorded + given) }
 
     /// - Parameter answers: those of the other members that have answered.

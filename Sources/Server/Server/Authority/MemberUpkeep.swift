@@ -183,6 +183,8 @@ struct MemberUpkeep: Sendable {
     private mutating func move(_ own: ClusterMember, _ table: MemberTable) async {
         guard .now() >= nextMove else { return }
         let change = AddressChange(recorded: own.peerURLs, given: configuration.givenPeerURLs)
+        let urls: [String] = change.urlsToRecord(by: own.id, table)
+        if urls == own.peerURLs { return }
         var answers: [(member: ClusterMember, failures: [String])] = []
         for other in table.members where other.id != own.id {
             let answer = await ask(other.id, .dialBack, change.request, timeout: Self.dialTimeout)
@@ -190,11 +192,11 @@ struct MemberUpkeep: Sendable {
         }
         switch change.verdict(answers, own: own.id, table) {
         case .record:
-            guard await self.change(.memberUpdate, own.id.request(peerURLs: change.given)) else { return }
-            nextMove = .now() + Self.moveInterval
+            guard await self.change(.memberUpdate, own.id.request(peerURLs: urls)) else { return }
+            if urls == change.given { nextMove = .now() + Self.moveInterval }
             logger.info(
                 "recorded this member's new peer URLs",
-                metadata: ["from": .list(own.peerURLs), "to": .list(change.given)])
+                metadata: ["from": .list(own.peerURLs), "to": .list(urls)])
         case .keep(let reason):
             guard isSettled else { return }
             if !answers.isEmpty { nextMove = .now() + Self.moveInterval }

@@ -46,11 +46,14 @@ extension ServerConfiguration {
     }
 
     /// The URLs at which a member is dialled: the recorded ones, those of `--moved-members`, and those that other members
-    /// have listed for it.
-    func peerURLs(of member: ClusterMember, listed: [ClusterMember]) -> [String] {
+    /// have listed for it. A member that has moved also tries its own old URLs, because the router may have given that
+    /// address to another member. The key tells who answers there.
+    func peerURLs(of member: ClusterMember, listed: [ClusterMember], own: ClusterMember?) -> [String] {
+        let hasMoved: Bool = pki != nil && hasGivenPeerURLs
+        let left: [String] = hasMoved ? own?.peerURLs.filter { !AddressChange.isAmong(givenPeerURLs, $0) } ?? [] : []
         let moved = (movedMembers?.urls(of: member.name) ?? []).map(\.description)
         var seen: Set<String> = []
-        return (member.peerURLs + moved + listed.filter { $0.id == member.id }.flatMap(\.peerURLs))
+        return (member.peerURLs + moved + listed.filter { $0.id == member.id }.flatMap(\.peerURLs) + left)
             .filter { seen.insert($0).inserted }
     }
 

@@ -1,62 +1,164 @@
+import DataTransfer
+import Diagnosis
+import Logging
+import MVCC
 import MemberCore
 import NIOCore
 import Peers
 import Primitives
 import StateMachine
 import Synchronization
+import SystemIO
+import Transport
 
-/// Goes on asking two questions of the start while the member runs, because the peers that could answer may come later:
-/// whether another cluster knows this member, and whether another process is this member. Any thread.
+/// Lets a running member meet whoever is at a URL that it has recorded, and whoever calls it, and carries out what
+/// `Meeting` decides. Any thread.
 final class IdentityWatch: Sendable {
-    private static let interval = TimeAmount.seconds(1)
+    /// The time between two questions of one kind that callers or broken connections cause.
+    private static let questionInterval = TimeAmount.seconds(1)
+    /// The time between two rounds of visits in the first minute, and while a split is suspected.
+    private static let busyInterval = TimeAmount.seconds(5)
+    private static let busyTime = TimeAmount.seconds(60)
+    /// With the time that a split needs to be confirmed, this stays below a minute.
+    private static let quietInterval = TimeAmount.seconds(20)
+
+    private struct Running {
+        let rounds: Task<Void, Never>
+        /// Passes on the members that another member of this cluster lists.
+        let learn: @Sendable ([ClusterMember]) -> Void
+    }
 
     private let context: MemberContext
     private let recovery: MemberParts.Recovery
+    private let ancestors: [UInt64]
+    private let isBeside: Bool
     private let questions: PeerQuestions
     /// The earliest time for the next question of each kind; the distant future while one is open.
     private let nextAsked = Mutex<[StartQuestion: NIODeadline]>([:])
+    /// The own recorded URLs that have led back to this process.
+    private let ownURLs: Mutex<Set<String>>
+    private let running = Mutex<Running?>(nil)
 
-    init(_ context: MemberContext, recovery: MemberParts.Recovery, group: any EventLoopGroup) {
+    init(_ context: MemberContext, _ opened: OpenedMember, group: any EventLoopGroup) {
         self.context = context
-        self.recovery = recovery
+        recovery = opened.core.recovery
+        ancestors = opened.ancestors
+        isBeside = opened.isBeside
+        ownURLs = Mutex(Set(context.configuration.listenPeerURLs.map(\.description)))
         questions = PeerQuestions(
             configuration: context.configuration, tls: context.flags.peerTLS, group: group, logger: context.logger)
     }
 
-    /// Notes a caller of another cluster. A founder that may have been empty by mistake asks what the caller knows.
+    var standing: Standing {
+        let (machine, raft) = (context.stateMachine, context.status.raft)
+        // Read before the members, so that they are at least as new.
+        let leadsAlone: Bool = raft.servesReadsLocally.load(ordering: .acquiring)
+        let state: PublishedState = machine.published.withLock { $0 }
+        var standing = Standing(
+            ofThisProcess: Membership(
+                clusterID: machine.identity.clusterID, memberID: machine.identity.memberID,
+                founding: machine.founding.load(ordering: .acquiring),
+                members: state.members.isEmpty ? recovery.firstMembers : state.members))
+        standing.removed = state.removed
+        standing.leader = MemberID(raft.leader.load(ordering: .relaxed))
+        standing.cluster.hasLeader = standing.leader != .none
+        standing.cluster.hasData = !isEmpty
+        standing.ancestors = ancestors
+        standing.isBeside = isBeside
+        standing.isAlone = leadsAlone && state.members.count == 1
+        standing.origin = recovery.origin
+        return standing
+    }
+
+    /// See `PeerDelegate.isEmpty`.
+    var isEmpty: Bool {
+        context.status.raft.lastIndex.load(ordering: .relaxed) <= Founding.position.index.rawValue
+            && context.stateMachine.store.currentRevision <= 1
+    }
+
+    /// Begins the rounds of visits. Call it before the network listens.
+    func start(_ peers: PeerNetwork, learn: @escaping @Sendable ([ClusterMember]) -> Void) {
+        let rounds = Task { [self] in
+            let quietAt: NIODeadline = .now() + Self.busyTime
+            var pause: TimeAmount = Self.questionInterval
+            while (try? await Task.pause(for: .nanoseconds(pause.nanoseconds))) != nil, !Task.isCancelled {
+                let began: NIODeadline = .now()
+                await visitAll(peers)
+                let isBusy: Bool = began < quietAt || context.metrics.start.suspectsSplit
+                let next: NIODeadline = began + (isBusy ? Self.busyInterval : Self.quietInterval)
+                pause = max(Self.questionInterval, next - .now())
+            }
+        }
+        running.withLock { $0 = Running(rounds: rounds, learn: learn) }
+    }
+
+    /// Returns when the rounds have ended. The network must have stopped, which ends their calls.
+    func stop() async {
+        let rounds: Task<Void, Never>? = running.withLock { $0.take() }?.rounds
+        rounds?.cancel()
+        await rounds?.value
+    }
+
+    // MARK: Callers
+
+    /// Notes a member of any cluster that opens its stream of messages.
     func called(by caller: PeerCaller) {
-        let known: Membership = context.stateMachine.membership
         let theirs = Membership(
             clusterID: caller.clusterID, memberID: caller.member, founding: caller.founding, members: [])
-        if !known.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
-        guard claimableOrigin(for: caller) != nil else { return }
+        if !standing.cluster.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
+        callBack(theirs, at: caller.urls.map(\.description), expected: caller.called)
+    }
+
+    /// Answers a member that describes itself. One without a certificate learns nothing, unless it is kin.
+    ///
+    /// - Parameter isLinked: true if it takes this member for its peer.
+    func answer(_ body: Bytes, _ contact: Meeting.Contact, from address: String?, isLinked: Bool = false) -> Result<
+        Bytes, RPCStatus
+    > {
+        guard let other = Standing(decoding: body) else {
+            return .failure(RPCStatus(.invalidArgument, "not a call of a member"))
+        }
+        let urls: [String] = other.cluster.own?.peerURLs ?? []
+        let own: Standing = standing
+        var place: String = urls.first ?? "an unknown address"
+        // A copy names the URL of its original.
+        if let address, own.cluster.own?.peerURLs.contains(place) == true { place = address }
+        if met(other, at: place, contact) == .strangers, contact == .anonymous {
+            return .failure(RPCStatus(.permissionDenied, "the caller has no certificate"))
+        }
+        if isLinked { callBack(other.cluster, at: urls, expected: own.cluster.memberID) }
+        return .success(own.encoded)
+    }
+
+    /// A caller's word stops nobody. So a member that may have to give way, or that may have missed the addition of its
+    /// leader, dials the caller's URLs itself.
+    private func callBack(_ caller: Membership, at urls: [String], expected: MemberID) {
+        let own: Standing = standing
+        let isPeer: Bool =
+            caller.clusterID == own.cluster.clusterID && own.cluster.others.contains { $0.id == caller.memberID }
+        guard !isPeer, own.isAlone || !own.knowsLeader else { return }
         ask(.callers) { [self] in
-            guard let cluster = try? await questions.ask(caller),
-                claimableOrigin(for: caller)?.isClaimed(by: cluster) == true
-            else { return }
-            context.endLife(.met(cluster))
+            for url in urls where await visit(url, expected: expected) { return }
         }
     }
 
     /// Two processes with one member ID take each other's connections. The one that is not at the recorded address ends.
     func connectionBroke() {
-        let known: Membership = context.stateMachine.membership
-        guard let own = known.own else { return }
         ask(.ownAddress) { [self] in
-            guard await questions.isAddressTaken(in: known, isPatient: true) else { return }
-            context.failStop(StartRefusal(.clone, member: own).text(context.configuration.remedies))
+            for url in standing.cluster.own?.peerURLs ?? [] where await visit(url) { return }
         }
     }
 
-    private func claimableOrigin(for caller: PeerCaller) -> Origin? {
-        let raft: RaftStatus = context.status.raft
-        let state: PublishedState = context.stateMachine.published.withLock { $0 }
-        return recovery.claimableOrigin(
-            isAlone: raft.servesReadsLocally.load(ordering: .acquiring) && state.members.count == 1
-                && state.removed.isEmpty,
-            lastIndex: LogIndex(raft.lastIndex.load(ordering: .relaxed)),
-            isPeer: caller.clusterID == context.stateMachine.identity.clusterID
-                && state.members.contains { $0.id == caller.member })
+    /// Handles the refusal of a restored member, which is all that release 0.5 tells of its ancestors. The link has
+    /// found that member's key at its URL.
+    func foundRestored(_ id: MemberID) {
+        let own: Standing = standing
+        guard let member = own.cluster.others.first(where: { $0.id == id }), let url = member.peerURLs.first else {
+            return
+        }
+        var other = Standing(Membership(clusterID: 0, memberID: id, members: []))
+        other.ancestors = [own.history]
+        met(other, at: url, .dialled(url, key: member.key, expected: .none))
     }
 
     private func ask(_ question: StartQuestion, _ body: @escaping @Sendable () async -> Void) {
@@ -68,16 +170,100 @@ final class IdentityWatch: Sendable {
         guard isDue, !context.inboxes.isStopping.load(ordering: .acquiring) else { return }
         Task {
             await body()
-            nextAsked.withLock { $0[question] = .now() + Self.interval }
+            nextAsked.withLock { $0[question] = .now() + Self.questionInterval }
         }
+    }
+
+    // MARK: Visits
+
+    /// Meets the peers, whoever is at this member's own URLs, and the members from before a restore or a force.
+    private func visitAll(_ peers: PeerNetwork) async {
+        let cluster: Membership = standing.cluster
+        let linked: [MemberID] = peers.statuses().filter(\.isConnected).map(\.member)
+        let recorded: [String] = cluster.members.flatMap(\.peerURLs)
+        let former: [String] = FormerPeers.urls(in: context.configuration.directory.log, SystemFileSystem())
+        let urls: [String] =
+            cluster.members.filter { !linked.contains($0.id) }.flatMap(\.peerURLs)
+            + former.filter { !recorded.contains($0) }
+        let known: Set<String> = ownURLs.withLock { $0 }
+        await withDiscardingTaskGroup { tasks in
+            for member in cluster.members where linked.contains(member.id) {
+                tasks.addTask { await self.meet(member, over: peers) }
+            }
+            for url in urls where !known.contains(url) {
+                // The default URL is that of every member that expects no peers.
+                guard (try? ServerURL(url))?.isDefaultPeerURL == false else { continue }
+                tasks.addTask { await self.visit(url, isFormer: !recorded.contains(url)) }
+            }
+        }
+    }
+
+    private func meet(_ member: ClusterMember, over peers: PeerNetwork) async {
+        let answer: Bytes? = try? await peers.call(
+            to: member.id, method: PeerCallKind.meet.number, body: standing.encoded, timeout: PeerQuestions.joinTimeout)
+        guard let other = answer.flatMap(Standing.init(decoding:)) else { return }
+        if met(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
+    }
+
+    /// Returns whether a member has answered.
+    @discardableResult
+    private func visit(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
+        let found = await questions.meet(at: url, as: standing, expected: expected, isAnonymous: isFormer)
+        guard let (other, contact) = found else { return false }
+        if other.process == Standing.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
+        if met(other, at: url, contact) == .together { learnMembers(of: other) }
+        return true
+    }
+
+    // MARK: Verdicts
+
+    /// Takes this member's standing only now, so that it is not older than the other's.
+    @discardableResult
+    private func met(_ other: Standing, at place: String, _ contact: Meeting.Contact) -> Meeting {
+        let own: Standing = standing
+        let meeting: Meeting = .between(own, and: other, contact)
+        switch meeting {
+        case .givesWay(.copy):
+            context.failStop(StartRefusal(.clone, member: own.cluster.own).text(context.configuration.remedies))
+        case .givesWay(.removed): context.endLife(.calledRemoved)
+        case .givesWay(.superseded): context.endLife(.superseded)
+        case .givesWay(.outgrown): context.endLife(.outgrown)
+        case .givesWay(.displaced(let cluster)): context.endLife(.met(cluster))
+        case .split(let kinship): report(other, kinship, at: place)
+        case .together, .strangers, .apart:
+            // Whoever calls may name any URL, so only a member of the family can end a suspicion.
+            if meeting != .strangers || contact.isDialled { context.metrics.start.forgetRival(at: place) }
+        }
+        return meeting
+    }
+
+    /// A member that has missed the addition of its leader cannot answer it, and would never catch up. With join tokens,
+    /// only a member whose key is recorded can vouch for the keys of others (`MemberUpkeep`).
+    private func learnMembers(of peer: Standing) {
+        let own: Standing = standing
+        guard context.configuration.pki == nil, !own.knowsLeader, !own.cluster.others.isEmpty,
+            peer.cluster.members.contains(where: { $0.id == own.cluster.memberID })
+        else { return }
+        running.withLock { $0 }?.learn(peer.cluster.members)
+    }
+
+    private func report(_ other: Standing, _ kinship: Meeting.Kinship, at place: String) {
+        let name: String = other.cluster.own?.name.nonEmpty ?? "member \(other.cluster.memberID)"
+        let rival = Rival(name: name, place: place, kinship: kinship.rawValue)
+        // Real peers name different leaders until the one that is behind has timed out.
+        let patience = TimeAmount.milliseconds(3 * Int64(max(1000, context.configuration.electionMilliseconds)))
+        guard context.metrics.start.noteRival(rival, confirmedAfter: patience) else { return }
+        context.logger.error(
+            "another cluster that descends from the same data serves too: `martletctl doctor` says what to do",
+            metadata: ["name": "\(rival.name)", "at": "\(rival.place)", "it-is": "\(rival.kinship)"])
     }
 }
 
-extension StateMachine {
-    /// This member's cluster, as far as it has applied the log.
-    fileprivate var membership: Membership {
-        Membership(
-            clusterID: identity.clusterID, memberID: identity.memberID, founding: founding.load(ordering: .acquiring),
-            members: published.withLock { $0.members })
-    }
+extension Standing {
+    /// False also for a leader whose addition this member has missed.
+    fileprivate var knowsLeader: Bool { cluster.members.contains { $0.id == leader } }
+}
+
+extension Meeting.Contact {
+    fileprivate var isDialled: Bool { if case .dialled = self { true } else { false } }
 }

@@ -157,6 +157,7 @@ package final class MartletServer: Sendable {
             case .lostLog(let reason): .logLost(reason)
             case .met(let cluster): .met(cluster)
             case .superseded: .superseded
+            case .outgrown: .outgrown
             case .nobodyHasData: .nobodyHasData
             case .signal, .removed, .calledRemoved: .handled
             }

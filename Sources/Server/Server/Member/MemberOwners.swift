@@ -83,6 +83,7 @@ final class MemberOwners: Sendable {
     func stopThreads() async {
         context.inboxes.isStopping.store(true, ordering: .releasing)
         await peers.stop()
+        await side.identityWatch.stop()
         threads.stop()
     }
 }

@@ -31,12 +31,11 @@ final class PeerSide: PeerDelegate {
     private let inboxes: Inboxes
     /// The only members that a joining member knows before its snapshot.
     private let founders: [ClusterMember]
-    private let ancestors: [UInt64]
     private let logger: Logger
     private let endLife: @Sendable (LifeEnd) -> Void
     private let consistency: ConsistencyCheck
     private let repair: RepairWatch
-    private let identityWatch: IdentityWatch
+    let identityWatch: IdentityWatch
     /// Runs delayed actions. Any event loop.
     private let timers: any EventLoop
     /// The event loop that answers forwarded requests; nil before clients are served.
@@ -56,10 +55,9 @@ final class PeerSide: PeerDelegate {
         backups = context.metrics.backups
         consistency = ConsistencyCheck(context, repair: repair)
         founders = opened.core.recovery.firstMembers
-        ancestors = opened.ancestors
         nonce = opened.options.replica.nonce
         self.repair = repair
-        identityWatch = IdentityWatch(context, recovery: opened.core.recovery, group: timers)
+        identityWatch = IdentityWatch(context, opened, group: timers)
         self.timers = timers
         let committed = opened.core.replica.committed
         raft.committed.withLock { $0 = committed }
@@ -74,6 +72,7 @@ final class PeerSide: PeerDelegate {
         let network = try Self.makeNetwork(
             configuration, identity, tls: tls, group: group, seed: seed, delegate: self, logger)
         publishMembers(to: network)
+        identityWatch.start(network) { [self] in publishMembers(to: network, listed: $0) }
         return network
     }
 
@@ -108,7 +107,8 @@ final class PeerSide: PeerDelegate {
             }
             later = Array(members[known...])
             network.setKeys(of: members)
-            network.setMembers(members.map { ($0.id, configuration.peerURLs(of: $0, listed: listed)) })
+            let own: ClusterMember? = members.first { $0.id == identity.memberID }
+            network.setMembers(members.map { ($0.id, configuration.peerURLs(of: $0, listed: listed, own: own)) })
         }
         if isRemoved(identity.memberID) { endLife(.removed) }
     }
@@ -199,18 +199,19 @@ final class PeerSide: PeerDelegate {
 
     var founding: UInt64 { stateMachine.founding.load(ordering: .acquiring) }
 
-    var isEmpty: Bool {
-        raft.lastIndex.load(ordering: .relaxed) <= Founding.position.index.rawValue
-            && stateMachine.store.currentRevision <= 1
-    }
+    var isEmpty: Bool { identityWatch.isEmpty }
 
     var hasLeader: Bool { raft.leader.load(ordering: .relaxed) != 0 }
 
     func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool {
-        ancestors.contains(Ancestor.history(clusterID: clusterID, founding: founding))
+        identityWatch.standing.ends(Ancestor.history(clusterID: clusterID, founding: founding))
     }
 
-    func foundRestored(_ member: MemberID) { endLife(.superseded) }
+    func foundRestored(_ member: MemberID) { identityWatch.foundRestored(member) }
+
+    func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus> {
+        identityWatch.answer(body, isAnonymous ? .anonymous : .called, from: address)
+    }
 
     func called(by caller: PeerCaller) { identityWatch.called(by: caller) }
 
@@ -285,6 +286,7 @@ final class PeerSide: PeerDelegate {
         if kind == .repair { return reply(repair.offerStore(to: member, body)) }
         if kind == .backupStance { return reply(.success(backups.stance(configuration.backup))) }
         if kind == .members { return reply(.success(membersBytes())) }
+        if kind == .meet { return reply(identityWatch.answer(body, .called, from: nil, isLinked: true)) }
         if kind == .dialBack, let pki = configuration.pki {
             let caller = stateMachine.published.withLock { $0.table[member] }
             return AddressChange.answer(body, from: caller, pki, reply: reply)

@@ -18,6 +18,8 @@ enum PeerCallKind: Equatable {
     case members
     /// Asks a member to dial the caller at these URLs (`AddressChange`).
     case dialBack
+    /// Exchanges the members' standings (`IdentityWatch`).
+    case meet
 
     /// The numbers go over the wire, so none of them changes or is used again.
     private static let table: [(number: UInt32, kind: PeerCallKind)] = [
@@ -25,7 +27,7 @@ enum PeerCallKind: Equatable {
         (4, .leader(.memberAdd)), (5, .leader(.memberRemove)), (6, .leader(.memberUpdate)),
         (7, .leader(.memberPromote)), (100, .storedHash(.compactions)), (101, .report), (102, .storedHash(.records)),
         (103, .backupStance), (110, .repair),
-        (120, .leader(.memberJoin)), (121, .authorityKey), (122, .members), (123, .dialBack),
+        (120, .leader(.memberJoin)), (121, .authorityKey), (122, .members), (123, .dialBack), (124, .meet),
     ]
 
     /// Returns nil for a call of a later release.

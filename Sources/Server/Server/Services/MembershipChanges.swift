@@ -48,7 +48,8 @@ final class MembershipChanges {
         addresses = MembershipProposal.Addresses(
             normalize: { text in
                 guard let url = try? ServerURL(text), url.host != "" else { return nil }
-                return url.description
+                return url.host != nil && text == AddressChange.interimSpelling(of: url.description)
+                    ? text : url.description
             },
             makeIdentity: { urls in
                 let token = settings.clusterToken + "\(WallClock.nanoseconds() / 1_000_000_000)"

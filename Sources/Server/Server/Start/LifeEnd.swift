@@ -16,6 +16,8 @@ package enum LifeEnd: Sendable {
     case met(Membership)
     /// Another member of this one's cluster serves a restore of it. The member restarts, and gives way.
     case superseded
+    /// The member is an old image from when it was alone. It restarts, and gives way.
+    case outgrown
     /// The member waits for data that no member has, and its flags name a new cluster. It restarts, and founds that.
     case nobodyHasData
     /// The member has applied its own removal.
@@ -33,7 +35,7 @@ extension LifeEnd {
     var isFinal: Bool {
         switch self {
         case .signal, .removed, .calledRemoved: true
-        case .snapshotReceived, .storeDiffers, .lostLog, .met, .superseded, .nobodyHasData: false
+        case .snapshotReceived, .storeDiffers, .lostLog, .met, .superseded, .outgrown, .nobodyHasData: false
         }
     }
 }

@@ -10,4 +10,6 @@ struct OpenedMember {
     let repairAttempt: Bool?
     /// The histories from which the store was restored, and those that a restore has replaced (`Ancestor.history`).
     let ancestors: [UInt64]
+    /// See `StartMarker.beside`.
+    let isBeside: Bool
 }

@@ -10,8 +10,8 @@ import TransportSecurity
 
 /// Asks the network what `StartPlan` wants to know. It decides nothing, and changes no file. Any thread.
 final class PeerQuestions: Sendable {
-    /// The timeout for a member that must run, because this one is to join it.
-    private static let joinTimeout = TimeAmount.seconds(5)
+    /// The timeout for a member that must run, because this one is to join it, and for answers that no start waits for.
+    static let joinTimeout = TimeAmount.seconds(5)
     /// The timeout for a member that may not run.
     private static let probeTimeout = TimeAmount.seconds(1)
     /// A member dials an absent one again within this time (`PeerLimits.backoffMax`).
@@ -125,7 +125,7 @@ final class PeerQuestions: Sendable {
     }
 
     /// Returns what the cluster of a caller knows of the member that it has called.
-    func ask(_ caller: PeerCaller) async throws -> Membership {
+    private func ask(_ caller: PeerCaller) async throws -> Membership {
         let who: String = "member \(caller.member) of cluster \(caller.clusterID.hex())"
         guard !caller.urls.isEmpty else { throw StartError("\(who) calls, and does not name its own address") }
         var cluster: Membership
@@ -139,15 +139,46 @@ final class PeerQuestions: Sendable {
 
     // MARK: StartQuestion.ownAddress
 
-    /// Returns whether another process answers as this member at its recorded peer URLs. IDs come from flags, so a
-    /// process of another founding is another member.
+    /// Returns whether this member is a copy of the process that answers at its recorded peer URLs.
+    func isAddressTaken(in known: Membership) async -> Bool {
+        let own = Standing(ofThisProcess: known)
+        for url in known.own?.peerURLs ?? [] {
+            guard let (other, contact) = await meet(at: url, as: own, timeout: Self.probeTimeout) else { continue }
+            return Meeting.between(own, and: other, contact) == .givesWay(.copy)
+        }
+        return false
+    }
+
+    // MARK: Meetings
+
+    /// Returns the standing of the member at a URL; nil if none answers.
     ///
-    /// - Parameter isPatient: true if no start waits for the answer, so that a slow machine can give it too.
-    func isAddressTaken(in known: Membership, isPatient: Bool = false) async -> Bool {
-        let timeout: TimeAmount = isPatient ? Self.joinTimeout : Self.probeTimeout
-        let urls: [ServerURL] = known.own?.peerURLs.compactMap { try? ServerURL($0) } ?? []
-        guard let (cluster, answer) = try? await fetch(urls, timeout: timeout) else { return false }
-        return known.sharesHistory(with: cluster) && answer.memberID == known.memberID && !answer.isOfThisProcess
+    /// With join tokens, a restore on a new disk has a new CA. Such a member is asked without certificates.
+    ///
+    /// - Parameter isAnonymous: true to do so at once. A failed handshake would keep an empty member at that URL from
+    ///   founding a cluster.
+    func meet(
+        at text: String, as own: Standing, expected: MemberID = .none, isAnonymous: Bool = false,
+        timeout: TimeAmount = joinTimeout
+    ) async -> (other: Standing, contact: Meeting.Contact)? {
+        guard let url = try? ServerURL(text) else { return nil }
+        let isAnonymous: Bool = isAnonymous && tls.admitsByKey
+        var unchecked = PeerTLS()
+        unchecked.isAutomatic = true
+        (unchecked.minimumVersion, unchecked.maximumVersion) = (tls.minimumVersion, tls.maximumVersion)
+        unchecked.cipherSuites = tls.cipherSuites
+        do {
+            let peer: MetPeer = try await PeerNetwork.meet(
+                at: url, standing: own.encoded, tls: isAnonymous ? unchecked : tls,
+                from: configuration.memberLocalAddress, timeout: timeout, group: group)
+            guard let other = Standing(peer.answer) else { return nil }
+            // An answer without TLS proves nothing in a cluster that has it.
+            if isAnonymous || tls.admitsByKey && peer.key.isEmpty { return (other, .anonymous) }
+            return (other, .dialled(text, key: tls.admitsByKey ? peer.key : [], expected: expected))
+        } catch {
+            guard tls.admitsByKey, !isAnonymous, (error as? RPCStatus)?.code == .unauthenticated else { return nil }
+            return await meet(at: text, as: own, isAnonymous: true, timeout: timeout)
+        }
     }
 
     // MARK: A member that waits for data

@@ -67,5 +67,5 @@ extension ServerConfiguration {
 
 extension ServerURL {
     /// A cluster with join tokens has the default with https.
-    fileprivate var isDefaultPeerURL: Bool { address == ServerURL.localhost(port: 2380).address }
+    var isDefaultPeerURL: Bool { address == ServerURL.localhost(port: 2380).address }
 }

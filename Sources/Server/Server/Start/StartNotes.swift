@@ -15,14 +15,49 @@ final class StartNotes: Sendable {
         let forgottenAt: NIODeadline
     }
 
+    /// A member that suspects a split looks again within seconds.
+    private static let rivalTime = TimeAmount.seconds(30)
+    private static let rivalsMax = 8
+
+    private struct Sighting {
+        var rival: Rival
+        let firstAt: NIODeadline
+        var forgottenAt: NIODeadline
+        var isConfirmed = false
+    }
+
+    private let sightings = Mutex<[Sighting]>([])
     private let decided = Mutex(StartReport())
     private let strangers = Mutex<[Stranger]>([])
 
     var report: StartReport {
         var report: StartReport = decided.withLock { $0 }
         report.strangers = strangers.withLock { $0 }.filter { .now() < $0.forgottenAt }.map(\.description).sorted()
+        report.rivals = sightings.withLock { $0 }.filter { $0.isConfirmed && .now() < $0.forgottenAt }.map(\.rival)
         return report
     }
+
+    var suspectsSplit: Bool { sightings.withLock { $0.contains { .now() < $0.forgottenAt } } }
+
+    /// Notes a rival, which is reported once it is seen again after `patience`. Returns true at that moment.
+    func noteRival(_ rival: Rival, confirmedAfter patience: TimeAmount) -> Bool {
+        let now: NIODeadline = .now()
+        return sightings.withLock { sightings in
+            sightings.removeAll { now >= $0.forgottenAt }
+            guard let position = sightings.firstIndex(where: { $0.rival.place == rival.place }) else {
+                guard sightings.count < Self.rivalsMax else { return false }
+                sightings.append(Sighting(rival: rival, firstAt: now, forgottenAt: now + Self.rivalTime))
+                return false
+            }
+            sightings[position].rival = rival
+            sightings[position].forgottenAt = now + Self.rivalTime
+            guard !sightings[position].isConfirmed, now >= sightings[position].firstAt + patience else { return false }
+            sightings[position].isConfirmed = true
+            return true
+        }
+    }
+
+    func forgetRival(at place: String) { sightings.withLock { $0.removeAll { $0.rival.place == place } } }
 
     func noteIgnoredForce(because reason: String) { decided.withLock { $0.ignoredForce = reason } }
 

@@ -70,6 +70,10 @@ final class StartSteps {
         case .join(let cluster, recovers: true):
             try configuration.lostLog.beginRecovery(wasEmpty: true)
             try note(cluster, countsRepair: false)
+        // The same force may be given on the other hosts, and nobody would dial anybody afterwards.
+        case .force:
+            let urls: [String] = start.findings.known?.others.flatMap(\.peerURLs) ?? []
+            try FormerPeers.add(urls, in: configuration.directory.log, SystemFileSystem())
         default: break
         }
     }
@@ -171,7 +175,8 @@ final class StartSteps {
             core.store.meta(EndedHistory.metaKey), clusterID: core.identity.clusterID)
         return OpenedMember(
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
-            ancestors: Ancestor.list(core.store.meta(Ancestor.metaKey)).map(\.history) + ended.map(\.history))
+            ancestors: Ancestor.list(core.store.meta(Ancestor.metaKey)).map(\.history) + ended.map(\.history),
+            isBeside: start.findings.disk?.markers.contains(.beside) == true)
     }
 
     // MARK: The log

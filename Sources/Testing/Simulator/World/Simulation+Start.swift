@@ -95,13 +95,10 @@ extension Simulation {
 
     /// Handles a message to a member of another cluster, as `IdentityWatch` does in production.
     func noteCall(of receiver: Machine, from sender: Machine) {
-        guard let driver = receiver.driver, var cluster = sender.membership(of: receiver.id),
-            options.bug != .keepFounding,
-            let origin = driver.core.recovery.claimableOrigin(
-                isAlone: driver.raft.servesReadsLocally, lastIndex: driver.raft.lastIndex, isPeer: false)
-        else { return }
-        if options.bug == .believeStranger { cluster.hasLeader = true }
-        guard origin.isClaimed(by: cluster) else { return }
+        guard options.bug != .keepFounding, let own = receiver.standing, var other = sender.standing else { return }
+        if options.bug == .believeStranger { other.cluster.hasLeader = true }
+        let contact = Meeting.Contact.dialled(other.cluster.own?.peerURLs.first ?? "", key: [], expected: receiver.id)
+        guard case .givesWay(.displaced(let cluster)) = Meeting.between(own, and: other, contact) else { return }
         receiver.earlierLife = .met(cluster)
         kill(receiver, losesPower: false, delay: 0)
     }
@@ -119,6 +116,17 @@ extension Machine {
         cluster.hasData = core.replica.lastIndex > Founding.position.index
         cluster.hasLeader = core.replica.leader != .none
         return cluster
+    }
+
+    /// What this process tells another that it meets; nil without a process.
+    fileprivate var standing: Standing? {
+        guard let driver, let cluster = membership(of: id) else { return nil }
+        var standing = Standing(cluster)
+        standing.process = UInt64(index)
+        standing.history = cluster.clusterID ^ cluster.founding
+        standing.isAlone = driver.raft.servesReadsLocally
+        standing.origin = driver.core.recovery.origin
+        return standing
     }
 
     /// Keeps the note up to date, as `RepairWatch` does in production.

@@ -1,0 +1,29 @@
+package import IOInterfaces
+import Primitives
+
+/// The peer URLs of the members that a restore or a force has left behind. The member goes on looking there, because
+/// those members may still serve, or may have been restored or forced too.
+///
+/// File: `former-peers` beside the log, with one URL on each line, the newest first. The operator may remove it.
+package enum FormerPeers {
+    package static let fileName = "former-peers"
+    private static let countMax = 16
+
+    /// Returns no URLs if the file is missing or cannot be read.
+    package static func urls(in logDirectory: String, _ fileSystem: any FileSystem) -> [String] {
+        let bytes: [UInt8] = (try? fileSystem.contents("\(logDirectory)/\(fileName)").array) ?? []
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+    }
+
+    /// Adds URLs durably. The folder must exist.
+    package static func add(_ new: [String], in logDirectory: String, _ fileSystem: any FileSystem) throws {
+        guard !new.isEmpty else { return }
+        var seen: Set<String> = []
+        let all: [String] = (new + urls(in: logDirectory, fileSystem)).filter { seen.insert($0).inserted }
+        let (path, part) = ("\(logDirectory)/\(fileName)", "\(logDirectory)/\(fileName).part")
+        if try fileSystem.exists(part) { try fileSystem.remove(part) }
+        try fileSystem.create(part, Bytes(Array(all.prefix(countMax).map { $0 + "\n" }.joined().utf8)))
+        try fileSystem.rename(part, to: path)
+        try fileSystem.syncDirectory(logDirectory)
+    }
+}

@@ -1,0 +1,128 @@
+// Decides what two members that meet are to each other. Pure; any thread. Each of the two decides for itself.
+//
+// Invariants, which `MeetingPairsTests` checks for all pairs of generated histories:
+// - No silent split. If two members descend from one cluster and serve as different clusters, one gives way, or both
+//   report the split.
+// - No needless stop. A working majority of several members gives way only to a force, or to a restore whose command has
+//   said so. A lone member gives way only to a cluster that descends from it, or at whose address it began empty.
+//
+// A member gives way only to what it has found by dialling, at a member whose certificate it trusts.
+
+package import Primitives
+import StateMachine
+
+/// See the head of this file.
+package enum Meeting: Sendable, Equatable {
+    /// How this member has learned the other's standing.
+    package enum Contact: Sendable, Equatable {
+        /// One of the two has shown no certificate of the other's CA, in a cluster with join tokens.
+        case anonymous
+        /// The other has called, or has answered on a connection that it may have lent.
+        case called
+        /// This member has dialled the URL.
+        ///
+        /// - Parameters:
+        ///   - key: the digest of the key that has answered; empty unless the cluster has join tokens.
+        ///   - expected: the member that the other has tried to reach at this one's address, or `.none`.
+        case dialled(String, key: [UInt8], expected: MemberID)
+    }
+
+    /// What the other member's cluster is to this one's. The raw value is part of a member's report.
+    package enum Kinship: String, Sendable {
+        case descendant, ancestor, sibling
+    }
+
+    /// Why a member stops.
+    package enum Reason: Sendable, Equatable {
+        /// The other is this member, at this member's recorded URL.
+        case copy
+        /// The other's cluster has removed this member, perhaps by a force.
+        case removed
+        /// The other is a member of this one's cluster, and serves a restore of it.
+        case superseded
+        /// This member is alone, and a cluster that came from its data counts on a member at its address.
+        case outgrown
+        /// This member began empty at the address of a member of that cluster.
+        case displaced(by: Membership)
+    }
+
+    /// They are of one cluster, or the call has come back to the caller.
+    case together
+    /// They are not known to descend from one cluster.
+    case strangers
+    /// They descend from one cluster and belong to two, of which at most one serves.
+    case apart
+    /// They descend from one cluster, and both serve. Only the operator can choose.
+    case split(Kinship)
+    case givesWay(Reason)
+
+    package static func between(_ own: Standing, and other: Standing, _ contact: Contact) -> Meeting {
+        if own.process == other.process { return .together }
+        if case .dialled(let url, let key, let expected) = contact {
+            let reason: Reason? =
+                reason(of: own, toYieldAt: url, to: other, key: key) ?? claim(on: own, by: other, expected: expected)
+            if let reason { return .givesWay(reason) }
+        }
+        // A cluster's ID comes from flags. It survives a conversion of etcd's files, but anybody can work it out.
+        let hasSameID: Bool = own.cluster.clusterID == other.cluster.clusterID && contact != .anonymous
+        guard hasSameID || own.isKin(of: other) else { return .strangers }
+        if own.cluster.sharesHistory(with: other.cluster), !haveParted(own, other) { return .together }
+        guard own.cluster.hasLeader, other.cluster.hasLeader else { return .apart }
+        return .split(other.descends(from: own) ? .descendant : own.descends(from: other) ? .ancestor : .sibling)
+    }
+
+    /// The reasons that come from a member at a URL that this one's cluster records.
+    private static func reason(of own: Standing, toYieldAt url: String, to other: Standing, key: [UInt8]) -> Reason? {
+        guard !own.cluster.others.isEmpty,
+            let recorded = own.cluster.members.first(where: { $0.peerURLs.contains(url) })
+        else { return nil }
+        let isSameMember: Bool = own.cluster.sharesHistory(with: other.cluster) && other.cluster.memberID == recorded.id
+        if recorded.id == own.cluster.memberID {
+            // A lone process at that URL is an old image or a forced copy, and no original of a member with peers.
+            return isSameMember && !other.cluster.others.isEmpty ? .copy : nil
+        }
+        guard key == recorded.key else { return nil }
+        if isSameMember, other.removed.contains(own.cluster.memberID) { return .removed }
+        // Without a key, nothing shows that the restore was made on a member's own disk.
+        return !key.isEmpty && other.ends(own.history) ? .superseded : nil
+    }
+
+    /// The reasons of a member that is alone or has never had a leader, and whose address another cluster counts on.
+    private static func claim(on own: Standing, by other: Standing, expected: MemberID) -> Reason? {
+        guard other.cluster.hasData, !other.cluster.others.isEmpty, let member = own.cluster.own else { return nil }
+        let isListed: Bool = other.cluster.members.contains {
+            $0.id == expected || $0.peerURLs.contains(where: member.peerURLs.contains)
+        }
+        // Several members that were restored and have never had a leader may be a rehearsal with the real flags.
+        let hasLived: Bool = other.cluster.hasLeader || other.history == own.history
+        if own.isAlone, isListed, hasLived, other.descends(from: own) { return .outgrown }
+
+        var claimant: Membership = other.cluster
+        claimant.memberID = expected
+        guard let origin = own.origin, own.removed.isEmpty, claimant.hasServed, let listed = claimant.own else {
+            return nil
+        }
+        guard own.cluster.others.isEmpty else {
+            // A peer tells an empty founder by Raft's messages, and the founder then recovers with its files.
+            let isPeer: Bool =
+                other.cluster.clusterID == own.cluster.clusterID
+                && own.cluster.members.contains { $0.id == other.cluster.memberID }
+            return own.cluster.hasData || isPeer ? nil : .displaced(by: claimant)
+        }
+        // A cluster without a leader and with other IDs may be what is left of one that the operator has given up.
+        let isProven: Bool =
+            listed.name == member.name && listed.peerURLs.contains(where: origin.peerURLs.contains)
+            && (claimant.hasLeader || claimant.owner == own.cluster.owner)
+        return isProven && (own.isAlone || !own.cluster.hasData) ? .displaced(by: claimant) : nil
+    }
+
+    /// Returns whether two members of one history follow no common leader. After an election or a removal, that is true
+    /// of real peers for a moment.
+    private static func haveParted(_ own: Standing, _ other: Standing) -> Bool {
+        if own.removed.contains(other.cluster.memberID) || other.removed.contains(own.cluster.memberID) { return true }
+        // Two majorities of the same voters have a member in common.
+        if own.voters == other.voters, own.voters.count > 1 { return false }
+        return own.cluster.memberID == other.cluster.memberID
+            || own.leader != other.leader && own.leader != .none && other.leader != .none
+    }
+}

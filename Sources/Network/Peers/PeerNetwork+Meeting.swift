@@ -1,0 +1,57 @@
+import Logging
+package import NIOCore
+package import Primitives
+package import Transport
+import TransportSecurity
+
+/// What a process of any cluster has answered to `Meet`.
+package struct MetPeer: Sendable {
+    package enum Answer: Sendable {
+        /// The bytes of `PeerDelegate.meet`.
+        case standing(Bytes)
+        /// The process is of release 0.5 or earlier, or its member does not run yet.
+        case members(FetchedMembers)
+    }
+
+    package let answer: Answer
+    /// The digest of the key of its certificate; empty without TLS.
+    package let key: [UInt8]
+}
+
+extension PeerNetwork {
+    /// Tells the process at a URL who this member is, and returns its answer. Cancelling the task ends the call.
+    ///
+    /// - Throws: UNAUTHENTICATED if its certificate is not accepted, its refusal, or UNAVAILABLE.
+    package static func meet(
+        at url: ServerURL, standing: Bytes, tls: PeerTLS, from localAddress: String?, timeout: TimeAmount,
+        group: any EventLoopGroup
+    ) async throws -> MetPeer {
+        let silent = Logger(label: "peers", factory: { _ in SwiftLogNoOpLogHandler() })
+        var limits = PeerLimits()
+        limits.connectTimeout = timeout
+        let security = try PeerSecurity(tls, logger: silent)
+        let dialer = PeerDialer(security: security, limits: limits, localAddress: localAddress)
+        let connection: PeerConnection = try await dialer.connect(url, on: group.next())
+        defer { connection.close() }
+        return try await withTaskCancellationHandler {
+            let answer: MetPeer.Answer = try await ask(over: connection.channel, standing, deadline: .now() + timeout)
+            return MetPeer(answer: answer, key: connection.serverKey)
+        } onCancel: {
+            connection.close()
+        }
+    }
+
+    private static func ask(over channel: RPCChannel, _ standing: Bytes, deadline: NIODeadline) async throws
+        -> MetPeer.Answer
+    {
+        do {
+            let answer = try await channel.unary(PeerProtocol.meetPath, standing.array, deadline: deadline)
+            return .standing(answer.withUnsafeBytes { Bytes(copying: $0) })
+        } catch {
+            let failure: any Error = error
+            guard (failure as? RPCStatus)?.code == .unimplemented else { throw failure }
+        }
+        let answer = try await channel.unary(PeerProtocol.membersPath, [], deadline: deadline)
+        return .members(try answer.withUnsafeBytes { try FetchedMembers(decoding: $0) })
+    }
+}

@@ -1,0 +1,88 @@
+import BackupCore
+import MemberCore
+import Peers
+import Primitives
+import StateMachine
+import Wire
+
+/// The message by which members that meet describe themselves: `uint64 cluster_id = 1; uint64 member_id = 2; bytes
+/// members = 3; uint64 founding = 4; uint64 process = 5; bool is_empty = 6; uint64 leader = 7; repeated uint64 removed =
+/// 8; repeated uint64 ancestors = 9; bool is_beside = 10`. Repeated numbers are not packed.
+extension Standing {
+    /// The number of this process.
+    static let thisProcess: UInt64 = .random(in: 1...UInt64.max)
+
+    /// The standing of this process, as far as its files name its cluster.
+    init(ofThisProcess cluster: Membership) {
+        self.init(cluster)
+        process = Self.thisProcess
+        history = Ancestor.history(clusterID: cluster.clusterID, founding: cluster.founding)
+    }
+
+    /// Returns nil if the answer cannot be read.
+    init?(_ answer: MetPeer.Answer) {
+        switch answer {
+        case .standing(let bytes): self.init(decoding: bytes)
+        case .members(let fetched):
+            guard let members = MemberList.decode(fetched.members) else { return nil }
+            self.init(
+                Membership(
+                    clusterID: fetched.clusterID, memberID: fetched.memberID, founding: fetched.founding,
+                    members: members))
+            cluster.hasData = !fetched.isEmpty
+            cluster.hasLeader = fetched.hasLeader
+            process = fetched.isOfThisProcess ? Self.thisProcess : 0
+            history = Ancestor.history(clusterID: cluster.clusterID, founding: cluster.founding)
+        }
+    }
+
+    /// Returns nil if the bytes are not such a message.
+    init?(decoding bytes: Bytes) {
+        guard let standing = try? bytes.withUnsafeBytes(Self.read), standing.cluster.memberID != .none else {
+            return nil
+        }
+        self = standing
+        cluster.hasLeader = leader != .none
+        history = Ancestor.history(clusterID: cluster.clusterID, founding: cluster.founding)
+    }
+
+    var encoded: Bytes {
+        let members: Bytes = MemberList.encode(cluster.members)
+        var numbers: [(field: UInt32, value: UInt64)] = [
+            (1, cluster.clusterID), (2, cluster.memberID.rawValue), (4, cluster.founding), (5, process),
+            (6, cluster.hasData ? 0 : 1), (7, leader.rawValue), (10, isBeside ? 1 : 0),
+        ]
+        for id in removed { numbers.append((8, id.rawValue)) }
+        for history in ancestors { numbers.append((9, history)) }
+        let size: Int = numbers.reduce(0) { $0 + ProtoSize.uint64($1.field, $1.value) }
+        return Bytes(count: size + ProtoSize.bytes(3, count: members.count)) { buffer in
+            var writer = ProtoWriter(buffer)
+            for (field, value) in numbers { writer.uint64(field, value) }
+            writer.bytes(3, members)
+            writer.finish()
+        }
+    }
+
+    private static func read(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> Standing? {
+        var standing = Standing(Membership(clusterID: 0, memberID: .none, members: []))
+        var reader = ProtoReader(bytes)
+        while let tag = try reader.nextField() {
+            switch tag {
+            case .varint(1): standing.cluster.clusterID = try reader.uint64()
+            case .varint(2): standing.cluster.memberID = MemberID(try reader.uint64())
+            case .bytes(3):
+                guard let members = MemberList.decode(Bytes(copying: try reader.bytes())) else { return nil }
+                standing.cluster.members = members
+            case .varint(4): standing.cluster.founding = try reader.uint64()
+            case .varint(5): standing.process = try reader.uint64()
+            case .varint(6): standing.cluster.hasData = try !reader.bool()
+            case .varint(7): standing.leader = MemberID(try reader.uint64())
+            case .varint(8): standing.removed.append(MemberID(try reader.uint64()))
+            case .varint(9): standing.ancestors.append(try reader.uint64())
+            case .varint(10): standing.isBeside = try reader.bool()
+            default: try reader.skip(tag)
+            }
+        }
+        return standing
+    }
+}
