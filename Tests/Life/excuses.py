@@ -35,6 +35,7 @@ FINDING_EXCUSES = {
     "quota": May.LACK_SPACE,
     "certificate-ends": May.MISTRUST_CERTIFICATES,
     "clusters-differ": May.BE_APART,
+    "cluster-split": May.BE_APART,
 }
 # The commands that the operator runs when the doctor advises them.
 COMMAND_EXCUSES = {

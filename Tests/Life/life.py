@@ -12,7 +12,7 @@ import tempfile
 import time
 from collections.abc import Iterable
 
-from . import commands, events, remedies, strangers  # noqa: F401 (the modules of events fill the catalog)
+from . import commands, events, meetings, remedies, strangers  # noqa: F401 (the modules of events fill the catalog)
 from .catalog import EVENTS, Area, may_overlap
 from .cluster import KINDS, Cluster
 from .host import EXITS_MAX, Programs, Violation, wait
