@@ -1,4 +1,5 @@
 """Booted machines with k3s and a writer. The variable K3S names a real k3s program; otherwise a script stands in."""
+import base64
 import os
 import shutil
 from pathlib import Path
@@ -12,7 +13,8 @@ REAL_K3S = os.environ.get("K3S")
 K3S_UNIT = """[Service]
 Type=notify
 NotifyAccess=all
-RuntimeDirectory=k3s
+EnvironmentFile=-/etc/default/%N
+EnvironmentFile=-/etc/systemd/system/k3s.service.env
 ExecStart=/usr/bin/k3s server --disable-agent --advertise-address {address} \\
     {flags} --kube-apiserver-arg event-ttl=2h \\
     --disable coredns,servicelb,traefik,local-storage,metrics-server
@@ -22,6 +24,24 @@ RestartSec=2s
 [Install]
 WantedBy=multi-user.target
 """
+# Like k3s' own, it leaves the unit's drop-ins, and a data directory that a setting or a link has moved.
+UNINSTALLER = """#!/bin/sh
+systemctl stop k3s
+systemctl disable k3s
+systemctl reset-failed k3s
+systemctl daemon-reload
+rm -f /etc/systemd/system/k3s.service /etc/systemd/system/k3s.service.env
+rm -rf /etc/rancher/k3s /run/k3s "${K3S_DATA_DIR:-/var/lib/rancher/k3s}" /var/lib/kubelet
+rm -f /usr/bin/k3s "$0"
+"""
+UNINSTALL = "/usr/local/bin/k3s-uninstall.sh"
+# For the API server's flag encryption-provider-config.
+OWN_KEY = f"""apiVersion: apiserver.config.k8s.io/v1
+kind: EncryptionConfiguration
+resources:
+  - resources: [secrets]
+    providers: [aescbc: {{keys: [{{name: own, secret: "{base64.b64encode(bytes(range(32))).decode()}"}}]}}]
+"""
 WRITER = """#!/bin/bash
 while sleep {pause}; do
     name=written-$HOSTNAME-$(date +%s%N)
@@ -30,46 +50,61 @@ done >/dev/null 2>&1
 """
 WRITER_UNIT = "[Service]\nExecStart=/bin/bash /root/writer\n[Install]\nWantedBy=multi-user.target\n"
 LIST = "k3s kubectl get configmaps --output=name --request-timeout=20s"
-K3S_FILES = "/etc/rancher /var/lib/rancher /etc/systemd/system/k3s.service"
+K3S_FILES = "/etc/rancher /var/lib/rancher /etc/systemd/system/k3s.service*"
 MARTLET_FILES = "/etc/martlet /var/lib/martlet* /etc/systemd/system/martlet.service.d /root/martlet-recovery.key"
 
 
 class K3sHost(Host):
     """A machine with the package, and with the folder `nas` at /mnt/nas."""
 
-    def __init__(self, case: Case, name: str, nas: Path, before_package: str = "") -> None:
-        super().__init__(case, name, options=f"--bind {nas}:/mnt/nas")
+    def __init__(self, case: Case, name: str, nas: Path, before_package: str = "", options: str = "") -> None:
+        super().__init__(case, name, options=f"--bind {nas}:/mnt/nas {options}")
         self.case = case
         self.profile = "export HOME=/root"
         sqlite = shutil.which("sqlite3")
         run(f"""
             ip -n {name} route add default via 10.0.0.5
-            cp {REAL_K3S or ROOT / "Tests/Installation/k3s-stand-in"} {self.root}/usr/bin/k3s
-            cp {ROOT}/scripts/k3s-flags {sqlite} {self.root}/usr/bin
+            cp {sqlite} {self.root}/usr/bin
             cp $(ldd {sqlite} | grep -oE '/[^ ]*lib(sqlite3|readline)[^ ]*') {self.root}/usr/lib
         """)
+        self.copy_k3s()
         (self.home / "writer").write_text(WRITER.format(pause=2 if REAL_K3S else 0.5))
         (self.home / "acknowledged").touch()
         (self.root / "etc/systemd/system/writer.service").write_text(WRITER_UNIT)
         self.run(f"{before_package}\napt-get install -y ./martlet_*.deb")
 
-    def install_k3s(self, flags: str = "") -> None:
-        unit = K3S_UNIT.format(address=address(self.name), flags=flags)
-        (self.root / "etc/systemd/system/k3s.service").write_text(unit)
-        self.run("systemctl daemon-reload; systemctl enable --now --no-block k3s")
+    def copy_k3s(self) -> None:
+        program = self.root / "usr/bin/k3s"
+        if not program.exists():
+            shutil.copy(REAL_K3S or ROOT / "Tests/Installation/k3s-stand-in", program)
+
+    def run_installer(self, flags: str = "", variables: str = "") -> None:
+        """Does what k3s' installer does, and does not wait for k3s. `variables` has lines such as K3S_TOKEN=secret."""
+        self.copy_k3s()
+        units = self.root / "etc/systemd/system"
+        (units / "k3s.service").write_text(K3S_UNIT.format(address=address(self.name), flags=flags))
+        if variables:
+            (units / "k3s.service.env").write_text(variables + "\n")
+            (units / "k3s.service.env").chmod(0o600)
+        (self.root / UNINSTALL[1:]).write_text(UNINSTALLER)
+        self.run(f"chmod +x {UNINSTALL}; systemctl daemon-reload; systemctl enable --now --no-block k3s")
+
+    def install_k3s(self, flags: str = "", variables: str = "") -> None:
+        self.run_installer(flags, variables)
         eventually(self.run, "k3s kubectl create configmap installed-$(date +%s%N) --request-timeout=20s")
 
     def uninstall_k3s(self) -> None:
-        self.run(f"systemctl disable --now k3s; rm -rf {K3S_FILES}; systemctl daemon-reload")
+        self.run(UNINSTALL)
 
     def wipe(self) -> None:
         """Leaves what a new machine with the package has."""
-        self.uninstall_k3s()
         self.run(f"""
+            [ ! -e {UNINSTALL} ] || {UNINSTALL}
             systemctl disable --now writer martlet martlet-volatile martlet-doctor.timer
-            rm -rf {MARTLET_FILES} /run/martlet-volatile
+            rm -rf {K3S_FILES} {MARTLET_FILES} /run/martlet-volatile
             systemctl daemon-reload
         """)
+        self.copy_k3s()
 
     def start_writer(self) -> None:
         self.run("systemctl enable --now writer")
