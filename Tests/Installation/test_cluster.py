@@ -73,7 +73,7 @@ class Growth(Case):
         eventually(self.run_here, KUBECTL + "label --overwrite namespace default renewed=yes")
 
     def move_all(self, hosts: list[Host]) -> None:
-        [tell] = blocks("docs/operating/cluster.md", "All members have new addresses")
+        [tell] = blocks("docs/reference/by-hand.md", "All members get new addresses")
         moved = [address(host.name).replace(".0.1", ".0.2") for host in hosts]
         for host, new in zip(hosts, moved, strict=True):
             host.run(f"systemctl stop martlet; sed -i s/{host.name}.example.com/{new}/ /etc/default/martlet")

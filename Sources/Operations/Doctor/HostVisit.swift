@@ -12,7 +12,7 @@ package struct HostVisit {
         // While a command runs, the host is as its plan has said.
         guard !HostLock.isTaken else {
             return verdict.skip(
-                ["unfinished", "k3s-down", "restore-blocked"], "this host, which a command is changing")
+                ["unfinished", "k3s-down", "restore-blocked", "address-lost"], "this host, which a command is changing")
         }
         if let unfinished = own.unfinished {
             // These follow from it, and their remedies would lead elsewhere.
@@ -22,6 +22,13 @@ package struct HostVisit {
             return verdict.findings.insert(Self.finding(unfinished), at: 0)
         }
         guard own.record != nil else { return }
+        if let finding = (try? HostLook.files(root: own.root)).flatMap({
+            Self.lostAddress(of: $0, isServing: verdict.coverage.isWhole)
+        }) {
+            // It is the cause of the others, whose remedies would lead elsewhere.
+            verdict.findings.insert(
+                finding, at: verdict.coverage.isWhole ? verdict.findings.count { $0.severity == .critical } : 0)
+        }
         let isWanted = own.k3s != nil && ServiceSettings.isEnabled(Unit.k3s.rawValue, root: own.root)
         if isWanted, verdict.coverage.isWhole, (try? UnitState(.k3s))?.isFailing(now: LedgerFiles.now) == true {
             verdict.add([Self.k3sDown])
@@ -36,6 +43,21 @@ package struct HostVisit {
                 ? "Nothing shows that a restore would work."
                 : "k3s may be stopped, or may not come back after a reboot.",
             remedy: "This finishes it, or says what is in the way:", command: unfinished.finishingCommand)
+    }
+
+    static func lostAddress(of host: HostFindings, isServing: Bool) -> Finding? {
+        guard let old = host.lostAddress else { return nil }
+        let new = host.addresses.first ?? ""
+        let ofAll =
+            " If the other hosts have new addresses too, run it on each, and on one of them add --moved NAME=ADDRESS,... "
+            + "with the names and new addresses of the others."
+        return Finding(
+            isServing ? .warning : .critical, "address-lost",
+            "This host has the new address \(new), and its member still has \(old).",
+            why:
+                "The other members look for it at the old address. A card that was copied from another host looks the same.",
+            remedy: "The command below gives the member the new address." + (isServing ? "" : ofAll),
+            command: "martletctl setup")
     }
 
     private static var k3sDown: Finding {

@@ -32,6 +32,7 @@ package enum HostLook {
             host.store = try await StoreLook.findings(
                 host.layout, isRunning: active.contains(.martlet), k3sTokens: host.k3sTokens + (key?.k3sTokens ?? []),
                 keys: host.allKeys + (key?.keys ?? []))
+            if let store = host.store, await StoreLook.isCopy(store) { host.store?.isCopy = true }
         }
         for record in (host.store?.contents?.servers ?? [])
             + [host.recoveryFile(.inheritance)?.server].compactMap({ $0 })

@@ -65,6 +65,21 @@ package enum HostNetwork {
         }
     }
 
+    /// False if the name or address leads only to other machines. A socket can be bound only to an own address.
+    static func leadsHere(_ host: String) -> Bool {
+        var hints = addrinfo()
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var list: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, "0", &hints, &list) == 0, let first = list else { return false }
+        defer { freeaddrinfo(list) }
+        return sequence(first: first, next: { $0.pointee.ai_next }).contains { entry in
+            let descriptor = socket(entry.pointee.ai_family, entry.pointee.ai_socktype, 0)
+            guard descriptor >= 0 else { return false }
+            defer { close(descriptor) }
+            return bind(descriptor, entry.pointee.ai_addr, entry.pointee.ai_addrlen) == 0
+        }
+    }
+
     /// Takes connections at each of this host's addresses whose port is free, until the descriptors are closed.
     package static func listen(port: Int) -> [Int32] {
         addresses.compactMap { address in
@@ -73,7 +88,7 @@ package enum HostNetwork {
             var list: UnsafeMutablePointer<addrinfo>?
             guard getaddrinfo(address, "\(port)", &hints, &list) == 0, let entry = list?.pointee else { return nil }
             defer { freeaddrinfo(list) }
-            let descriptor = socket(entry.ai_family, entry.ai_socktype, 0)
+            let descriptor = socket(entry.ai_family, entry.ai_socktype | Int32(SOCK_CLOEXEC.rawValue), 0)
             var isOn: Int32 = 1
             setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
             guard bind(descriptor, entry.ai_addr, entry.ai_addrlen) == 0, Glibc.listen(descriptor, 64) == 0 else {

@@ -52,6 +52,17 @@ package enum StoreLook {
         return store
     }
 
+    /// Returns whether another host answers as this member at the address that the cluster records for it.
+    static func isCopy(_ store: StoreFindings) async -> Bool {
+        guard store.isEnrolled, let own = store.own, !store.others.isEmpty,
+            let address = MemberURL.host(of: own.peerURL),
+            !HostNetwork.leadsHere(address), HostNetwork.listens(address, port: 2379)
+        else { return false }
+        let endpoint = MemberURL.make(address, port: 2379)
+        let status = try? await StoreAccess.withClient([endpoint], seconds: 5) { try await $0.status() }
+        return status?.header.memberID == own.id
+    }
+
     /// The cluster in the files of a stopped member; nil if they cannot be read.
     static func clusterInFiles(_ layout: HostLayout) -> ClusterFindings? {
         let saved = try? SavedSnapshot(

@@ -100,7 +100,8 @@ package struct HostFindings: Sendable {
     /// True if the URL leads to this host.
     package func isOwn(_ url: String) -> Bool {
         guard let host = MemberURL.host(of: url) else { return true }
-        return MemberURL.isLoopback(host) || addresses.contains(host) || url == settings[Settings.peerURL]
+        return MemberURL.isLoopback(host) || addresses.contains(host)
+            || hasOwnSettings && url == settings[Settings.peerURL]
     }
 }
 
@@ -149,6 +150,8 @@ package struct StoreFindings: Sendable {
     package var cluster: ClusterFindings?
     /// True if the member has certificates of a cluster with join tokens.
     package var isEnrolled = false
+    /// True if another host answers as this member at its recorded address.
+    package var isCopy = false
 
     package init() {}
 }

@@ -46,6 +46,8 @@ package struct Refusal: Error, Equatable, CustomStringConvertible {
     package let description: String
     /// Set if a yes to a question may stand for `--afresh` or `--no-afresh`. The question names what is given up.
     package var offer: Offer?
+    /// The plan in words, if the user should see it before mending the cause.
+    package var summary: [Line] = []
 
     package struct Offer: Equatable, Sendable {
         package let question: String

@@ -16,6 +16,9 @@ extension HostPlan {
             plan.tell("store", "give up the join. The next one removes this host from `martletctl member list`")
             plan.steps = host.isK3sAttached ? host.disabling([.k3s]) + [.setAsideK3s] : []
             if host.isK3sAttached { sqlite = nil }
+        } else if let store = host.store, store.isCopy {
+            plan.clearCopy(of: store.own?.title ?? "a member", on: host)
+            if !host.isK3sOnSQLite { sqlite = nil }
         } else if let store = host.store, !store.others.isEmpty {
             try plan.leaveOthers(store, on: host)
             if !host.isK3sOnSQLite { sqlite = nil }
@@ -30,7 +33,22 @@ extension HostPlan {
         return plan
     }
 
+    private mutating func clearCopy(of original: String, on host: HostFindings) {
+        tell("store", "this card is a copy of \(original), which stays a member. Set the copy's data aside")
+        let hasServer = host.installed.contains(.k3s) && !host.isK3sOnSQLite
+        if hasServer { tell("k3s", "stop and disable it") }
+        question = "Go on?"
+        steps =
+            [.mark(.leaving)] + (hasServer ? host.disabling([.k3s]) : []) + (host.isK3sOnSQLite ? [] : [.setAsideK3s])
+    }
+
     private mutating func leaveOthers(_ store: StoreFindings, on host: HostFindings) throws(Refusal) {
+        // While the original is silent, a copy cannot be told from a host that has moved.
+        if let own = store.own, let address = host.lostAddress, !host.isOwn(own.peerURL) {
+            throw Refusal(
+                "the member \(own.title) has the address \(address), and this host has not. If this card is a copy, start "
+                    + "the original, and repeat the command. If this host has moved, run `martletctl setup` first")
+        }
         let voters = store.others.filter { !$0.isLearner }
         let up = voters.filter { host.answering.contains($0.peerURL) }
         guard store.hasQuorum, up.count > voters.count / 2 else {

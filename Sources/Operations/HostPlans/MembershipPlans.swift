@@ -14,6 +14,7 @@ extension HostPlan {
             let command = host.unfinished?.finishingCommand ?? "martletctl setup"
             throw Refusal("this host is not set up, or not to the end: run `\(command)` first")
         }
+        try host.checkNoCopy()
         var lost: [StoreFindings.Member] = []
         for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
             if let old = try predecessor(String(name), in: store, on: host) { lost.append(old) }
@@ -29,6 +30,7 @@ extension HostPlan {
             }
             forcing = [.mark(.changing), .noWayBack, .startMember(.forceNewCluster)]
             after.store?.others = []
+            after.store?.hasQuorum = true
             after.store?.contents = StoreFindings.Contents()
             after.store?.contents?.hasK3sData = true
         } else if lost.count > 1 {
@@ -44,7 +46,13 @@ extension HostPlan {
             let names = store.others.map(\.title).joined(separator: " and ")
             plan.tell("store", "has no majority, and gets no answer from \(names): go on alone")
             plan.tell("", "Switch \(names) off for good. Writes that this member has not received are lost.")
+            if store.others.count(where: { !$0.isLearner }) > 1 {
+                plan.tell("warning", "if only this host is cut off, \(names) still take writes, and all those are lost")
+            }
             plan.question = "Go on?"
+        } else if let old = lost.first, host.answering.contains(old.peerURL) {
+            plan.tell("store", "\(old.title) answers. It is removed, and stops, when its successor has joined")
+            plan.question = "Replace \(old.title) all the same?"
         }
         let invitation = Step.invite(replacing: forcing.isEmpty ? lost.first?.id : nil, seconds: seconds)
         plan.steps = forcing + plan.steps.filter { $0 != .mark(nil) } + [invitation]
@@ -79,6 +87,11 @@ extension HostPlan {
             return try setup(request, on: host)
         }
         let isResumed = host.unfinished == .joining(invitation: invitation.id)
+        // A card that was copied from a member has that member's name and address in its settings.
+        if !host.hasOwnSettings, invitation.names.contains(host.settings[Settings.name] ?? "") {
+            request.name = request.name ?? host.hostName
+            if host.lostAddress == nil { request.address = request.address ?? host.addresses.first }
+        }
         var member = try MemberSettings(request, isShared: true, on: host)
         let transfer = invitation.server.map { ServerTransfer(record: $0, host: host, takesManifests: false) }
         if !isResumed {
@@ -132,7 +145,9 @@ extension HostPlan {
         if invitation.peerURLs.contains(where: host.isOwn) {
             throw Refusal("this host's address is that of a member: run `martletctl join` on the new host")
         }
-        if let store = host.store, store.contents != nil, store.own?.isLearner == false, !store.others.isEmpty {
+        if let store = host.store, store.contents != nil, !store.isCopy, store.own?.isLearner == false,
+            !store.others.isEmpty
+        {
             let others = store.others.map(\.title).joined(separator: ", ")
             throw Refusal("this host is a member beside \(others): run `martletctl leave` first")
         }

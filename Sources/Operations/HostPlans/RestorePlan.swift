@@ -66,15 +66,7 @@ extension HostPlan {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         let listed = backup.members + (host.store?.others ?? [])
-        let others = listed.filter { !host.isOwn($0.peerURL) && $0.id != host.store?.own?.id }
-        let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
-        guard running.isEmpty || request.ignoresMembers else {
-            throw Refusal(
-                "other members still run, and would go on as a second cluster. If one of them is restored already, "
-                    + "run `martletctl invite` there instead. Otherwise first run this on "
-                    + "\(running.joined(separator: " and ")):\n  systemctl disable --now k3s martlet\n"
-                    + "For a host that belongs to another cluster now, give --ignore-members")
-        }
+        let others = host.otherMembers(besides: backup)
         var rest = SetupRequest()
         rest.address = request.address
         rest.isGrowing = listed.count > 1 && (backup.members.count > 1 || host.store?.others.isEmpty == false)
@@ -102,6 +94,7 @@ extension HostPlan {
         if host.store == nil, !request.endsHistory {
             plan.tell("backups", "the old ones stay until you remove them. With --end-history, they age out")
         }
+        try plan.describe(others, request, on: host)
         plan.question = host.running.contains(.k3s) ? "Stop k3s and restore?" : "Restore?"
         let order = RestoreOrder(
             choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
@@ -117,10 +110,40 @@ extension HostPlan {
         if let transfer, !isNewServer, !transfer.differing.isEmpty { plan.steps += transfer.folderSteps }
         plan.steps.append(.write(.inheritance, inheritance.text))
         if !keepsMark { plan.steps.append(.mark(.restoring(command: request.command(choosing: backup.choice)))) }
-        plan.steps += host.stopping([.k3s, .volatileStore, .martlet]) + placing
+        plan.steps += host.stopping([.k3s, .volatileStore, .martlet])
+        if !request.ignoresMembers, !others.isEmpty {
+            plan.steps.append(.claimRestore(against: others.map(\.peerURL).distinct))
+        }
+        plan.steps += placing
         plan.steps += [.restore(order), .noWayBack, .mark(.restored), .setUp(rest)]
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         return plan
+    }
+
+    /// Throws if other members run. The refusal has the plan, so that the user sees it before stopping them.
+    private mutating func describe(_ others: [StoreFindings.Member], _ request: RestoreRequest, on host: HostFindings)
+        throws(Refusal)
+    {
+        let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
+        let silent = others.map(\.title).distinct.filter { !running.contains($0) }.joined(separator: " and ")
+        // Only this member's old key proves the restore to the others.
+        let stopsThem = !request.ignoresMembers && host.store?.isEnrolled == true && host.hasOwnSettings
+        if !silent.isEmpty {
+            let end = stopsThem ? "they reach this host, and then stop" : "you stop them"
+            tell("silent", "\(silent). If they run or are started, they serve their old data until \(end)")
+        }
+        guard !running.isEmpty else { return }
+        let names = running.joined(separator: " and ")
+        guard !request.ignoresMembers else {
+            return tell("warning", "what answers at \(names) is not stopped, and may go on as a second cluster")
+        }
+        var refusal = Refusal(
+            "other members still run, and would go on as a second cluster. If one of them is restored already, "
+                + "run `martletctl invite` there instead. Otherwise first run this on \(names):\n"
+                + "  systemctl disable --now k3s martlet\n"
+                + "For a host that belongs to another cluster now, give --ignore-members")
+        refusal.summary = summary
+        throw refusal
     }
 
     private mutating func describe(_ transfer: ServerTransfer, isNewServer: Bool) {
@@ -227,6 +250,13 @@ extension HostPlan {
 }
 
 extension HostFindings {
+    /// The members that a restore on this host leaves behind, according to the backup and the store.
+    package func otherMembers(besides backup: BackupFindings) -> [StoreFindings.Member] {
+        let original = store?.isCopy == true ? [store?.own].compactMap { $0 } : []
+        let listed = backup.members + (store?.others ?? [])
+        return listed.filter { !isOwn($0.peerURL) && $0.id != store?.own?.id } + original
+    }
+
     /// False if this host's k3s has served the backup's cluster, and so has its settings.
     fileprivate func isNewServer(of backup: BackupFindings) -> Bool {
         let hasOtherCluster = store?.cluster?.uid.map { $0 != backup.cluster.uid } ?? false

@@ -7,6 +7,7 @@ package struct Settings: Equatable, Sendable {
     package static let logFolder = "ETCD_WAL_DIR"
     static let name = "ETCD_NAME"
     static let peerURL = "ETCD_INITIAL_ADVERTISE_PEER_URLS"
+    static let movedMembers = "ETCD_MOVED_MEMBERS"
     static let urls = ["ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", peerURL]
     static let oneTime = ["ETCD_CLUSTER_INIT", "ETCD_JOIN", "ETCD_FORCE_NEW_CLUSTER"]
     /// The settings whose files a new host needs too.

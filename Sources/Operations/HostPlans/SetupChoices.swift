@@ -6,6 +6,8 @@ package struct SetupRequest: Equatable, Sendable {
     package var heartbeatURL: String?
     package var name: String?
     package var address: String?
+    /// The new addresses of other members, each as NAME=ADDRESS.
+    package var movedMembers: [String] = []
     /// `--key`.
     package var key: RecoveryFile?
     /// Whether to give up the store's data for k3s' present ones.

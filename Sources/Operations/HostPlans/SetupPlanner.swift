@@ -1,6 +1,8 @@
 extension HostPlan {
     /// The plan of `setup`. On a host that has all that is asked for, it only checks.
     package static func setup(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
+        try host.checkNoCopy()
+        if let plan = try move(request, on: host) { return plan }
         var planner = SetupPlanner(try HostGoal(request, on: host))
         return planner.makePlan()
     }

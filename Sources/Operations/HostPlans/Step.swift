@@ -22,6 +22,8 @@ package enum Step: Equatable, Sendable {
     case start(Unit)
     /// Restarts the member, and returns when it serves.
     case startMember(OneTimeFlag?)
+    /// Restarts the member, and fails with the advice if it finds no majority soon. It then keeps running.
+    case findMembers(advice: String)
     case startVolatileStore
     case setAsideStore
     /// Makes `HostPath.data` a link to this folder.
@@ -42,6 +44,8 @@ package enum Step: Equatable, Sendable {
     case blockSQLite
     case unblockSQLite
     case exportSQLite
+    /// Fails if a member or another restore answers at one of these peer URLs, and lets other restores see this one.
+    case claimRestore(against: [String])
     case restore(RestoreOrder)
     /// Makes the folder, and writes a file there as the service's user.
     case prepareFolder(String, mayFail: Bool = false)
@@ -84,6 +88,7 @@ extension Step {
         case .startMember(.clusterInit): "start the member, which makes the cluster's CA"
         case .startMember(.join): "start the member, which joins the cluster"
         case .startMember(.forceNewCluster): "start the member, which removes the other"
+        case .findMembers: "reach the other members"
         case .startVolatileStore: "start the store for the Leases"
         case .setAsideStore: "set \(HostPath.data) aside"
         case .placeStore(let folder): "make \(HostPath.data) a link to \(folder)"
@@ -97,6 +102,7 @@ extension Step {
         case .recordServer: "check that the store has k3s' settings and files, for the backups"
         case .importSQLite: "import \(layout.sqlite)"
         case .exportSQLite: "export the store to \(layout.sqlite)"
+        case .claimRestore: "make sure that only this host is restored"
         case .restore: "restore the backup into \(HostPath.data)"
         case .prepareFolder(let path, _): "let the service write to \(path)"
         case .checkBucket: "check that the bucket takes a file"

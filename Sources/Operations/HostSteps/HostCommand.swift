@@ -86,9 +86,13 @@ package struct HostCommand {
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
             host.folders[path] = BackupFolders.findings(path)
         }
-        let others = (backup.members + (host.store?.others ?? [])).map(\.peerURL).filter { !host.isOwn($0) }
-        host.answering = HostNetwork.answering(others)
-        try await carryOut(try HostPlan.restore(request, from: backup, on: host), on: host)
+        host.answering = HostNetwork.answering(host.otherMembers(besides: backup).map(\.peerURL))
+        let plan: HostPlan
+        do throws(Refusal) { plan = try HostPlan.restore(request, from: backup, on: host) } catch {
+            Self.show(error.summary)
+            throw error
+        }
+        try await carryOut(plan, on: host)
     }
 
     /// Restores into a scratch folder, and says what is there. It needs neither systemd nor root.
@@ -129,9 +133,7 @@ package struct HostCommand {
     }
 
     private func carryOut(_ plan: HostPlan, on host: HostFindings) async throws {
-        if !plan.summary.isEmpty {
-            for line in [Line("", "The plan:")] + plan.summary { line.print() }
-        }
+        Self.show(plan.summary)
         guard !isDryRun else {
             let texts = plan.steps.compactMap { $0.text(on: host.layout) }
             for text in ["The steps:"] + texts.map({ "  " + $0 }) { Line("", text).print() }
@@ -152,6 +154,10 @@ package struct HostCommand {
         do { try await runner.run(plan.steps) } catch {
             throw CommandError.failure((["\(error)"] + (await Self.aftermath(of: runner))).joined(separator: "\n"))
         }
+    }
+
+    private static func show(_ summary: [Line]) {
+        for line in summary.isEmpty ? [] : [Line("", "The plan:")] + summary { line.print() }
     }
 
     /// Puts back what ran before, if it is not too late. Returns the lines that say how the host is left.

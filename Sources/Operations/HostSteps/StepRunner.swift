@@ -21,6 +21,8 @@ final class StepRunner {
     let layout: HostLayout
     /// Nil once the command can only go forward.
     var wayBack: WayBack?
+    /// The sockets of `Step.claimRestore`.
+    var heldPorts: [Int32] = []
 
     init(on host: HostFindings) {
         layout = host.layout
@@ -78,6 +80,7 @@ final class StepRunner {
             if unit == .k3s { try Program.run(["systemctl", "daemon-reload"]) }
             try Units.start(unit)
         case .startMember(let flag): try await startMember(flag)
+        case .findMembers(let advice): try await findMembers(advice: advice)
         case .startVolatileStore:
             try Program.run(["systemctl", "stop", Unit.volatileStore.rawValue])
             try await startAndWait(.volatileStore, seconds: Self.startSeconds)
@@ -94,6 +97,7 @@ final class StepRunner {
         case .exportSQLite: try exportSQLite()
         case .blockSQLite: _ = try KineBlock.place(at: layout.sqlite)
         case .unblockSQLite: try KineBlock.lift(at: layout.sqlite)
+        case .claimRestore(let peerURLs): try claimRestore(against: peerURLs)
         case .restore(let order): try restore(order)
         case .prepareFolder(let path, let mayFail):
             do { try BackupFolders.prepare(path) } catch  where mayFail { Line("warning", "\(error)").print() }
@@ -162,6 +166,7 @@ final class StepRunner {
     }
 
     private func startAndWait(_ unit: Unit, seconds: Int) async throws {
+        releasePorts()
         try Units.start(unit)
         var watch = LearnerWatch(since: beginning)
         let serves: Bool? = try await poll(forSeconds: seconds) {

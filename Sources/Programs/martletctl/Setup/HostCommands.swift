@@ -77,6 +77,11 @@ struct SetupCommand: AsyncParsableCommand {
     @OptionGroup var network: AddressOption
 
     @Option(
+        help: ArgumentHelp(
+            "If all hosts have new addresses: where the other members are now.", valueName: "name=address,..."))
+    var moved: String?
+
+    @Option(
         help: ArgumentHelp("A recovery file, or the private key of the present backups.", valueName: "file"),
         completion: .file())
     var key: String?
@@ -99,6 +104,7 @@ struct SetupCommand: AsyncParsableCommand {
             request.name = name
             request.address = network.address
             request.key = try key.map(HostCommand.readKey)
+            request.movedMembers = moved?.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed) ?? []
             request.startsAfresh = afresh
             request.keepsK3sSettings = k3s.keeps
             try await command.setup(request)

@@ -1,0 +1,84 @@
+/// The plan of `setup` for a host with a new address whose member reaches no majority, and the questions of whose card
+/// and address this is.
+extension HostPlan {
+    /// Nil unless the member has to find the others before anything else can be done.
+    static func move(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan? {
+        guard host.record != nil, let store = host.store, store.isEnrolled, !store.others.isEmpty,
+            [nil, .changing, .trying].contains(host.unfinished), request.startsAfresh != true
+        else {
+            guard request.movedMembers.isEmpty else { throw Refusal("--moved is for a member of a cluster of several") }
+            return nil
+        }
+        let moved = try movedMembers(request.movedMembers, among: store.others)
+        guard !store.hasQuorum else { return nil }
+        try host.checkHandMadeSettings()
+        var member = try MemberSettings(request, isShared: true, on: host)
+        let recorded = store.own.flatMap { MemberURL.host(of: $0.peerURL) }.flatMap {
+            MemberURL.isLoopback($0) ? nil : $0
+        }
+        let hasMoved =
+            member.peerURL != host.settings[Settings.peerURL] || recorded.map { $0 != member.address } == true
+        guard hasMoved || !moved.isEmpty else { return nil }
+        if !moved.isEmpty { member.claim(Settings([Settings.movedMembers: moved])) }
+
+        var plan = HostPlan()
+        let address = member.address ?? ""
+        if hasMoved { plan.tell("store", "this host has the new address \(address), and reaches no majority") }
+        plan.tell("store", "start it as \(member.name) at \(address), and look for the other members")
+        let all = store.others.map { "\($0.name.isEmpty ? "NAME" : $0.name)=ADDRESS" }.joined(separator: ",")
+        let advice =
+            "This host is ready at \(address), and its member goes on looking. If the router has given the other hosts "
+            + "new addresses too, run `martletctl setup` on each of them. "
+            + (moved.isEmpty
+                ? "One host must be told where the others are now: here that is `martletctl setup --moved \(all)`"
+                : "The cluster serves again as soon as most hosts have done so")
+        var rest = request
+        rest.movedMembers = []
+        // Nothing is undone, because the old address is gone, and the other hosts need this member to find them.
+        plan.steps = member.steps + host.enabling(.martlet) + [.noWayBack, .findMembers(advice: advice), .setUp(rest)]
+        return plan
+    }
+
+    /// The value of `--moved-members` for entries of the form NAME=ADDRESS.
+    private static func movedMembers(_ entries: [String], among others: [StoreFindings.Member]) throws(Refusal)
+        -> String
+    {
+        var parts: [String] = []
+        for entry in entries {
+            let words = entry.split(separator: "=").map { String($0) }
+            guard words.count == 2, words[1] != "ADDRESS",
+                words[1].allSatisfy({ $0.isLetter || $0.isNumber || "-.:".contains($0) }),
+                words[1].count(where: { $0 == ":" }) != 1
+            else { throw Refusal("--moved takes each member's name and new address, such as store-1=10.0.0.21") }
+            // After a power cut, the store's file may not have the name of a new member yet.
+            guard others.contains(where: { $0.name == words[0] || $0.name.isEmpty }) else {
+                let names = others.map(\.title).joined(separator: ", ")
+                throw Refusal("--moved: no other member is named \(words[0]); the others are: \(names)")
+            }
+            parts.append("\(words[0])=\(MemberURL.make(words[1], port: 2380))")
+        }
+        return parts.joined(separator: ",")
+    }
+}
+
+extension HostFindings {
+    /// The address in the member's settings, if this host does not have it: it has moved, or its card is a copy.
+    package var lostAddress: String? {
+        guard let address = settings[Settings.peerURL].flatMap(MemberURL.host), MemberURL.isNumeric(address),
+            !MemberURL.isLoopback(address), !addresses.isEmpty, !addresses.contains(address)
+        else { return nil }
+        return address
+    }
+
+    /// False if the name and the address in the member's settings may be another host's.
+    var hasOwnSettings: Bool { lostAddress == nil && store?.isCopy != true }
+
+    /// Throws if this host's card was copied from a member that runs.
+    func checkNoCopy() throws(Refusal) {
+        guard store?.isCopy == true else { return }
+        throw Refusal(
+            "this host's card is a copy of \(store?.own?.title ?? "a member"), which runs elsewhere. To make it a further "
+                + "member, run `martletctl invite` on a member, and its command here. `martletctl leave` only clears it"
+        )
+    }
+}

@@ -1,0 +1,40 @@
+import Glibc
+import Host
+import HostPlans
+import ToolSupport
+
+/// The steps whose outcome depends on what is done on the other hosts.
+extension StepRunner {
+    /// Enough for the others to be dialled, and for an election.
+    private static let searchSeconds = 30
+
+    func findMembers(advice: String) async throws {
+        try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
+        try Program.run(["systemctl", "daemon-reload"])
+        try Units.start(.martlet)
+        let serves: Bool? = try await poll(forSeconds: Self.searchSeconds) {
+            let state = try UnitState(.martlet)
+            return state.isActive || state.hasEnded ? state.isActive : nil
+        }
+        guard let serves else { throw CommandError.failure("no majority answers yet.\n\(advice)") }
+        guard !serves else { return }
+        throw CommandError.failure("the member has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
+    }
+
+    /// Keeps two hosts from being restored at once. Each first takes connections at its peer port, and then looks at the
+    /// others'. So at least one of them sees the other. The port stays taken until the member starts.
+    func claimRestore(against peerURLs: [String]) throws {
+        heldPorts += HostNetwork.listen(port: 2380)
+        wayBack?.add { [self] in releasePorts() }
+        let answering = HostNetwork.answering(peerURLs).compactMap(MemberURL.host).sorted()
+        guard !answering.isEmpty else { return }
+        throw CommandError.failure(
+            "\(answering.joined(separator: " and ")) is being restored too, or has started its member. Restore only one "
+                + "host, and add the others with `martletctl invite`")
+    }
+
+    func releasePorts() {
+        for descriptor in heldPorts { close(descriptor) }
+        heldPorts = []
+    }
+}
