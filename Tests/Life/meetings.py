@@ -112,10 +112,20 @@ def old_image_returns(cluster: Cluster, host: Host, chance: random.Random) -> It
         shutil.rmtree(image)
         host.harmed = {path: inode(path) for path in host.harmed}
         host.excuse |= May.NEED_REBUILD | May.BE_APART
+        offset = host.log.stat().st_size
         host.start()
-        wait(lambda: host.has_failed, f"an old image of {host.name} serves beside its cluster")
-    if "old image" not in host.last_line():
-        raise Violation(f"{host.name} does not say that it is an old image: {host.last_line()}")
+
+        def has_met() -> bool:
+            return host.has_failed or "descends from the same data" in host.said(offset)
+
+        wait(has_met, f"an old image of {host.name} serves beside its cluster in silence")
+        if not host.has_failed:
+            # An image from after a removal or a force cannot be told from a sibling.
+            await_split(cluster, host, cluster.others(host)[0])
+            host.kill()
+            remedies.replace(cluster, host)
+        elif "old image" not in host.last_line():
+            raise Violation(f"{host.name} does not say that it is an old image: {host.last_line()}")
 
 
 @event(Area.EVERYTHING, May.NEED_NEW_URL, sizes=(2, 3), tokens=True)

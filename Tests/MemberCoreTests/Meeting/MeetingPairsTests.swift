@@ -190,7 +190,7 @@ import Testing
         other.isBeside = false
         switch Meeting.between(own, and: other, contact) {
         case .split: return .apart
-        case .givesWay(.outgrown) where own.origin == nil || !own.removed.isEmpty: return .apart
+        case .givesWay(.outgrown) where own.origin == nil: return .apart
         case let meeting: return meeting
         }
     }

@@ -95,7 +95,9 @@ package enum Meeting: Sendable, Equatable {
         }
         // Several members that were restored and have never had a leader may be a rehearsal with the real flags.
         let hasLived: Bool = other.cluster.hasLeader || other.history == own.history
-        if own.isAlone, isListed, hasLived, other.descends(from: own) { return .outgrown }
+        // Two copies of one cluster can remove the same members, so a table with removals proves no descent.
+        let isProvenDescent: Bool = other.descends(from: own) && (own.removed.isEmpty || other.history != own.history)
+        if own.isAlone, isListed, hasLived, isProvenDescent { return .outgrown }
 
         var claimant: Membership = other.cluster
         claimant.memberID = expected
