@@ -63,7 +63,7 @@ import Testing
         let plan = try HostPlan.restore(RestoreRequest(), from: backup, on: none.found)
         #expect(words(plan.summary).contains("until they reach this host"))
         let claim = Step.claimRestore(against: [ModelHost.partner.peerURL, ModelHost.third.peerURL])
-        #expect(try #require(plan.steps.firstIndex(of: claim)) > #require(plan.steps.firstIndex(of: .stop(.martlet))))
+        #expect(plan.steps.drop { $0 != .stop(.martlet) }.contains(claim))
         #expect(
             !words(try HostPlan.restore(RestoreRequest(), from: backup, on: ModelHost.single.found).summary).contains(
                 "silent"))
@@ -85,7 +85,8 @@ import Testing
         #expect(host.found.unfinished == nil && host.found.lostAddress == nil)
         #expect(host.found.settings[Settings.movedMembers] == "pi2=https://10.0.0.8:2380,pi3=https://pi3.lan:2380")
 
-        #expect(looks(try setup(Self.lost)) && !looks(try setup(Self.elsewhere)))
+        #expect(looks(try setup(Self.lost)))
+        #expect(!looks(try setup(Self.elsewhere)))
         #expect(!looks(try setup(Self.lost.changed { $0.found.addresses = ["10.0.0.1"] })))
         for wrong in ["pi2", "pi2=ADDRESS", "pi2=10.0.0.8:2380", "pi1=10.0.0.8"] {
             #expect(throws: Refusal.self) { try setup(Self.lost, moved: [wrong]) }
