@@ -356,12 +356,13 @@ let package = Package(
         .target(
             name: "ProgramOfRelease3", dependencies: ["RemoteStore", "EmbeddedStore"],
             path: "Tests/Programs/ProgramOfRelease3"),
+        .target(name: "ProgramOfRelease5", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease5"),
         .target(name: "ManualExamples", dependencies: ["ResourceStore"], path: "Tests/Programs/ManualExamples"),
         tests(
             "EmbeddedStoreTests",
             [
                 "TestSupport", "EmbeddedStore", "ResourceStore", "ProgramOfRelease1", "ProgramOfRelease2",
-                "ProgramOfRelease3", "ManualExamples",
+                "ProgramOfRelease3", "ProgramOfRelease5", "ManualExamples",
             ]),
         tests(
             "ClientTests",

@@ -2,6 +2,7 @@ import Foundation
 import ProgramOfRelease1
 import ProgramOfRelease2
 import ProgramOfRelease3
+import ProgramOfRelease5
 import ResourceStore
 import TestSupport
 import Testing
@@ -24,6 +25,11 @@ import Testing
 
     @Test("a program of 0.3.0 runs")
     func thirdRelease() async throws { #expect(try await runComparison() == [true, true, false]) }
+
+    @Test("a program of 0.4.0 and 0.5.0 runs")
+    func fifthRelease() async throws {
+        #expect(try await runPages() == ["again changed", "new", "left: 2", "not found: true"])
+    }
 
     @Test("the manual's Widget example is a whole file that runs")
     func widget() async throws {

@@ -6,7 +6,7 @@ import Testing
 
 /// What a release stored opens whole. Serialized, because the clusters have the same stored peer ports.
 @Suite(.serialized) struct ReleasedDataTests {
-    private func server(
+    func server(
         _ name: String, directory: String, peerPort: Int, scheme: String = "http", _ more: [String] = []
     ) throws -> TestServer {
         let port = try FreePorts.next()
@@ -20,12 +20,12 @@ import Testing
             ] + more)
     }
 
-    private func succeed(_ command: [String]) async throws {
+    func succeed(_ command: [String]) async throws {
         let result = try await Shell.run(command)
         try #require(result.exitStatus == 0, "\(command): \(result.errors)")
     }
 
-    private func unpack(_ archive: String, of released: ReleasedState, into folder: TemporaryFolder) async throws {
+    func unpack(_ archive: String, of released: ReleasedState, into folder: TemporaryFolder) async throws {
         try await succeed(["tar", "-xzf", "\(released.folder)/\(archive)", "--no-same-owner", "-C", folder.root])
     }
 
@@ -41,7 +41,7 @@ import Testing
     }
 
     /// `/health` fails during an alarm, so the log says when a member serves.
-    private func wait(for text: String, count: Int = 1, in server: TestServer) async throws {
+    func wait(for text: String, count: Int = 1, in server: TestServer) async throws {
         try await eventually("the log says \(text)") {
             try #require(server.isRunning, "\(server.logTail)")
             return server.logText.ranges(of: text).count >= count
@@ -53,6 +53,7 @@ import Testing
         arguments: [
             "0.1.0/single", "0.1.0/log-only", "0.1.0/cluster", "0.2.0/single", "0.2.0/cluster", "0.3.0/single",
             "0.3.0/cluster", "0.4.0/single", "0.4.0/cluster", "0.4.0/pair", "0.4.0/backup-chain/restored",
+            "0.5.0/single", "0.5.0/cluster", "0.5.0/pair", "0.5.0/backup-chain/restored",
         ])
     func directory(_ name: String) async throws {
         let released = try ReleasedState(name)
@@ -72,9 +73,9 @@ import Testing
         folder.remove()
     }
 
-    @Test("the stored record of a recovery exposes a disk from before it")
-    func fence() async throws {
-        let released = try ReleasedState("0.4.0/cluster")
+    @Test("the stored record of a recovery exposes a disk from before it", arguments: ["0.4.0", "0.5.0"])
+    func fence(_ release: String) async throws {
+        let released = try ReleasedState(release + "/cluster")
         let folder = try TemporaryFolder("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         try FileManager.default.removeItem(atPath: folder.path("cluster/m3"))
@@ -83,9 +84,11 @@ import Testing
         folder.remove()
     }
 
-    @Test("the stored record of a pair lets one of the two recover its log without a command")
-    func pair() async throws {
-        let released = try ReleasedState("0.4.0/pair")
+    @Test(
+        "the stored record of a pair lets one of the two recover its log without a command",
+        arguments: ["0.4.0", "0.5.0"])
+    func pair(_ release: String) async throws {
+        let released = try ReleasedState(release + "/pair")
         let folder = try TemporaryFolder("released")
         try await unpack("data.tar.gz", of: released, into: folder)
         try FileManager.default.removeItem(atPath: folder.path("pair/m2/member/wal"))
@@ -110,7 +113,8 @@ import Testing
             ("0.1.0/single", "martlet-format.snapshot"), ("0.2.0/single", "martlet-format.snapshot"),
             ("0.2.0/single", "etcd-format.snapshot.gz"), ("0.3.0/single", "martlet-format.snapshot"),
             ("0.3.0/single", "etcd-format.snapshot.gz"), ("0.4.0/single", "martlet-format.snapshot"),
-            ("0.4.0/single", "etcd-format.snapshot.gz"),
+            ("0.4.0/single", "etcd-format.snapshot.gz"), ("0.5.0/single", "martlet-format.snapshot"),
+            ("0.5.0/single", "etcd-format.snapshot.gz"),
         ])
     func snapshot(_ name: String, file: String) async throws {
         let released = try ReleasedState(name)
@@ -126,7 +130,8 @@ import Testing
         "a location of backups restores its newest state, and earlier ones",
         arguments: [
             ("0.3.0", "plain"), ("0.3.0", "encrypted"), ("0.4.0", "plain"), ("0.4.0", "encrypted"), ("0.4.0", "timer"),
-            ("0.4.0", "restored"),
+            ("0.4.0", "restored"), ("0.5.0", "plain"), ("0.5.0", "encrypted"), ("0.5.0", "timer"),
+            ("0.5.0", "restored"),
         ])
     func chain(_ release: String, kind: String) async throws {
         let released = try ReleasedState("\(release)/backup-chain/\(kind)")
@@ -151,7 +156,7 @@ import Testing
 
     @Test(
         "a cluster with its own CA serves its administrator, and a user with an issued certificate",
-        arguments: ["0.3.0", "0.4.0"])
+        arguments: ["0.3.0", "0.4.0", "0.5.0"])
     func ownAuthority(_ release: String) async throws {
         let released = try ReleasedState(release + "/own-ca")
         let folder = try TemporaryFolder("released")

@@ -55,14 +55,14 @@ struct ReleasedState: Sendable {
     }
 
     /// Compares the keys that `martletctl` reads with these flags.
-    func compareKeys(_ flags: [String], with file: String = "expected.json.gz") async throws {
+    func compareKeys(_ flags: [String], with file: String = "expected.json.gz", atLeast count: Int = 6) async throws {
         let command = ["get", "", "--from-key", "-w", "json", "--command-timeout=60s"]
         let found = try await Shell.run([try Binaries.martlet() + "ctl"] + flags + command)
         try #require(found.exitStatus == 0, "\(found.errors)")
         let json = try await Shell.run(["gzip", "-dc", folder + "/" + file]).output
         let expected = try Etcdserverpb_RangeResponse(jsonString: json).kvs
         let isEqual = try Etcdserverpb_RangeResponse(jsonString: found.output).kvs == expected
-        #expect(isEqual && expected.count > 5)
+        #expect(isEqual && expected.count >= count)
     }
 
     /// Compares what only a data directory keeps.
