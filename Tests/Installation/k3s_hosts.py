@@ -65,6 +65,7 @@ class K3sHost(Host):
         run(f"""
             ip -n {name} route add default via 10.0.0.5
             cp {sqlite} {self.root}/usr/bin
+            install -D /usr/bin/etcdctl {self.root}/usr/lib/k3s-stand-in/etcdctl
             cp $(ldd {sqlite} | grep -oE '/[^ ]*lib(sqlite3|readline)[^ ]*') {self.root}/usr/lib
         """)
         self.copy_k3s()
