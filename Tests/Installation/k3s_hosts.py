@@ -51,7 +51,8 @@ done >/dev/null 2>&1
 WRITER_UNIT = "[Service]\nExecStart=/bin/bash /root/writer\n[Install]\nWantedBy=multi-user.target\n"
 LIST = "k3s kubectl get configmaps --output=name --request-timeout=20s"
 K3S_FILES = "/etc/rancher /var/lib/rancher /etc/systemd/system/k3s.service*"
-MARTLET_FILES = "/etc/martlet /var/lib/martlet* /etc/systemd/system/martlet.service.d /root/martlet-recovery.key"
+MARTLET_FILES = ("/etc/martlet /var/lib/martlet* /etc/systemd/system/martlet.service.d /usr/local/lib/systemd "
+                 "/root/martlet-recovery.key")
 
 
 class K3sHost(Host):

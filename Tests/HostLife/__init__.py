@@ -1,0 +1,1 @@
+"""The life test for hosts: see docs/internals/host-life-test.md."""
