@@ -164,8 +164,12 @@ final class MappedFile {
     /// Sets whether a read from the disk also fetches the pages around it.
     func setReadAhead(_ isOn: Bool) { _ = madvise(base, bytes.count, isOn ? MADV_NORMAL : MADV_RANDOM) }
 
-    /// Begins to read a range from the disk, and does not wait for it.
-    func prefetch(_ range: Range<Int>) {
-        if !range.isEmpty { _ = madvise(base + range.lowerBound, range.count, MADV_WILLNEED) }
+    /// Begins to read a range from the disk, and does not wait for it. Returns false if the kernel refuses.
+    @discardableResult
+    func prefetch(_ range: Range<Int>) -> Bool {
+        guard !range.isEmpty else { return true }
+        // The address must begin one of the kernel's pages, which can be larger than the file's.
+        let start = range.lowerBound - range.lowerBound % sysconf(Int32(_SC_PAGESIZE))
+        return madvise(base + start, range.upperBound - start, MADV_WILLNEED) == 0
     }
 }
