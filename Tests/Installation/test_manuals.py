@@ -54,6 +54,11 @@ class Manuals(Case):
             else:
                 run(command, cwd=ROOT / "manifests")
         self.assertNotIn("bolt", run("martletctl resource get widgets -n shop"))
+        [commands] = blocks("docs/reference/objects.md", "Compare and swap, and watch from a revision")
+        read, wins, loses, watch = commands.splitlines()
+        self.assertIn("deployment.apps/web configured", self.run_here(f"{read}\n{wins}"))
+        self.assertIn("the stored object has version", self.run_here(f"exec 2>&1; ! {loses}"))
+        self.stop(self.start(watch, ready="MODIFIED"))
 
     @needs_kubernetes
     def test_api_server(self):

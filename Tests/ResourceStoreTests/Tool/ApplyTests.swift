@@ -37,6 +37,32 @@ extension ResourceStoreTests {
             }
         }
 
+        @Test("an object that is too large for the server prevents all writes, also in a dry run")
+        func sizes() async throws {
+            try await Tool.with { tool in
+                func file(_ sizes: Int...) throws -> String {
+                    let maps = sizes.enumerated().map { number, size in
+                        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: m\(number)}\n"
+                            + "data: {a: \(String(repeating: "x", count: size))}\n"
+                    }
+                    return try tool.file("maps.yaml", maps.joined(separator: "---\n"))
+                }
+                let start = try await tool.store.storage.get("a").1
+                let large = try file(1, 800_000, 1, 1_200_000)
+                for flag in ["--dry-run", "--atomic", "--force-conflicts"] {
+                    let result = try await tool.run("apply", "-f", large, flag)
+                    #expect(result.exitStatus == 1 && result.output == "" && !result.errors.contains("m0"))
+                    #expect(result.errors.contains("configmap/m1 is too large") && result.errors.contains("/m3 is too"))
+                }
+                let fitting = try file(780_000, 780_000)
+                let atomic = try await tool.run("apply", "-f", fitting, "--atomic", "--dry-run")
+                #expect(atomic.exitStatus == 1 && atomic.errors.contains("do not fit into one transaction"))
+                _ = try await tool.output("apply", "-f", fitting, "--dry-run")
+                #expect(try await tool.store.storage.get("a").1 == start, "a trial has made a revision")
+                #expect(try await tool.output("apply", "-f", fitting) == "configmap/m0 created\nconfigmap/m1 created\n")
+            }
+        }
+
         @Test("apply keeps fields of other clients, and removes fields that the manifest drops")
         func threeWay() async throws {
             try await Tool.with { tool in

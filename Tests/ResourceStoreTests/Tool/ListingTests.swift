@@ -111,6 +111,34 @@ extension ResourceStoreTests {
             }
         }
 
+        @Test("get --watch --rev shows the changes from a revision, and fails if they are compacted")
+        func watchFromRevision() async throws {
+            try await Tool.with { tool in
+                try await Self.maps(tool)
+                let maps = tool.store.objects(Resource(name: "configmaps"))
+                let first = String(try await tool.store.storage.get("a").1 + 1)
+                try await maps.guaranteedUpdate("a", namespace: "default") { $0.labels = ["app": "api"] }
+                try await maps.guaranteedUpdate("b", namespace: "default") { $0.labels = ["app": "web"] }
+                try await maps.delete("c", namespace: "other")
+                let words = ["res", "get", "cm", "-A", "--watch", "-o", "name", "--endpoints", tool.endpoint, "--rev"]
+                for (flags, events) in [([], ["MODIFIED", "MODIFIED"]), (["-l", "app=web"], ["DELETED", "ADDED"])] {
+                    let output = tool.folder.path(events[0])
+                    let child = try ChildProcess(
+                        [try Binaries.martlet() + "ctl"] + words + [first] + flags, output: output, errors: output)
+                    for _ in 0..<6000 where !Shell.read(output).hasSuffix("/c\n") && child.exitStatus == nil {
+                        try await Task.sleep(for: .milliseconds(10))
+                    }
+                    let expected = "\(events[0]) configmap/a\n\(events[1]) configmap/b\nDELETED configmap/c\n"
+                    #expect(Shell.read(output) == expected)
+                    child.signal(SIGKILL)
+                }
+                _ = try await tool.output("compaction", String(try await tool.store.storage.get("a").1))
+                let late = try await tool.run("res", "get", "cm", "--watch", "--rev", first)
+                #expect(late.exitStatus == 1 && late.errors.contains("since revision \(first) has been compacted"))
+                #expect(try await tool.run("res", "get", "cm", "--rev", first).exitStatus == 128)
+            }
+        }
+
         @Test("describe shows an object and its record")
         func describe() async throws {
             try await Tool.with { tool in

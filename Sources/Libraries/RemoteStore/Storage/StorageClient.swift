@@ -1,5 +1,5 @@
 package import Client
-import EtcdAPI
+package import EtcdAPI
 import FoundationEssentials
 import Transport
 
@@ -101,9 +101,10 @@ package struct StorageClient: Sendable {
         }
     }
 
-    private func write(
+    /// The transaction that runs `operation` if the key's mod revision is `expected`, and else reads the key.
+    package static func request(
         _ operation: Etcdserverpb_RequestOp, _ key: String, expected: Int64
-    ) async throws(ObjectStoreError) -> Outcome {
+    ) -> Etcdserverpb_TxnRequest {
         var compare = Etcdserverpb_Compare()
         compare.key = Data(key.utf8)
         compare.target = .mod
@@ -115,6 +116,13 @@ package struct StorageClient: Sendable {
         var read = Etcdserverpb_RequestOp()
         read.requestRange.key = Data(key.utf8)
         request.failure = [read]
+        return request
+    }
+
+    private func write(
+        _ operation: Etcdserverpb_RequestOp, _ key: String, expected: Int64
+    ) async throws(ObjectStoreError) -> Outcome {
+        let request = Self.request(operation, key, expected: expected)
         let answer: Etcdserverpb_TxnResponse
         do throws(ClientError) { answer = try await client.txn(request) } catch {
             throw ObjectStoreError(error, key: key)

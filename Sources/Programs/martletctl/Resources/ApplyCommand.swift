@@ -5,8 +5,8 @@ import ToolSupport
 
 /// Creates or updates objects from manifests, by three-way merge.
 ///
-/// Nothing is written unless all files can be read, all objects are valid, and none has a conflict. With `--atomic` the
-/// objects are written in one transaction, else one after the other.
+/// Nothing is written unless all files can be read, all objects are valid and small enough, and none has a conflict. With
+/// `--atomic` the objects are written in one transaction, else one after the other.
 struct ApplyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "apply", abstract: "Create or update objects from manifests",
@@ -38,7 +38,12 @@ struct ApplyCommand: AsyncParsableCommand {
             planning.namespace = options.namespace
             planning.forcesConflicts = forceConflicts
             let plan = try await Self.plan(objects, store, resolver, planning)
+            let oversized = try await plan.oversizedObjects(client)
+            guard oversized.isEmpty else { throw CommandError.failure(oversized.joined(separator: "\n")) }
             if dryRun {
+                if atomic, let refusal = try await plan.atomicSizeRefusal(client) {
+                    throw CommandError.failure(Self.doesNotFit(plan, refusal))
+                }
                 for step in plan.steps { Output.write(text: "\(step.name) \(step.action.rawValue) (dry run)\n") }
             } else if atomic {
                 try await writeAtomically(plan, objects, store, client, resolver, planning)
@@ -55,6 +60,10 @@ struct ApplyCommand: AsyncParsableCommand {
         let plan = try await ApplyPlan.make(objects, store: store, resolver: resolver, options: options)
         guard plan.refusals.isEmpty else { throw CommandError.failure(plan.refusals.joined(separator: "\n")) }
         return plan
+    }
+
+    private static func doesNotFit(_ plan: ApplyPlan, _ reason: String) -> String {
+        "--atomic: \(plan.steps.count) objects do not fit into one transaction: \(reason)"
     }
 
     private func write(
@@ -83,10 +92,7 @@ struct ApplyCommand: AsyncParsableCommand {
             let isWritten: Bool
             do throws(ClientError) { isWritten = try await plan.writeAtomically(client) } catch {
                 let isTooLarge = error.message.contains("too many operations") || error.message.contains("too large")
-                throw CommandError.failure(
-                    isTooLarge
-                        ? "--atomic: \(plan.steps.count) objects do not fit into one transaction: \(error.message)"
-                        : error.description)
+                throw CommandError.failure(isTooLarge ? Self.doesNotFit(plan, error.message) : error.description)
             }
             if isWritten {
                 for step in plan.steps { Output.write(text: "\(step.name) \(step.action.rawValue)\n") }

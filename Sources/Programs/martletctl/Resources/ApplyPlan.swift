@@ -196,6 +196,11 @@ struct ApplyPlan: Sendable {
     /// Writes all changes in one transaction. Returns false if any object of the set has changed since the plan was
     /// made.
     func writeAtomically(_ client: EtcdClient) async throws(ClientError) -> Bool {
+        try await client.txn(atomicRequest).succeeded
+    }
+
+    /// The transaction that writes all changes.
+    var atomicRequest: Etcdserverpb_TxnRequest {
         var request = Etcdserverpb_TxnRequest()
         for step in steps {
             var compare = Etcdserverpb_Compare()
@@ -209,6 +214,6 @@ struct ApplyPlan: Sendable {
             operation.requestPut.value = Data(step.result.fields.bytes)
             request.success.append(operation)
         }
-        return try await client.txn(request).succeeded
+        return request
     }
 }

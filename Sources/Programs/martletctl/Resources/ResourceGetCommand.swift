@@ -40,6 +40,9 @@ struct ResourceGetCommand: AsyncParsableCommand {
     @Flag(help: "Watch for changes after listing.")
     var watch = false
 
+    @Option(help: "With --watch: print the changes from this revision on, without listing first.")
+    var rev: Int64?
+
     @Option(help: "Objects in one page of the list.")
     var chunkSize = 500
 
@@ -49,6 +52,10 @@ struct ResourceGetCommand: AsyncParsableCommand {
         }
         let (kind, names) = try ObjectWords.parse(words, resource: options.resource)
         guard chunkSize > 0 else { throw CommandError.badArguments("--chunk-size is at least 1") }
+        if let rev {
+            guard watch else { throw CommandError.badArguments("--rev needs --watch") }
+            guard rev > 0 else { throw CommandError.badArguments("--rev is at least 1") }
+        }
         if !names.isEmpty {
             for (flag, isGiven) in [
                 ("--all-namespaces", allNamespaces), ("--selector", self.selector != nil), ("--watch", watch),
@@ -85,21 +92,24 @@ struct ResourceGetCommand: AsyncParsableCommand {
 
     /// Prints existing objects, then changes. An object counts as deleted when its labels no longer match, and as added
     /// when they begin to match, as in the API server's watch. Starts again when the history has been compacted.
+    /// With `--rev` it prints only changes, and fails when one of them has been compacted.
     private func follow(
         _ objects: ObjectCollection<OpaqueCodec>, _ namespace: String?, _ choice: inout ObjectChoice,
         _ printer: inout ObjectPrinter
     ) async throws {
+        let version = rev.map { ResourceVersion(rawValue: $0 - 1) }
         while true {
-            // The objects that match now, by namespace and name.
-            var chosen: Set<ObjectIdentity> = []
             do {
-                for try await event in objects.watch(namespace: namespace) {
+                // The objects that match now, by namespace and name.
+                var chosen = try await matching(at: version, objects, namespace, &choice)
+                for try await event in objects.watch(namespace: namespace, from: version) {
                     guard let object = event.object else { continue }
                     let place = ObjectIdentity(namespace: object.identity.namespace, name: object.identity.name)
                     var isChosen = choice.includes(object)
                     if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
                     if case .deleted = event { isChosen = false }
-                    let wasChosen = isChosen ? !chosen.insert(place).inserted : chosen.remove(place) != nil
+                    var wasChosen = isChosen ? !chosen.insert(place).inserted : chosen.remove(place) != nil
+                    if selector == nil { wasChosen = if case .added = event { false } else { true } }
                     switch (wasChosen, isChosen) {
                     case (false, true): try printer.print(object, event: "ADDED")
                     case (true, true): try printer.print(object, event: "MODIFIED")
@@ -109,9 +119,33 @@ struct ResourceGetCommand: AsyncParsableCommand {
                 }
                 return
             } catch let error as ObjectStoreError where error.code == .expired {
+                if let rev {
+                    throw CommandError.failure(
+                        "the history since revision \(rev) has been compacted; without --rev, the watch lists first")
+                }
                 Output.error("the history has been compacted; listing again")
             }
         }
+    }
+
+    /// The objects that the selector chose at a version; none without a version or a selector.
+    private func matching(
+        at version: ResourceVersion?, _ objects: ObjectCollection<OpaqueCodec>, _ namespace: String?,
+        _ choice: inout ObjectChoice
+    ) async throws -> Set<ObjectIdentity> {
+        guard let version, version > 0, selector != nil else { return [] }
+        var chosen: Set<ObjectIdentity> = []
+        var token: String?
+        repeat {
+            let page = try await objects.list(
+                namespace: namespace, limit: chunkSize, continueToken: token,
+                version: token == nil ? .exact(version) : .mostRecent)
+            for object in page.items where choice.includes(object) {
+                chosen.insert(ObjectIdentity(namespace: object.identity.namespace, name: object.identity.name))
+            }
+            token = page.continueToken
+        } while token != nil
+        return chosen
     }
 }
 
