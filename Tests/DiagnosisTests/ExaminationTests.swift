@@ -144,6 +144,16 @@ struct ExaminationTests {
         #expect(found == ["disk-space"])
     }
 
+    @Test(arguments: [1 << 20, 700 << 20]) func fullDiskNamesItsHistory(historyBytes: Int) {
+        let found = findings {
+            $0.report?.disk.isFull = true
+            $0.report?.store.usedBytes = historyBytes + (1 << 20)
+            $0.report?.store.historyBytes = historyBytes
+        }
+        let command = found.first { $0.rule == "disk-space" }?.command ?? ""
+        #expect(command.hasPrefix(historyBytes > 1 << 20 ? "martletctl compaction" : "martletctl defrag"))
+    }
+
     @Test func forgedReportsDoNotTrap() throws {
         let text = """
             {"unknown":[{}],"leader":"1","time":1e308,"startTime":-1e308,"commitIndex":\(Int.max),

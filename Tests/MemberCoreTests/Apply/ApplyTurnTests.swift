@@ -126,6 +126,36 @@ import Testing
         #expect(later.alarms == [AlarmProposal(.clear, alarm)] && later.liveBytes < 3000)
     }
 
+    @Test("A follower that passes through compacted history raises no alarm, and admits writes")
+    mutating func catchingUp() throws {
+        turn = ApplyTurn(
+            stateMachine: fixture.stateMachine, quota: SpaceQuota(bytes: 3000), sweepPauseNanoseconds: Self.second)
+        view.isFollower = true
+        // The compaction is in the next batch, and its removals wait for a slow disk.
+        try step(.entries((0..<5).map { _ in fixture.put("a", bytes: 1000) }))
+        let before = turn.lookAfterStore(now: 0, view: view)
+        try step(.entries([fixture.entry(.compact(6))]))
+        for upkeep in [before, turn.lookAfterStore(now: 60 * Self.second, view: view)] {
+            #expect(upkeep.alarms == [] && upkeep.liveBytes > 5000 && upkeep.countedBytes < 2000)
+        }
+        try fixture.persistAll()
+        let later = (61..<70).map { turn.lookAfterStore(now: $0 * Self.second, view: view) }
+        #expect(later.allSatisfy { $0.alarms == [] } && later[8].liveBytes < 2000)
+    }
+
+    @Test("A follower raises the alarm for history that stays, and at once for keys that exceed its quota")
+    mutating func fullFollower() throws {
+        let raise = [AlarmProposal(.raise, Alarm(member: TurnFixture.member, kind: .noSpace))]
+        turn = ApplyTurn(stateMachine: fixture.stateMachine, quota: SpaceQuota(bytes: 3000))
+        view.isFollower = true
+        try step(.entries((0..<5).map { _ in fixture.put("a", bytes: 1000) }))
+        #expect(turn.lookAfterStore(now: 0, view: view).alarms == [])
+        #expect(turn.lookAfterStore(now: Self.second, view: view).alarms == raise)
+        turn = ApplyTurn(stateMachine: fixture.stateMachine, quota: SpaceQuota(bytes: 3000))
+        try step(.entries([fixture.put("b", bytes: 4000)]))
+        #expect(turn.lookAfterStore(now: 0, view: view).alarms == raise)
+    }
+
     @Test("A full disk raises an alarm of its own, and room clears it")
     mutating func fullDisk() throws {
         view.isDiskFull = true

@@ -10,6 +10,8 @@ package struct ApplyView: Sendable {
     package var servesReadsLocally = false
     /// The replica is revoking expired leases in batches. It proposes the next batch when the previous one is applied.
     package var isRevokingLeases = false
+    /// This member does not lead. It may be far behind the others without knowing it.
+    package var isFollower = false
     /// The disk of the log or of the store is full.
     package var isDiskFull = false
     /// Bytes by which the last write that exceeded the quota would have grown the store.
@@ -79,6 +81,8 @@ package struct ApplyUpkeep {
 
     /// The bytes that count against the quota, to be published.
     package var liveBytes = 0
+    /// The part of them that decides whether a write is admitted, to be published. See `SpaceAlarms`.
+    package var countedBytes = 0
     /// Alarms to raise or to clear through the log.
     package var alarms: [AlarmProposal] = []
     /// The backend thread must be woken, because a commit is due or a sweep has finished.

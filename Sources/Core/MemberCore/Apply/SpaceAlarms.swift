@@ -23,14 +23,23 @@ package struct AlarmProposal: Equatable, Sendable {
 /// Raises and clears this member's alarms about space: NOSPACE for its quota, and `AlarmKind.diskFull` for its disk. Without
 /// space, compactions are persisted at once, because only a persisted compaction frees space.
 ///
+/// The alarm for a quota stops the writes of all members. A follower that catches up passes through sizes that the cluster
+/// has left behind, and applies compactions faster than it removes their history. So its history counts only once the
+/// removal has ended and the store has then stayed too large for a while. The leader guards the quota meanwhile.
+///
 /// Owner: `ApplyTurn`.
 struct SpaceAlarms {
+    /// The time for which a follower's store must exceed the quota before its history counts, in nanoseconds.
+    static let followerPatience: UInt64 = 1_000_000_000
+
     private let quota: SpaceQuota
     private let member: MemberID
     private var quotaWatch = AlarmWatch()
     private var diskWatch = AlarmWatch()
     /// The revision of the newest compaction for which an immediate commit was requested.
     private var compactRevision: Int64 = 0
+    /// The time since which the store exceeds the quota with no history left to remove.
+    private var exceededSince: UInt64?
 
     init(quota: SpaceQuota, member: MemberID) {
         self.quota = quota
@@ -40,10 +49,11 @@ struct SpaceAlarms {
     mutating func watch(
         _ numbers: StoreNumbers, _ applied: AppliedView, _ view: ApplyView, now: UInt64, into upkeep: inout ApplyUpkeep
     ) {
-        let liveBytes = numbers.liveBytes
+        let countedBytes = countedBytes(numbers, view, now: now)
+        upkeep.countedBytes = countedBytes
         let quotaAction = quotaWatch.next(
-            isActive: applied.hasQuotaAlarm, isShort: quota.isExceeded(liveBytes: liveBytes, growth: 0),
-            hasRoom: quota.hasRoom(liveBytes: liveBytes, refusedGrowth: view.refusedGrowth), now: now)
+            isActive: applied.hasQuotaAlarm, isShort: quota.isExceeded(liveBytes: countedBytes, growth: 0),
+            hasRoom: quota.hasRoom(liveBytes: numbers.liveBytes, refusedGrowth: view.refusedGrowth), now: now)
         if let quotaAction {
             upkeep.alarms.append(AlarmProposal(quotaAction, Alarm(member: member, kind: .noSpace)))
         }
@@ -57,5 +67,13 @@ struct SpaceAlarms {
             compactRevision = numbers.compactRevision
             upkeep.wantsCommit = true
         }
+    }
+
+    /// The size that is compared with the quota.
+    private mutating func countedBytes(_ numbers: StoreNumbers, _ view: ApplyView, now: UInt64) -> Int {
+        let isExceeded = quota.isExceeded(liveBytes: numbers.liveBytes, growth: 0)
+        exceededSince = isExceeded && numbers.isSwept ? exceededSince ?? now : nil
+        let isSettled = numbers.isSwept && exceededSince.map { now - $0 >= Self.followerPatience } ?? true
+        return view.isFollower && !isSettled ? numbers.liveBytes - numbers.historyBytes : numbers.liveBytes
     }
 }

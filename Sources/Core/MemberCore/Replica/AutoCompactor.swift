@@ -9,7 +9,7 @@ package struct HistorySpace: Sendable {
     var isSwept: Bool
     package var historyBytes: Int
     var usedBytes: Int
-    /// The unused part of the quota; `.max` without a quota.
+    /// The room for growth, in the quota and on the disk, whichever is less.
     var freeBytes: Int
     /// An alarm NOSPACE is active: some member refuses writes.
     var isOutOfSpace: Bool
@@ -18,17 +18,24 @@ package struct HistorySpace: Sendable {
     var isLarge: Bool { isOutOfSpace || historyBytes > freeBytes / 2 }
     /// Writes are refused or soon will be, and compacting history would make room.
     var isLastResort: Bool { historyBytes > usedBytes / 8 && (isOutOfSpace || historyBytes / 8 > freeBytes) }
-    /// History takes more of the quota than is free, and enough of the store to be worth a compaction.
+    /// History takes more space than is free, and enough of the store to be worth a compaction.
     var isCrowding: Bool { historyBytes > max(freeBytes, usedBytes / 16) }
 }
 
 extension HistorySpace {
-    init(_ numbers: StoreNumbers, quota: SpaceQuota, isOutOfSpace: Bool) {
+    /// A disk counts as having at least this much room. If other files fill it, a smaller history is of no help, and
+    /// compacting it every second would only make clients list again.
+    static let diskRoomBytesMin = 4 << 20
+
+    /// - Parameter diskCapacityBytes: see `StoreTurn.capacityBytes`.
+    init(_ numbers: StoreNumbers, quota: SpaceQuota, diskCapacityBytes: Int, isOutOfSpace: Bool) {
+        let quotaRoom = quota.bytes < 0 ? .max : max(0, Int(quota.bytes) - numbers.liveBytes)
+        let diskRoom = max(Self.diskRoomBytesMin, diskCapacityBytes - numbers.liveBytes)
         self.init(
             currentRevision: numbers.currentRevision, compactRevision: numbers.compactRevision,
             isSwept: numbers.isSwept,
             historyBytes: numbers.historyBytes, usedBytes: numbers.liveBytes,
-            freeBytes: quota.bytes < 0 ? .max : max(0, Int(quota.bytes) - numbers.liveBytes),
+            freeBytes: min(quotaRoom, diskRoom),
             isOutOfSpace: isOutOfSpace)
     }
 }
@@ -97,8 +104,8 @@ package struct AutoCompactor {
     }
 
     /// The compaction to propose now for a store that has no policy, but an API server: the older half of a history
-    /// that crowds the quota. The API server's own compaction may be ten minutes away, and a controller that rewrites a
-    /// large object can fill the quota sooner.
+    /// that crowds the quota or the disk. The API server's own compaction may be ten minutes away, and a controller
+    /// that rewrites a large object can fill either sooner.
     mutating func giveWay(now: UInt64, _ space: HistorySpace) -> Compaction? {
         compacted = max(compacted, space.compactRevision)
         guard space.isCrowding, isSettled(now: now, space), sinceEarly(now) >= Self.lastResortInterval else {

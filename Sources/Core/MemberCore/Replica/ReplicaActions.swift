@@ -9,6 +9,8 @@ package struct ReplicaView: Sendable {
     package var isCorrupt = false
     /// The disk of the log or of the store is full.
     package var isDiskFull = false
+    /// See `StoreTurn.capacityBytes`.
+    package var diskCapacityBytes = Int.max
     /// The time at which the log's thread began its current operation, in nanoseconds; 0 while it is idle.
     package var logBusySince: UInt64 = 0
     /// Bytes by which the last write that exceeded the quota would have grown the store.

@@ -45,9 +45,12 @@ extension ReplicaTurn {
         let hasRoom = options.quota.hasRoom(liveBytes: numbers.liveBytes, refusedGrowth: view.refusedGrowth)
         let alarms = stateMachine.published.withLock { $0.alarms }
         // An alarm NOSPACE that an operator raised causes no early compaction.
-        let isOutOfSpace =
-            view.isDiskFull || alarms.contains { $0.kind == .diskFull || $0.kind == .noSpace && !hasRoom }
-        let space = HistorySpace(numbers, quota: options.quota, isOutOfSpace: isOutOfSpace)
+        let isQuotaFull = !hasRoom && alarms.contains { $0.kind == .noSpace }
+        // Of another member's disk, the leader knows only the alarm.
+        let isDiskFull = view.isDiskFull || alarms.contains { $0.kind == .diskFull }
+        let space = HistorySpace(
+            numbers, quota: options.quota, diskCapacityBytes: isDiskFull ? 0 : view.diskCapacityBytes,
+            isOutOfSpace: isDiskFull || isQuotaFull)
         let givesWay = autoCompactor.isOff && space.isCrowding && stateMachine.store.hasAPIServer
         let due = givesWay ? autoCompactor.giveWay(now: now, space) : autoCompactor.due(now: now, space)
         guard let compaction = due else { return }

@@ -87,6 +87,9 @@ package struct StoreTurn {
     private var hasToldOfHoles = false
     /// The disk has no room: writes that grow the store are refused.
     package private(set) var isFull = false
+    /// The value of `StoreNumbers.liveBytes` at which the disk will count as full: what is persisted, and the room
+    /// that is left. `.max` while the file system does not tell.
+    package private(set) var capacityBytes = Int.max
     /// To be logged and removed by the owner.
     package var notes: [StoreNote] = []
 
@@ -122,6 +125,7 @@ package struct StoreTurn {
         let numbers = store.numbers()
         if isUrgentDone(numbers) { urgentThrough = nil }
         lookForRoom(numbers, view)
+        capacityBytes = capacity(numbers, view)
         writer.hasRoomForCatalog = !isFull && view.freeBytes >= 8 * room.reserveBytes
         guard waits(numbers) else {
             pacing.nothingWaits()
@@ -207,6 +211,17 @@ package struct StoreTurn {
         }
         setFull(free < needed, freeBytes: free, neededBytes: needed)
         return free >= needed
+    }
+
+    private func capacity(_ numbers: StoreNumbers, _ view: StoreView) -> Int {
+        guard view.freeBytes < UInt64(Int.max / 2) else { return .max }
+        var roomBytes = Int(view.freeBytes) - 2 * room.commitBytes - room.reserveBytes
+        // The file's free pages take a transaction to count, and decide nothing while the disk has plenty of room.
+        if roomBytes < 4 * numbers.liveBytes {
+            let sizes = writer.sizes
+            roomBytes += sizes.fileBytes - sizes.inUseBytes
+        }
+        return max(0, numbers.liveBytes - numbers.unpersistedBytes + roomBytes)
     }
 
     /// Clears `isFull` once the disk has room. This check cannot wait for the next commit: writes are refused, so there

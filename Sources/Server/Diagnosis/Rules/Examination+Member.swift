@@ -3,11 +3,19 @@ extension Examination {
     mutating func checkDiskSpace(_ member: ObservedMember, _ disk: DiskReport) {
         guard disk.isFull || disk.freeBytes ?? .max < Limits.freeBytes else { return }
         let state = disk.isFull ? "is full" : "has only \(Wording.bytes(disk.freeBytes ?? 0)) free"
+        var remedy = "Enlarge the disk or delete other files. This returns the store's free pages at once:"
+        var command = "martletctl defrag --cluster"
+        // Pages that hold history are not free, so a defragmentation alone returns none of them.
+        if let store = member.report?.store, store.historyBytes > max(store.usedBytes / 4, 8 << 20) {
+            remedy =
+                "Enlarge the disk, delete other files, or compact: the history takes "
+                + "\(Wording.bytes(store.historyBytes)). " + Self.compaction
+            command = "martletctl compaction --physical \(store.revision) && " + command
+        }
         add(
             disk.isFull ? .critical : .warning, "disk-space", "The disk of \(member.title) \(state).",
             why: "A member with a full disk refuses writes that grow the store.",
-            remedy: "Enlarge the disk or delete other files. This returns the store's free pages at once:",
-            command: "martletctl defrag --cluster")
+            remedy: remedy, command: command)
     }
 
     mutating func checkDiskSpeed(_ member: ObservedMember, _ report: MemberReport) {

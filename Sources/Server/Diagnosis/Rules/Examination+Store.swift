@@ -1,6 +1,6 @@
 /// The rules for the contents of the store, which all members share.
 extension Examination {
-    private static let compaction = "This command removes the history for good, and clients that lag must list again:"
+    static let compaction = "This command removes the history for good, and clients that lag must list again:"
 
     mutating func checkCorruption(_ newest: MemberReport) {
         let named = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)

@@ -89,6 +89,7 @@ final class ApplyThread {
         var view = ApplyView()
         view.servesReadsLocally = status.raft.servesReadsLocally.load(ordering: .relaxed)
         view.isRevokingLeases = status.raft.isRevokingLeases.load(ordering: .relaxed)
+        view.isFollower = status.raft.leader.load(ordering: .relaxed) != stateMachine.identity.memberID.rawValue
         view.isDiskFull = status.disks.isFull
         view.refusedGrowth = status.writes.refusedGrowth.load(ordering: .relaxed)
         return view
@@ -144,6 +145,7 @@ final class ApplyThread {
     private func lookAfterStore(now: UInt64) -> UInt64 {
         let upkeep = turn.lookAfterStore(now: now, view: view)
         status.applied.liveBytes.store(upkeep.liveBytes, ordering: .relaxed)
+        status.applied.countedBytes.store(upkeep.countedBytes, ordering: .relaxed)
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
         if upkeep.wantsCommit || upkeep.wakesStore { inboxes.backendSignal.raise() }

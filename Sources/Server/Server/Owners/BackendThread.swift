@@ -127,6 +127,7 @@ final class BackendThread {
     }
 
     private func publish() {
+        disks.storeCapacityBytes.store(turn.capacityBytes, ordering: .relaxed)
         if disks.isStoreFull.exchange(turn.isFull, ordering: .relaxed) != turn.isFull { inboxes.tellOfDisk() }
         for note in turn.notes { logger.log(note) }
         turn.notes.removeAll()

@@ -105,6 +105,7 @@ final class ReplicaThread {
         view.isStopping = inboxes.isStopping.load(ordering: .relaxed)
         view.isCorrupt = status.applied.isCorrupt.load(ordering: .relaxed)
         view.isDiskFull = status.disks.isFull
+        view.diskCapacityBytes = status.disks.storeCapacityBytes.load(ordering: .relaxed)
         view.logBusySince = status.disks.logBusySince.load(ordering: .relaxed)
         view.refusedGrowth = status.writes.refusedGrowth.load(ordering: .relaxed)
         return view

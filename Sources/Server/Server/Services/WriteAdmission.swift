@@ -32,7 +32,7 @@ final class WriteAdmission {
     /// Returns whether a request that grows the store by `growth` bytes may go into the log. If not, its call is
     /// refused, either at once or after the alarm NOSPACE has been raised.
     func admits(_ call: RPCCall, growth: Int) -> Bool {
-        let liveBytes = status.applied.liveBytes.load(ordering: .relaxed)
+        let liveBytes = status.applied.countedBytes.load(ordering: .relaxed)
         let isFull = status.applied.noSpaceAlarm.load(ordering: .relaxed) || status.disks.isFull
         switch admission.judge(call, growth: growth, liveBytes: liveBytes, quota: quota, isFull: isFull) {
         case .admitted: return true

@@ -25,6 +25,7 @@ extension MemberDriver {
         var view = ApplyView()
         view.servesReadsLocally = raft.servesReadsLocally
         view.isRevokingLeases = raft.isRevokingLeases
+        view.isFollower = !raft.isLeader
         view.isDiskFull = isDiskFull
         view.refusedGrowth = refusedGrowth
         return view
@@ -44,7 +45,7 @@ extension MemberDriver {
 
     private func lookAfterStore() {
         let upkeep = withBug(applier.lookAfterStore(now: now, view: applyView))
-        liveBytes = upkeep.liveBytes
+        liveBytes = upkeep.countedBytes
         hasMoreToSweep = upkeep.hasMore
         for alarm in upkeep.alarms { propose(alarm) }
         if upkeep.wantsCommit { persister.hasten() }

@@ -43,6 +43,7 @@ extension MemberDriver {
         view.isStopping = isStopping
         view.isCorrupt = isCorrupt
         view.isDiskFull = isDiskFull
+        view.diskCapacityBytes = persister.capacityBytes
         view.logBusySince = logBusySince ?? 0
         view.refusedGrowth = refusedGrowth
         return view

@@ -10,6 +10,8 @@ package final class AppliedStatus: Sendable {
     package let isJoining: Bool
     /// Bytes that count against the quota.
     package let liveBytes = Atomic<Int>(0)
+    /// See `ApplyUpkeep.countedBytes`.
+    package let countedBytes = Atomic<Int>(0)
     /// See `AppliedView`.
     package let noSpaceAlarm = Atomic<Bool>(false)
     package let isCorrupt = Atomic<Bool>(false)

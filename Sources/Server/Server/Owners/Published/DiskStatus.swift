@@ -1,12 +1,14 @@
 package import Synchronization
 
 /// The state of the disks, for the other threads. The log's owner writes the first two values, the backend thread
-/// the next two, and the maintenance thread the last.
+/// the next three, and the maintenance thread the last.
 package final class DiskStatus: Sendable {
     /// The start of the log's pending disk operation, in the clock's nanoseconds; 0 while none is pending.
     package let logBusySince = Atomic<UInt64>(0)
     package let isLogFull = Atomic<Bool>(false)
     package let isStoreFull = Atomic<Bool>(false)
+    /// See `StoreTurn.capacityBytes`.
+    package let storeCapacityBytes = Atomic<Int>(.max)
     /// True while the store returns space for a call of `Defragment`.
     package let isDefragmenting = Atomic<Bool>(false)
     /// See `LogTurn.damagedSegment`.
