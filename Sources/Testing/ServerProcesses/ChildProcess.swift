@@ -1,4 +1,5 @@
-package import Foundation
+import FoundationEssentials
+package import Glibc
 import Synchronization
 
 /// A command that runs as a child process. The process is killed when this object is released, and at the latest when

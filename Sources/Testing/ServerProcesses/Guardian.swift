@@ -1,4 +1,4 @@
-package import Foundation
+package import Glibc
 
 /// A shell process that cleans up after this program: it kills the remaining child processes and unmounts their file
 /// systems. The shell acts when its pipe has no writer any more, so it works even after `kill -9`.

@@ -10,7 +10,8 @@
 
 package import Client
 import EtcdAPI
-package import Foundation
+import FoundationEssentials
+package import Glibc
 package import NIOCore
 import NIOPosix
 import Synchronization
@@ -113,7 +114,7 @@ package final class ServerProcess: Sendable {
         let settings = settings
         do {
             try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
-        } catch { throw ProcessFailure("cannot create \(settings.folder): \(error.localizedDescription)") }
+        } catch { throw ProcessFailure("cannot create \(settings.folder): \(error)") }
         let process = try ChildProcess(settings.arguments, output: logPath, errors: logPath)
         child.withLock { $0 = process }
     }

@@ -1,6 +1,7 @@
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
+import Glibc
 import NIOCore
 import ServerProcesses
 import ToolSupport
@@ -10,7 +11,7 @@ extension ServerProcess {
     convenience init(path: String, directory: String, name: String = "bench") throws(CommandError) {
         try? FileManager.default.removeItem(atPath: directory)
         do { try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true) } catch {
-            throw .failure("cannot create \(directory): \(error.localizedDescription)")
+            throw .failure("cannot create \(directory): \(error)")
         }
         var settings = try CommandError.wrap { () throws(ProcessFailure) in
             try Settings(command: [path], folder: directory, name: name)
@@ -34,7 +35,7 @@ extension ServerProcess {
     /// The disk space of all files in the data directory, in bytes.
     var dataBytes: Int {
         let directory = settings.dataDirectory
-        let names = FileManager.default.enumerator(atPath: directory)?.compactMap { $0 as? String } ?? []
+        let names = (try? FileManager.default.subpathsOfDirectory(atPath: directory)) ?? []
         return names.reduce(0) { sum, name in
             var information = stat()
             guard lstat("\(directory)/\(name)", &information) == 0 else { return sum }

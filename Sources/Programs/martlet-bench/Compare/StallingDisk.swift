@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Glibc
 import ServerProcesses
 import ToolSupport
@@ -32,7 +32,7 @@ final class StallingDisk {
         close(descriptor)
         do {
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-        } catch { throw .failure("cannot make \(directory): \(error.localizedDescription)") }
+        } catch { throw .failure("cannot make \(directory): \(error)") }
         try Self.run("mkfs.ext4", ["-q", "-F", image])
         try Self.run("mount", ["-o", "loop", image, directory])
     }

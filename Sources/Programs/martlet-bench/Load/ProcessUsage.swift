@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// The CPU time and memory of a process, from `/proc`.
 struct ProcessUsage: Sendable, Equatable {
