@@ -12,14 +12,14 @@ etcd-3.5.1:
   - case: auth/denials[hash]
     reason: This version refuses the call with the code UNKNOWN; 3.7.1 has PERMISSION_DENIED.
     failure: UNKNOWN
-  - case: kubernetes/etcd-14685-killed-while-defragmenting
+  - case: guarantees/etcd-14685-killed-while-defragmenting
     reason: A bug of this version, etcd#13766 and etcd#14685, fixed in 3.5.3 and 3.5.6; after the kill a revision holds the changes of two requests.
-  - case: kubernetes/etcd-13766-killed-under-load
+  - case: guarantees/etcd-13766-killed-under-load
     reason: A bug of this version, etcd#13766, fixed in 3.5.3.
-  - case: kubernetes/etcd-17780-killed-while-compacting
+  - case: guarantees/etcd-17780-killed-while-compacting
     reason: A bug of this version, etcd#14370, fixed in 3.5.5; the only member answers before its log is synced, and a kill between the two loses what it acknowledged.
     failure: "was acknowledged"
-  - case: kubernetes/prev-kv-under-compaction
+  - case: guarantees/prev-kv-under-compaction
     reason: etcd reads the old pair when it sends the event and leaves it out if it is compacted by then (rpc.proto, prev_kv); Kubernetes ends such a watch (k8s#76675).
   - case: kubernetes/progress-every-100-ms
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
@@ -29,7 +29,7 @@ etcd-3.5.1:
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
   - case: watch/progress-while-catching-up
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
-  - case: kubernetes/etcd-15220-progress-while-unsynced
+  - case: guarantees/etcd-15220-progress-while-unsynced
     reason: A bug of this version, etcd#15220, fixed in 3.5.8; Kubernetes trusts progress only since 3.5.13.
 # Tests of etcd v3.7.1 itself (tests/common, tests/e2e) that fail with Martlet as the `etcd` binary, because Martlet
 # lacks the feature that they test.
@@ -63,7 +63,7 @@ martlet-in-etcd-tests:
 etcd-3.4.23:
   - case: kubernetes/etcd-17529-no-starvation
     reason: etcd of this version now and then leaves the old pair out of an event of a watch that catches up (etcd#10681, k8s#76675).
-  - case: kubernetes/prev-kv-under-compaction
+  - case: guarantees/prev-kv-under-compaction
     reason: etcd reads the old pair when it sends the event and leaves it out if it is compacted by then (rpc.proto, prev_kv); Kubernetes ends such a watch (k8s#76675).
   - case: kubernetes/progress-every-100-ms
     reason: A bug of this version, etcd#15220, fixed in 3.4.25; Kubernetes trusts progress only since 3.4.31.
@@ -73,5 +73,5 @@ etcd-3.4.23:
     reason: A bug of this version, etcd#15220, fixed in 3.4.25; Kubernetes trusts progress only since 3.4.31.
   - case: watch/progress-while-catching-up
     reason: A bug of this version, etcd#15220, fixed in 3.4.25; Kubernetes trusts progress only since 3.4.31.
-  - case: kubernetes/etcd-15220-progress-while-unsynced
+  - case: guarantees/etcd-15220-progress-while-unsynced
     reason: A bug of this version, etcd#15220, fixed in 3.4.25; Kubernetes trusts progress only since 3.4.31.

@@ -38,6 +38,16 @@ import Testing
         }
     }
 
+    @Test("no program imports all of Foundation, whose Unicode tables have over 30 MB")
+    func noFoundation() throws {
+        let modules = ["Foundation", "FoundationInternationalization", "FoundationNetworking", "FoundationXML"]
+        for layer in Self.layers + ["../conformance/Sources"] {
+            for (path, lines) in try files(in: layer) {
+                #expect(imports(lines).filter(modules.contains) == [], "\(layer)/\(path): use FoundationEssentials")
+            }
+        }
+    }
+
     @Test("the core has no clock, randomness, logger, threads or tasks")
     func purity() throws {
         let modules = ["Foundation", "Dispatch", "NIO", "Logging", "CLMDB", "COpenSSL", "CCurl"]

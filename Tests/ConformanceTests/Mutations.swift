@@ -245,7 +245,7 @@ extension Mutation {
                 }
             }
         },
-        Mutation("progress told early", in: "watch", "kubernetes") {
+        Mutation("progress told early", in: "watch", "guarantees", "kubernetes") {
             $0.onWatch = {
                 { response in
                     guard response.watchID == -1, !response.created else { return [response] }

@@ -14,7 +14,7 @@ package enum Suite {
     package static let areas = [
         "kv", "txn", "range", "revisions", "watch", "lease", "maintenance", "cluster", "auth", "lock", "election",
         "gateway",
-        "errors", "limits", "transport", "http", "health", "tls", "concurrency", "kubernetes",
+        "errors", "limits", "transport", "http", "health", "tls", "concurrency", "guarantees", "kubernetes",
     ]
 
     /// All cases, sorted by area: those in the files under `folder` and those written in Swift.
@@ -39,7 +39,7 @@ package enum Suite {
     static var codeCases: [Case] {
         KVCases.all + RevisionCases.all + WatchCases.all + LeaseCases.all + MaintenanceCases.all + ClusterCases.all
             + LimitCases.all + TransportCases.all + HTTPCases.all + TLSCases.all + ConcurrencyCases.all
-            + KubernetesCases.all + FaultCases.all
+            + GuaranteeCases.all + FaultCases.all + KubernetesCases.all
     }
 }
 

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Client
 import Conformance
-import Foundation
+import FoundationEssentials
 import IOInterfaces
 import SystemIO
 import TransportSecurity

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Conformance
-import Foundation
+import FoundationEssentials
 
 /// `martlet-conformance list`: prints the cases.
 struct ListCommand: AsyncParsableCommand {
@@ -14,8 +14,7 @@ struct ListCommand: AsyncParsableCommand {
         let level = try choice.parsedLevel()
         let cases = try casesOption.load().filter { item in
             if let level, item.level > level || item.until.map({ $0 < level }) ?? false { return false }
-            guard choice.areas.isEmpty || choice.areas.contains(item.area) else { return false }
-            return choice.filters.isEmpty || choice.filters.contains { item.id.contains($0) }
+            return item.isChosen(areas: choice.areas, filters: choice.filters)
         }
         for item in cases {
             let needs = item.needs.map(\.rawValue).sorted().joined(separator: ",")
@@ -37,13 +36,16 @@ struct MatrixCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Writes there; otherwise to the standard output.", valueName: "file"))
     var output: String?
 
+    @Flag(help: "Only the totals and the differences, without a row for each case.")
+    var brief = false
+
     func run() async throws {
         let columns = try reports.map { text in
             let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
             guard parts.count == 2 else { throw ValidationError("\(text): NAME=FILE is expected") }
             return (name: parts[0], report: try RunReport(json: try String(contentsOfFile: parts[1], encoding: .utf8)))
         }
-        var text = Matrix(columns).markdown
+        var text = brief ? Matrix(columns).briefMarkdown : Matrix(columns).markdown
         if let append { text += "\n" + (try String(contentsOfFile: append, encoding: .utf8)) }
         if let output {
             try Data(text.utf8).write(to: URL(fileURLWithPath: output))

@@ -2,9 +2,8 @@ import ArgumentParser
 import Client
 import Conformance
 import Dispatch
-import Foundation
+import FoundationEssentials
 import Glibc
-import ServerProcesses
 import Synchronization
 import TransportSecurity
 
@@ -48,10 +47,7 @@ struct RunCommand: AsyncParsableCommand {
         } catch let interruption as Interruption {
             throw ExitCode(128 + interruption.signal)
         } catch {
-            let reason =
-                (error as? SuiteError)?.description ?? (error as? ProcessFailure)?.description
-                ?? error.localizedDescription
-            FileHandle.standardError.write(Data("martlet-conformance: \(reason)\n".utf8))
+            printError("martlet-conformance: \(error)\n")
             throw ExitCode(2)
         }
         if !isSuccess { throw ExitCode(1) }
@@ -80,15 +76,15 @@ struct RunCommand: AsyncParsableCommand {
             throw error
         }
         if let signal = signals.received {
-            FileHandle.standardError.write(Data("interrupted; until then: \(result.summary)\n".utf8))
+            printError("interrupted; until then: \(result.summary)\n")
             throw Interruption(signal: signal)
         }
         let text = result.text(format)
         if let report {
             try Data(text.utf8).write(to: URL(fileURLWithPath: report))
-            FileHandle.standardError.write(Data((result.summary + "\n").utf8))
+            printError(result.summary + "\n")
         } else {
-            FileHandle.standardOutput.write(Data(text.utf8))
+            print(text, terminator: "")
         }
         return result.isSuccess
     }
@@ -97,12 +93,12 @@ struct RunCommand: AsyncParsableCommand {
     private func checkReportFile() throws {
         guard let report else { return }
         let files = FileManager.default
-        var isFolder: ObjCBool = false
+        var isFolder = false
         let exists = files.fileExists(atPath: report, isDirectory: &isFolder)
         let folder = URL(fileURLWithPath: report).deletingLastPathComponent().path
         let isWritable =
             exists
-            ? !isFolder.boolValue && files.isWritableFile(atPath: report)
+            ? !isFolder && files.isWritableFile(atPath: report)
             : files.isWritableFile(atPath: folder)
         if !isWritable { throw SuiteError("the report \(report) cannot be written") }
     }
@@ -197,19 +193,20 @@ final class ProgressDisplay {
             shown = done
             if case .failed(let message) = last.outcome {
                 failed += 1
-                write((isTerminal ? "\r\u{1b}[K" : "") + "FAIL \(last.id): \(message.prefix(600))\n")
+                printError((isTerminal ? "\r\u{1b}[K" : "") + "FAIL \(last.id): \(message.prefix(600))\n")
             }
         }
         if isTerminal {
-            write("\r\u{1b}[K[\(done)/\(all)] \(failed) failed  \(next.id)")
+            printError("\r\u{1b}[K[\(done)/\(all)] \(failed) failed  \(next.id)")
         } else if done % 100 == 0 {
-            write("[\(done)/\(all)] \(failed) failed\n")
+            printError("[\(done)/\(all)] \(failed) failed\n")
         }
     }
 
     func finish() {
-        if !isQuiet, isTerminal { write("\r\u{1b}[K") }
+        if !isQuiet, isTerminal { printError("\r\u{1b}[K") }
     }
-
-    private func write(_ text: String) { FileHandle.standardError.write(Data(text.utf8)) }
 }
+
+/// Writes to standard error, without a buffer.
+private func printError(_ text: String) { _ = write(STDERR_FILENO, text, text.utf8.count) }

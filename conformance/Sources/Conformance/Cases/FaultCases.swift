@@ -1,6 +1,7 @@
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
+import Glibc
 import NIOCore
 import Transport
 import Wire
@@ -10,12 +11,12 @@ import Wire
 enum FaultCases {
     static let all: [Case] = [
         Case(
-            "kubernetes", "etcd-14370-killed-after-acknowledgement",
+            "guarantees", "etcd-14370-killed-after-acknowledgement",
             doc: "A single member that is killed has every acknowledged write after its restart [etcd#14370]",
             needs: [.process], timeout: .seconds(120)
         ) { context in try await kill(context, rounds: 4) { _, _ in } },
         Case(
-            "kubernetes", "etcd-13766-killed-under-load",
+            "guarantees", "etcd-13766-killed-under-load",
             doc: "After a kill no write is lost and none is applied twice [etcd#13766]",
             needs: [.process], timeout: .seconds(120)
         ) { context in
@@ -24,7 +25,7 @@ enum FaultCases {
             }
         },
         Case(
-            "kubernetes", "etcd-17780-killed-while-compacting",
+            "guarantees", "etcd-17780-killed-while-compacting",
             doc: "The revision does not decrease when a server is killed while it compacts [etcd#17780]",
             needs: [.process], timeout: .seconds(120)
         ) { context in
@@ -34,7 +35,7 @@ enum FaultCases {
             }
         },
         Case(
-            "kubernetes", "etcd-14685-killed-while-defragmenting",
+            "guarantees", "etcd-14685-killed-while-defragmenting",
             doc: "The revision and the data survive a kill during defragmentation [etcd#14685]",
             needs: [.process], timeout: .seconds(120)
         ) { context in
@@ -47,15 +48,15 @@ enum FaultCases {
             }
         },
         Case(
-            "kubernetes", "etcd-20418-paused-process",
+            "guarantees", "etcd-20418-paused-process",
             doc: "A server that was suspended answers no stale read when it continues [etcd#20418]",
             needs: [.process], timeout: .seconds(60), body: paused),
         Case(
-            "kubernetes", "etcd-15271-watch-after-restart",
+            "guarantees", "etcd-15271-watch-after-restart",
             doc: "A watch that resumes after a restart does not go back in time [etcd#15271]", needs: [.process],
             timeout: .seconds(60), body: watchAfterRestart),
         Case(
-            "kubernetes", "graceful-restart",
+            "guarantees", "graceful-restart",
             doc: "After a stop by SIGTERM all writes are there [op-guide]", needs: [.process],
             timeout: .seconds(60)
         ) { context in
@@ -68,7 +69,7 @@ enum FaultCases {
             try context.expectEqual(try await context.put("a", "2"), revision + 1, "revision of the next write")
         },
         Case(
-            "kubernetes", "compaction-survives-restart",
+            "guarantees", "compaction-survives-restart",
             doc: "A compacted revision stays compacted after a restart [data model]", needs: [.process],
             timeout: .seconds(60)
         ) { context in

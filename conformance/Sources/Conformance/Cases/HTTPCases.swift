@@ -1,6 +1,6 @@
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import Transport
 
 /// Cases of the http area that cannot be written as data.

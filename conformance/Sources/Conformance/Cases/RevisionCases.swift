@@ -1,5 +1,5 @@
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import Transport
 
 /// Cases of the revisions area that cannot be written as data.

@@ -1,6 +1,6 @@
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import IOInterfaces
 import NIOCore
 import ServerProcesses
@@ -113,7 +113,7 @@ enum TLSCases {
                     case .refused(let lines): (false, lines)
                     }
                 for line in all {
-                    let line = line.replacingOccurrences(of: "PORT", with: String(server.clientPort))
+                    let line = line.replacing("PORT", with: String(server.clientPort))
                     let answer = try await Shell.run(line)
                     let isServed = answer.output.contains("etcdserver")
                     try context.expect(

@@ -1,6 +1,6 @@
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import NIOCore
 import SwiftProtobuf
 import Transport
@@ -163,7 +163,7 @@ enum WatchCases {
         _ context: CaseContext, _ watch: WatchReader, _ load: WriteLoad, until writing: Task<Void, Never>,
         from start: Int64 = 0
     ) async throws -> Int {
-        var log = WatchLog()
+        var log = WatchLog(isStrict: !context.isAPIServer)
         var promises: [(revision: Int64, seen: Int64)] = []
         var last = Int64.max
         let deadline = ContinuousClock.now + Duration.seconds(50).patient

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// Reads case files.
 ///
@@ -13,11 +13,10 @@ import Foundation
 enum CaseFile {
     /// All cases of the files under `folder`, in the order of file names.
     static func load(folder: String) throws -> [Case] {
-        let root = URL(fileURLWithPath: folder)
-        guard let files = FileManager.default.enumerator(at: root, includingPropertiesForKeys: nil) else {
+        guard let files = try? FileManager.default.subpathsOfDirectory(atPath: folder) else {
             throw SuiteError("there is no folder \(folder)")
         }
-        let paths = files.compactMap { ($0 as? URL)?.path }.filter { $0.hasSuffix(".yaml") }.sorted()
+        let paths = files.filter { $0.hasSuffix(".yaml") }.sorted().map { folder + "/" + $0 }
         if paths.isEmpty { throw SuiteError("there are no case files under \(folder)") }
         return try paths.flatMap { path in
             try parse(try String(contentsOfFile: path, encoding: .utf8), file: path)

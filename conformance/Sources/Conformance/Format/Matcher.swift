@@ -1,4 +1,3 @@
-import Foundation
 import Primitives
 
 /// Compares a response with the expectation of a case.
@@ -140,11 +139,17 @@ struct Matcher {
         }
         let holds =
             switch condition.name {
-            case "$match": text.range(of: wanted, options: .regularExpression) != nil
+            case "$match": try text.contains(Matcher.pattern(wanted))
             case "$contains": text.contains(wanted)
             default: text.hasPrefix(wanted)
             }
         return holds ? nil : "expected \(condition.name.dropFirst()) \(JSONText.quoted(wanted))"
+    }
+
+    private static func pattern(_ text: String) throws -> some RegexComponent {
+        do { return try Regex(text).matchingSemantics(.unicodeScalar) } catch {
+            throw SuiteError("$match: \(text) is no regular expression")
+        }
     }
 
     private func listCondition(_ condition: Value.Field, _ actual: Value?, _ field: String?) throws -> String? {

@@ -1,5 +1,4 @@
 import Client
-import Foundation
 
 /// The variables of a running case, and the expressions that begin with `$` in case files.
 ///
@@ -160,7 +159,7 @@ package struct Scope: Sendable {
     private func interpolate(_ text: String) throws -> String {
         var made = ""
         var rest = text[...]
-        while let start = rest.range(of: "${") {
+        while let start = rest.firstRange(of: "${") {
             made += rest[..<start.lowerBound]
             guard let end = rest[start.upperBound...].firstIndex(of: "}") else {
                 throw SuiteError("\(text): ${ without }")

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// The accepted differences from the documented behaviour.
 ///

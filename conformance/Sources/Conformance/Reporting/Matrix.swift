@@ -23,6 +23,21 @@ package struct Matrix {
         return text
     }
 
+    /// The totals and the differences, without a row for each case.
+    package var briefMarkdown: String {
+        let kubernetes = columns.map { name, report in
+            var part = report
+            part.results.removeAll { $0.area != "kubernetes" }
+            return (name: name, report: part)
+        }
+        var text = "# Conformance report\n\n"
+        text += "`make conformance` writes this page. [The suite's manual](README.md#the-report) says what ran.\n"
+        text += "A case **deviates** if it fails for a known reason, which is listed below. It is **skipped** if it "
+        text += "cannot run there.\n\n## All cases that ran\n\n" + summaryTable
+        text += "## The area `kubernetes`\n\n" + Matrix(kubernetes).summaryTable
+        return String((text + deviations + failures).dropLast())
+    }
+
     private var summaryTable: String {
         var text = "| server | version | members | level | cases | pass | FAIL | deviates | skip |\n"
         text += "|---|---|---|---|---|---|---|---|---|\n"

@@ -1,6 +1,6 @@
 import Client
 package import EtcdAPI
-package import Foundation
+package import FoundationEssentials
 package import NIOCore
 package import SwiftProtobuf
 package import Transport
@@ -39,6 +39,7 @@ extension CaseContext {
         request.key = key(name)
         request.value = value
         request.lease = lease
+        if isAPIServer { return try await createOrUpdate(request, endpoint: endpoint) }
         let response: Etcdserverpb_PutResponse = try await call(RPCPath(.put), request, endpoint: endpoint)
         return response.header.revision
     }
@@ -52,6 +53,7 @@ extension CaseContext {
         request.key = key(name)
         request.revision = revision
         request.serializable = serializable
+        if isAPIServer { request.limit = 1 }
         return try await call(RPCPath(.range), request, endpoint: endpoint, timeout: timeout)
     }
 
@@ -84,6 +86,7 @@ extension CaseContext {
     package func delete(
         _ name: String, isPrefix: Bool = false, endpoint: Int? = nil
     ) async throws(RPCStatus) -> (revision: Int64, deleted: Int64) {
+        if isAPIServer, !isPrefix { return try await deleteObject(key(name), endpoint: endpoint) }
         var request = Etcdserverpb_DeleteRangeRequest()
         request.key = key(name)
         if isPrefix { request.rangeEnd = Data(prefixEnd(prefix + name)) }
@@ -134,6 +137,9 @@ extension CaseContext {
         _ name: String = "", from start: Int64 = 0, endpoint: Int? = nil, on channel: RPCChannel? = nil,
         metadata: [(String, String)] = [], _ change: (inout Etcdserverpb_WatchCreateRequest) -> Void = { _ in }
     ) async throws -> WatchReader {
+        // An API server always names the first revision, and requires a leader.
+        let start = isAPIServer && start == 0 ? try await revision(endpoint: endpoint) + 1 : start
+        let metadata = isAPIServer ? metadata + Self.watchMetadata : metadata
         let stream = try await open(RPCPath(.watch), endpoint: endpoint, metadata: metadata, on: channel)
         let reader = WatchReader(stream)
         try await reader.create(watchRequest(name, from: start, change))

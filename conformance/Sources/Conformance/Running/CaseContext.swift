@@ -1,6 +1,6 @@
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import NIOCore
 import Synchronization
 package import Transport
@@ -20,6 +20,8 @@ package final class CaseContext: Sendable {
     package let server: PrivateServer?
     /// Starts further servers for a case; nil without `--server-command`.
     package let launcher: ServerLauncher?
+    /// The calls of this context take the forms that Kubernetes' API server sends: see `CaseContext+APIServer`.
+    package let isAPIServer: Bool
 
     private struct Debris {
         var leases: Set<Int64> = []
@@ -31,7 +33,7 @@ package final class CaseContext: Sendable {
 
     package init(
         target: Target, prefix: String, endpoint: Int = 0, level: Level, server: PrivateServer? = nil,
-        launcher: ServerLauncher? = nil
+        launcher: ServerLauncher? = nil, isAPIServer: Bool = false
     ) {
         self.target = target
         self.prefix = prefix
@@ -39,6 +41,7 @@ package final class CaseContext: Sendable {
         self.level = level
         self.server = server
         self.launcher = launcher
+        self.isAPIServer = isAPIServer
     }
 
     // MARK: Expectations
@@ -50,7 +53,18 @@ package final class CaseContext: Sendable {
 
     /// Fails the case unless the values are equal.
     package func expectEqual<T: Equatable>(_ actual: T, _ expected: T, _ what: String) throws {
-        if actual != expected { throw CaseFailure("\(what): expected \(expected), got \(actual)") }
+        if actual != expected {
+            throw CaseFailure("\(what): expected \(Self.text(expected)), got \(Self.text(actual))")
+        }
+    }
+
+    /// A value as a message shows it: bytes as text, and optionals and lists by their content.
+    static func text(_ value: Any) -> String {
+        let mirror = Mirror(reflecting: value)
+        if mirror.displayStyle == .optional { return mirror.children.first.map { text($0.value) } ?? "nothing" }
+        if let bytes = value as? Data { return Value.readable(Array(bytes)) }
+        guard mirror.displayStyle == .collection else { return "\(value)" }
+        return "[" + mirror.children.map { text($0.value) }.joined(separator: ", ") + "]"
     }
 
     /// Runs `body`, which must fail with this code and with this text; nil allows any text.
@@ -104,6 +118,8 @@ package final class CaseContext: Sendable {
         }
         for stream in left.streams { stream.cancel() }
         for channel in left.channels { await channel.close() }
+        // An API server revokes no lease and deletes no range. The leases expire.
+        if isAPIServer { return await deleteObjects() }
         for lease in left.leases {
             var request = Etcdserverpb_LeaseRevokeRequest()
             request.id = lease
@@ -131,7 +147,7 @@ package final class CaseContext: Sendable {
     }
 
     /// Deletes all keys that begin with `prefix`. Ignores errors, and works even in a cancelled task.
-    static func remove(_ prefix: String, from target: Target, endpoint: Int = 0) async {
+    private static func remove(_ prefix: String, from target: Target, endpoint: Int = 0) async {
         await Task {
             var request = Etcdserverpb_DeleteRangeRequest()
             request.key = Data(prefix.utf8)

@@ -1,6 +1,6 @@
 import Client
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import NIOCore
 import ServerProcesses
 import Transport
@@ -43,6 +43,8 @@ package final class Runner {
     private let progress: (Int, Int, CaseResult?, Case) -> Void
     private var shared: [PrivateServer] = []
     private var own: OwnServers?
+    /// The values of `CaseContext.isAPIServer` of the cases that have begun.
+    private var dialects: Set<Bool> = []
     private let runName = String(UInt32.random(in: 0...UInt32.max), radix: 36)
 
     /// A private server or cluster.
@@ -110,18 +112,23 @@ package final class Runner {
 
     private func end(_ target: Target) async {
         // A cancelled case may have left a write that succeeded later.
-        if shared.isEmpty { await CaseContext.remove("conformance/\(runName)/", from: target) }
+        for isAPIServer in [false, true] where shared.isEmpty && dialects.contains(isAPIServer) {
+            await CaseContext(target: target, prefix: prefix(isAPIServer), level: .v34, isAPIServer: isAPIServer)
+                .cleanUp()
+        }
         await target.close()
         for server in shared { await server.discard() }
         shared = []
         await endOwn()
     }
 
+    /// The prefix of the run's keys. Those of an API server begin with a slash, and some stores rely on that.
+    private func prefix(_ isAPIServer: Bool) -> String { (isAPIServer ? "/" : "") + "conformance/\(runName)/" }
+
     private func isChosen(_ item: Case, _ level: Level) -> Bool {
         guard item.level <= level, item.until.map({ level <= $0 }) ?? true else { return false }
-        guard options.areas.isEmpty || options.areas.contains(item.area) else { return false }
         if options.isSharedOnly, item.needsOwnServer { return false }
-        return options.filters.isEmpty || options.filters.contains { item.id.contains($0) }
+        return item.isChosen(areas: options.areas, filters: options.filters)
     }
 
     // MARK: One case
@@ -131,11 +138,13 @@ package final class Runner {
         var outcome: Outcome
         do {
             let place = try await place(item, number: number, target, report)
+            let isAPIServer = item.area == "kubernetes"
+            dialects.insert(isAPIServer)
             let context = CaseContext(
-                target: place.target, prefix: "conformance/\(runName)/\(number)/", endpoint: number,
-                level: report.level, server: place.server, launcher: options.launcher)
+                target: place.target, prefix: prefix(isAPIServer) + "\(number)/", endpoint: number,
+                level: report.level, server: place.server, launcher: options.launcher, isAPIServer: isAPIServer)
             outcome = await judge(item, context)
-            if case .failed = outcome, item.needs.contains(.private) { await context.disarm() }
+            if case .failed = outcome, item.needs.contains(.private), !isAPIServer { await context.disarm() }
             await context.cleanUp()
             // The case may have stopped its server, so the next case must not reuse that server.
             if item.needs.contains(.fresh) || item.needs.contains(.process) { await endOwn() }
@@ -144,7 +153,9 @@ package final class Runner {
         } catch {
             outcome = .failed("\(error)")
         }
-        if case .failed(let message) = outcome, let reason = options.deviations.reason(item.id, failure: message) {
+        if case .failed(let message) = outcome,
+            let reason = item.ids.compactMap({ options.deviations.reason($0, failure: message) }).first
+        {
             outcome = .deviates(message, reason: reason)
         }
         return CaseResult(item, outcome, seconds: (ContinuousClock.now - start) / .seconds(1))

@@ -1,5 +1,6 @@
 import Client
-import Foundation
+import FoundationEssentials
+import Glibc
 import IOInterfaces
 import ServerProcesses
 import Synchronization

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 package import ServerProcesses
 
 /// Runs other programs, for checks that must not use the project's own code.

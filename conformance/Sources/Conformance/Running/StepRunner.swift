@@ -1,5 +1,6 @@
-import Foundation
+import EtcdAPI
 import NIOCore
+import SwiftProtobuf
 import Transport
 
 /// Runs the steps of a case in order. Owner: one task.
@@ -21,9 +22,9 @@ final class StepRunner {
             do {
                 try await run(step)
             } catch let failure as CaseFailure {
-                throw CaseFailure("\(step.label): \(failure)")
+                throw CaseFailure("\(step.label(in: scope)): \(failure)")
             } catch let status as RPCStatus {
-                throw CaseFailure("\(step.label): \(status)")
+                throw CaseFailure("\(step.label(in: scope)): \(status)")
             } catch let error as SuiteError {
                 throw SuiteError("\(step.place): \(error)")
             }
@@ -37,7 +38,7 @@ final class StepRunner {
         case .delete:
             for name in step.argument.list ?? [step.argument] {
                 let request = Value.map([.init(name: "key", value: name)])
-                try await save(step, try await unary("KV/DeleteRange", request))
+                try await save(step, try await write("KV/DeleteRange", request))
             }
         case .compact: try await compact(step)
         case .grant: try await grant(step)
@@ -160,9 +161,21 @@ final class StepRunner {
                     .init(name: "key", value: .text(field.name)), .init(name: "value", value: value),
                 ]
                 if let lease = step.value["lease"] { request.append(.init(name: "lease", value: lease)) }
-                try await save(step, try await unary("KV/Put", .map(request)))
+                try await save(step, try await write("KV/Put", .map(request)))
             }
         }
+    }
+
+    /// Makes a Put or a DeleteRange, or the transaction by which an API server does the same.
+    private func write(_ name: String, _ request: Value) async throws -> Value {
+        guard context.isAPIServer else { return try await unary(name, request) }
+        let message = try encode(try Method.named(name), request)
+        let revision =
+            name == "KV/Put"
+            ? try await context.createOrUpdate(Etcdserverpb_PutRequest(serializedBytes: message))
+            : try await context.deleteObject(Etcdserverpb_DeleteRangeRequest(serializedBytes: message).key).revision
+        let header = Value.map([.init(name: "revision", value: .integer(Int128(revision)))])
+        return .map([.init(name: "header", value: header)])
     }
 
     private func compact(_ step: Step) async throws {
@@ -185,9 +198,10 @@ final class StepRunner {
 
 extension Step {
     /// The number and action of the step, for messages.
-    var label: String {
-        let number = place.range(of: "step ").map { place[$0.upperBound...] } ?? ""
-        return "step \(number), \(action.rawValue) \(argument)"
+    func label(in scope: Scope) -> String {
+        let number = place.firstRange(of: "step ").map { place[$0.upperBound...] } ?? ""
+        let shown = argument.text.flatMap { try? scope.evaluate($0) } ?? argument
+        return "step \(number), \(action.rawValue) \(shown)"
     }
 }
 

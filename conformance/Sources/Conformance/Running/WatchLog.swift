@@ -1,5 +1,5 @@
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 
 /// Checks the responses of a watch with `prev_kv` one by one against the documented guarantees. Source:
 /// https://etcd.io/docs/v3.6/learning/api_guarantees/ (ordered, unique, reliable, atomic, bookmarkable).
@@ -9,6 +9,8 @@ struct WatchLog {
         var revision: Int64
     }
 
+    /// False to check only what Kubernetes' API server reads: neither the header, nor the previous pair's revision.
+    private let isStrict: Bool
     /// Number of events of each revision.
     private(set) var counts: [Int64: Int] = [:]
     private(set) var changes: [Int64: [RevisionHistory.Change]] = [:]
@@ -17,6 +19,8 @@ struct WatchLog {
     private var keysOfLast: Set<Data> = []
     private var states: [Data: State] = [:]
     private var isFragmentOpen = false
+
+    init(isStrict: Bool = true) { self.isStrict = isStrict }
 
     /// Checks one response, except the `created` one. Throws `CaseFailure` with the violated guarantee.
     mutating func take(_ response: Etcdserverpb_WatchResponse) throws {
@@ -30,7 +34,7 @@ struct WatchLog {
         }
         isFragmentOpen = response.fragment
         for event in response.events { try take(event) }
-        if response.header.revision < lastRevision {
+        if isStrict, response.header.revision < lastRevision {
             throw CaseFailure(
                 "an answer's revision \(response.header.revision) is older than its event \(lastRevision)")
         }
@@ -62,7 +66,7 @@ struct WatchLog {
             throw CaseFailure("the event of \(key) at \(revision) has no previous pair")
         }
         guard event.hasPrevKv, let known = states[event.kv.key] else { return }
-        guard event.prevKv.value == known.value, event.prevKv.modRevision == known.revision else {
+        guard event.prevKv.value == known.value, !isStrict || event.prevKv.modRevision == known.revision else {
             throw CaseFailure(
                 "the event of \(key) at \(revision) has the pair of \(event.prevKv.modRevision) as its previous one, "
                     + "that of \(known.revision) was")

@@ -1,5 +1,5 @@
 import EtcdAPI
-import Foundation
+import FoundationEssentials
 import NIOCore
 import Primitives
 import Synchronization
@@ -52,7 +52,8 @@ final class WriteLoad: Sendable {
                 case 0:
                     let answer = try await context.delete(key, endpoint: writer)
                     if answer.deleted > 0 { note(answer.revision, Int(answer.deleted)) }
-                case 1, 2:
+                // An API server changes one key at a time.
+                case 1...2 where !context.isAPIServer:
                     var request = Etcdserverpb_TxnRequest()
                     for index in 0..<3 { request.success.append(.put(context.key("\(key)/\(index)"), value)) }
                     note(try await context.txn(request, endpoint: writer).header.revision, 3)

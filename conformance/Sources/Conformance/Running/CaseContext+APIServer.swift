@@ -1,0 +1,59 @@
+import Client
+import EtcdAPI
+import FoundationEssentials
+import Transport
+import Wire
+
+/// Writes in the forms of Kubernetes' API server, which never sends Put or DeleteRange. Each write is a transaction on
+/// the mod revision of one key. Source: docs/internals/kubernetes-contract.md, section 2.
+extension CaseContext {
+    static let watchMetadata = [("hasleader", "true")]
+
+    /// Reads the key, and creates or updates it. Returns the revision.
+    func createOrUpdate(_ put: Etcdserverpb_PutRequest, endpoint: Int? = nil) async throws(RPCStatus) -> Int64 {
+        var operation = Etcdserverpb_RequestOp()
+        operation.requestPut = put
+        while true {
+            let known = try await read(put.key, endpoint: endpoint).kvs.first?.modRevision ?? 0
+            let answer = try await write(operation, put.key, ifAt: known, endpoint: endpoint)
+            if answer.succeeded { return answer.header.revision }
+        }
+    }
+
+    /// Reads the key, and deletes it if it exists. Returns the revision and the number of deleted keys.
+    func deleteObject(_ key: Data, endpoint: Int? = nil) async throws(RPCStatus) -> (revision: Int64, deleted: Int64) {
+        while true {
+            let found = try await read(key, endpoint: endpoint)
+            guard let known = found.kvs.first?.modRevision else { return (found.header.revision, 0) }
+            let answer = try await write(.delete(key), key, ifAt: known, endpoint: endpoint)
+            if answer.succeeded { return (answer.header.revision, 1) }
+        }
+    }
+
+    /// Deletes the keys of the case one by one. Stops at the first error.
+    func deleteObjects() async {
+        guard let rows = try? await list().kvs else { return }
+        for row in rows {
+            guard (try? await write(.delete(row.key), row.key, ifAt: row.modRevision)) != nil else { return }
+        }
+    }
+
+    /// Runs `operation` if the key has this mod revision; 0 stands for a key that does not exist. After a conflict over
+    /// an existing key, the answer has its current state.
+    func write(
+        _ operation: Etcdserverpb_RequestOp, _ key: Data, ifAt revision: Int64, endpoint: Int? = nil
+    ) async throws(RPCStatus) -> Etcdserverpb_TxnResponse {
+        var request = Etcdserverpb_TxnRequest()
+        request.compare = [.modRevision(key, equals: revision)]
+        request.success = [operation]
+        if revision != 0 { request.failure = [.range(key)] }
+        return try await txn(request, endpoint: endpoint)
+    }
+
+    private func read(_ key: Data, endpoint: Int?) async throws(RPCStatus) -> Etcdserverpb_RangeResponse {
+        var request = Etcdserverpb_RangeRequest()
+        request.key = key
+        request.limit = 1
+        return try await call(RPCPath(.range), request, endpoint: endpoint)
+    }
+}
