@@ -11,6 +11,23 @@ extension ServerTests {
         private static let keys = 100
 
         @Test(
+            "under an API server, history gives way on a disk that is smaller than the quota",
+            .enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
+        func historyGivesWay() async throws {
+            try await SmallDisk.withServer(megabytes: 96) { server, _ in
+                let client = try server.client()
+                try await client.put("/registry/masterleases/10.0.0.1", "x")
+                // Nobody compacts, and the versions take more than the whole disk.
+                for version in 0..<110 {
+                    try await eventually("version \(version) is written") {
+                        await failure { try await client.put("object", Data(count: 1 << 20)) } == nil
+                    }
+                }
+                await client.close()
+            }
+        }
+
+        @Test(
             "a disk of 128 MiB can repeatedly be filled, compacted and written again",
             .enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
         func overwrites() async throws {
