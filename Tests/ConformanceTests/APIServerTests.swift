@@ -10,7 +10,8 @@ import Testing
 extension ConformanceTests {
     /// The area `kubernetes` must pass on every store under which an API server works.
     @Suite("the area kubernetes") struct APIServerTests {
-        /// The methods and fields of the requests that kube-apiserver 1.34.3 sent through a recording proxy.
+        /// The methods and fields of the requests that kube-apiserver 1.34.3 sent through a recording proxy. The
+        /// list without a limit and the one with `keys_only` did not occur there, and are from its source.
         private static let recorded: Set = [
             "Compact(revision)", "LeaseGrant(TTL)", "Status()", "Range(key)", "Range(key limit)",
             "Range(key range_end)", "Range(key range_end revision)", "Range(key limit range_end)",

@@ -31,7 +31,7 @@ package struct Matrix {
             return (name: name, report: part)
         }
         var text = "# Conformance report\n\n"
-        text += "`make conformance` writes this page. [The suite's manual](README.md#the-report) says what ran.\n"
+        text += "`make conformance` writes this page.\n"
         text += "A case **deviates** if it fails for a known reason, which is listed below. It is **skipped** if it "
         text += "cannot run there.\n\n## All cases that ran\n\n" + summaryTable
         text += "## The area `kubernetes`\n\n" + Matrix(kubernetes).summaryTable
