@@ -65,6 +65,8 @@ import Testing
         #expect(try !line("backup list /there --identity mine").contains("/identity"))
         #expect(try line("undelete ns shop --to-time t").contains("--from s3://b/p"))
         #expect(try !line("undelete ns shop --to-time t --endpoints e").contains("--from"))
+        #expect(try line("deleted").contains("--backups s3://b/p") && !form("deleted").variables.isEmpty)
+        #expect(try !line("deleted --from f").contains("s3://") && !line("deleted --endpoints e").contains("s3://"))
         #expect(try !line("snapshot restore").contains("s3://"))
     }
 

@@ -106,6 +106,29 @@ class Install(Accident):
         self.plane.assertEqual(eventually(self.state, paths), before)
 
 
+class Operator(Accident):
+    """An operator goes together with an object whose finalizer waits for it."""
+
+    def __init__(self, plane: Plane, store: Member) -> None:
+        super().__init__(plane, store, "waiting")
+        finalizers = ["kubernetes.io/kept", "example.com/erase"]
+        plane.call("POST", f"{self.core}/configmaps", {"metadata": {"name": "db", "finalizers": finalizers}})
+        plane.create(f"{self.apps}/deployments", "operator", spec=pods("operator", 0))
+
+    def check(self) -> None:
+        paths = [f"{self.core}/configmaps", f"{self.apps}/deployments"]
+        before = self.state(paths)
+        self.run("kubectl delete -n waiting --wait=false configmap/db deployment/operator")
+        undelete = self.command_for("deployment waiting/operator", []) + " --yes --settle=1s"
+        [command] = re.findall(r"kubectl patch .*", self.run(undelete, status=1))
+        self.run(command)
+        waiting = self.plane.call("GET", f"{self.core}/configmaps/db")
+        self.plane.assertEqual(waiting["metadata"].pop("finalizers"), ["kubernetes.io/kept"])
+        self.plane.call("PUT", f"{self.core}/configmaps/db", waiting)
+        self.run(undelete)
+        self.plane.assertEqual(self.state(paths), before)
+
+
 class Release(Accident):
     """A Helm release with cluster-wide objects and a hook. Its record is encrypted if the driver is `secret`."""
 

@@ -155,3 +155,66 @@ class Commands(Case):
         volume("doomed", "Retain")
         self.delete("persistentvolumeclaims/shop/doomed")
         self.assertIn("erase the data", self.shell(f"martletctl revert pv doomed --to-revision {revision} --yes", 1))
+
+    def test_no_workload_comes_back_to_an_object_that_waits_for_an_operator(self) -> None:
+        app, operator = "example.com/apps/shop/db", "deployments/tools/operator"
+        own = ["foregroundDeletion", "kubernetes.io/pvc-protection", "customresourcecleanup.apiextensions.k8s.io"]
+        self.put("persistentvolumeclaims/shop/data", ownerReferences=[{"uid": "a StatefulSet of the object"}])
+        self.put("persistentvolumes/disk", "PersistentVolume", {
+            "persistentVolumeReclaimPolicy": "Delete",
+            "claimRef": {"namespace": "shop", "name": "data", "uid": "persistentvolumeclaims/shop/data"}})
+        for path in [app, operator, "configmaps/tools/settings"]:
+            self.put(path)
+        number = self.put(app, finalizers=[own[0], "cluster.x-k8s.io/erase", *own[1:]], **ENDING)
+        self.delete(operator, "configmaps/tools/settings")
+        self.assertIn("(1 still terminating)", self.shell("martletctl deleted"))
+        for words in [f"--deletion {number}", "deployment operator -n tools"]:
+            text = self.shell(f"martletctl undelete {words} --yes", status=1)
+            self.assertRegex(text, r"apps.example.com shop/db .*\n  kubectl patch pv disk .*\n.*\n"
+                                   r"  kubectl patch apps.example.com db -n shop .*/finalizers/1")
+            self.assertFalse([name for name in own if name in text])
+        self.assertIsNone(self.get(operator))
+        self.shell("martletctl undelete configmap settings -n tools --yes")
+        self.put(app, finalizers=own, **ENDING)
+        self.shell("martletctl undelete deployment operator -n tools --yes")
+
+    def test_the_list_tells_an_object_that_is_back_from_another_of_its_name(self) -> None:
+        self.put("persistentvolumeclaims/shop/data")
+        number = self.delete("persistentvolumeclaims/shop/data")
+        self.put("persistentvolumeclaims/shop/data", uid="another")
+        self.assertIn("shop/data (replaced)", self.shell("martletctl deleted"))
+        self.delete("persistentvolumeclaims/shop/data")
+        self.shell(f"martletctl undelete --deletion {number} --yes")
+        self.assertRegex(self.shell("martletctl deleted"), r"\(replaced\).*\n.*\(exists now\)")
+
+    def test_the_list_goes_on_in_the_backups_also_across_a_restore(self) -> None:
+        def listed() -> list[str]:
+            lines = self.shell(f"martletctl deleted --backups '{self.backups}'").splitlines()
+            self.assertEqual([line.split("  ")[1].strip() for line in lines],
+                             [f"configmap shop/{name}" for name in names])
+            return [line[line.index("martletctl"):] for line in lines]
+
+        self.put("configmaps/shop/old")
+        self.delete("configmaps/shop/old")
+        moment = self.put("configmaps/shop/kept")
+        self.member.ctl("compact", moment)
+        self.await_backup(moment)
+        names = ["old"]
+        listed()
+        self.assertIn("cannot be read", self.shell(f"martletctl deleted --backups {self.folder}/none", status=1))
+        self.put("configmaps/shop/new")
+        revision = self.delete("configmaps/shop/new")
+        names = ["new", "old"]
+        listed()
+        self.await_backup(revision)
+        self.assertEqual(["--from" in command for command in listed()], [False, True])
+
+        self.member.stop()
+        self.member.ctl("snapshot", "restore", self.backups, f"--to-revision={moment}", "--replace", "--name=m1",
+                        f"--data-dir={self.member.directory}", f"--initial-cluster=m1={self.member.peer_url}",
+                        f"--initial-advertise-peer-urls={self.member.peer_url}")
+        self.launch([self.member])
+        self.await_backup(self.put("configmaps/shop/later"))
+        names = ["old"]
+        [command] = listed()
+        self.assertIn("Wrote 1 key", self.shell(command + " --yes"))

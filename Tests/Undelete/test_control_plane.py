@@ -10,7 +10,7 @@ import time
 import unittest
 from collections.abc import Callable
 
-from accidents import Install, Release, Tree, Volumes
+from accidents import Install, Operator, Release, Tree, Volumes
 from members import ETCD, Member
 from plane import DEFINITIONS, WIDGETS, Plane
 from relay import relayed
@@ -71,6 +71,7 @@ class ControlPlane(Plane):
         Volumes(self, store).check()
         Tree(self, store).check()
         Install(self, store).check()
+        Operator(self, store).check()
         Release(self, store, "cache", "configmap").check([], lambda: None)
         Release(self, store, "proxy", "secret").check(*((source, after) if has_times else ([], lambda: None)))
         time.sleep(max(0.0, aged - time.monotonic()))

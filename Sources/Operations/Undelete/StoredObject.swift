@@ -55,6 +55,9 @@ package struct StoredObject {
         return place?.builtInName == "pods" && relations?.hasController == true ? .controlledPod : nil
     }
 
+    /// A hash of the UID, or of the whole value if that cannot be read.
+    var identity: Int { relations?.uid.hashValue ?? value.hashValue }
+
     /// False only if both UIDs can be read, and differ.
     func mayBe(_ other: StoredObject) -> Bool { mayHave(uid: other.relations?.uid) }
 

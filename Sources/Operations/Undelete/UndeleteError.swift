@@ -10,3 +10,9 @@ package struct UndeleteError: Error, Equatable, CustomStringConvertible {
 
 /// `1 key`, `2 keys`.
 package func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
+
+/// Quotes a word for a shell, if it needs that.
+package func shellWord(_ text: String) -> String {
+    let isPlain = !text.isEmpty && text.allSatisfy { $0.isLetter || $0.isNumber || "/:._-+@".contains($0) }
+    return isPlain ? text : "'" + text.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+}

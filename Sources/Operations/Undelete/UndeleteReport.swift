@@ -82,10 +82,14 @@ package struct UndeleteReport {
         return "a part of the deletion is not back. The plan says why, and what to do"
     }
 
+    /// The deletion that the plan's objects went with.
+    func deletion(in list: DeletionList) -> Deletion? {
+        list.all.last { $0.number <= source.revision + 1 && $0.keys.contains(where: scope.names) }
+    }
+
     /// Notes the rest of the deletion that the plan's objects went with, and the deletions near it.
     mutating func noteSurroundings(in list: DeletionList) {
-        let own = list.all.last { $0.number <= source.revision + 1 && $0.keys.contains(where: scope.names) }
-        guard let own else { return }
+        guard let own = deletion(in: list) else { return }
         neighbours = list.neighbours(of: own).filter { $0.missingKeys.contains { plan.fate(of: $0) == nil } }
         let keys = own.missingKeys.filter { plan.fate(of: $0) == nil }
         if !keys.isEmpty { rest = (keys, own.command(flags: source.flags)) }

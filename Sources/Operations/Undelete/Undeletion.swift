@@ -18,7 +18,7 @@ package struct Undeletion {
 
     private static let namedObjectsMax = 5
 
-    package let source: UndeleteSource
+    package private(set) var source: UndeleteSource
     let target: UndeleteTarget
     let hasAPIServer: Bool
     /// Nil without an API server.
@@ -35,20 +35,32 @@ package struct Undeletion {
 
     package var registry: Registry { target.registry }
 
+    /// The same with another source.
+    package func reading(_ other: UndeleteSource) -> Undeletion {
+        var undeletion = self
+        undeletion.source = other
+        return undeletion
+    }
+
     /// The deletions of objects in the source, the newest first.
     ///
-    /// - Parameter seconds: The earliest time of a deletion, as far as the source has times; nil for any.
-    package func deletions(since seconds: Int?) async throws -> [Deletion] {
-        _ = try await warnOfVolumes()
+    /// - Parameters:
+    ///   - seconds: The earliest time of a deletion, as far as the source has times; nil for any.
+    ///   - hasWarned: True if an earlier call has named the volumes that are in danger.
+    package func deletions(since seconds: Int?, hasWarned: Bool = false) async throws -> [Deletion] {
+        if !hasWarned { _ = try await warnOfVolumes() }
         let keys = try await target.keys(withPrefix: Bytes(utf8: registry.root))
         let log = try await source.read(
             target, through: keys.revision,
             reader: { _ in LogReader(goal: .since(seconds: seconds), log: DeletionLog(registry, live: keys.created)) }
         ).reader.log
-        return DeletionList(log, live: keys.created).all.reversed().filter { deletion in
+        var deletions = DeletionList(log, live: keys.created).all.filter { deletion in
             guard let seconds, let own = deletion.seconds else { return true }
             return !Timeline.isKnown(own, toBeBefore: seconds)
         }
+        let live = try await target.read(Set(deletions.flatMap(\.presentKeys)).sorted())
+        for index in deletions.indices { deletions[index].compare(with: live) }
+        return deletions.reversed()
     }
 
     /// Finds a kind that the target does not define, by its definition or its objects in the source.
@@ -86,7 +98,9 @@ package struct Undeletion {
         guard let state else { throw UndeleteError.failure("\(source.title) has no state of \(scope.title)") }
         var report = try await plan(scope, found, from: state, plannedAt: keys.revision)
         try refuseTerminating(guarded, live: report.plan.live, precaution: precaution)
-        if let log = reader.log { report.noteSurroundings(in: DeletionList(log, live: keys.created)) }
+        let list = reader.log.map { DeletionList($0, live: keys.created) }
+        try await refuseWaking(report.plan, beside: list.flatMap(report.deletion(in:)), precaution: precaution)
+        if let list { report.noteSurroundings(in: list) }
         return report
     }
 
@@ -108,7 +122,8 @@ package struct Undeletion {
         }
         state.choice.reason = deletion.isSeen ? .deletion(seconds: deletion.seconds) : .unseenDeletion
         var report = try await plan(UndeleteScope(deletion, in: registry), found, from: state, plannedAt: keys.revision)
-        // A workload that came back now would make a new claim. Other objects may wait for an operator of this deletion.
+        try await refuseWaking(report.plan, beside: deletion, precaution: precaution)
+        // A workload that came back now would make a new claim.
         let claims = report.plan.terminating.filter(\.isClaim).map(\.key)
         try refuseTerminating(claims, live: report.plan.live, precaution: precaution)
         report.neighbours = list.neighbours(of: deletion)
@@ -197,6 +212,13 @@ package struct Undeletion {
     /// Names the volumes that are about to be erased. That comes before all else, because a search takes time. Returns
     /// the words that must precede the advice to wait.
     func warnOfVolumes() async throws -> String {
+        let danger = try await volumeDanger()
+        let warning = danger.warning(live: try await target.read(danger.relatedKeys))
+        if let warning { target.progress.warn(warning) }
+        return danger.precaution(hasWarned: warning != nil)
+    }
+
+    private func volumeDanger() async throws -> VolumeDanger {
         var danger = VolumeDanger(in: registry)
         do {
             try await target.forEachKey(withPrefix: registry.volumeKey(""), at: 0) { record in
@@ -205,11 +227,19 @@ package struct Undeletion {
             }
         } catch let error as ClientError where error.code == .permissionDenied {
             // The user's role covers only some objects.
-            return ""
         }
-        let warning = danger.warning(live: try await target.read(danger.relatedKeys))
-        if let warning { target.progress.warn(warning) }
-        return danger.precaution(hasWarned: warning != nil)
+        return danger
+    }
+
+    /// Throws if a workload would come back while an object of the plan, or of its whole deletion, waits for an operator.
+    private func refuseWaking(_ plan: UndeletePlan, beside deletion: Deletion?, precaution: String) async throws {
+        var live = try await target.read(deletion?.unfinishedKeys ?? [])
+        for object in plan.terminating { live[object.key] = plan.live[object.key] }
+        let pending = PendingFinalizers(among: live.values)
+        guard !pending.objects.isEmpty else { return }
+        let danger = try await volumeDanger()
+        let more = danger.precautionForDependents(live: try await target.read(danger.relatedKeys))
+        if let refusal = pending.refusal(of: plan, precaution: precaution + more) { throw refusal }
     }
 
     /// Throws if one of the keys is being deleted.

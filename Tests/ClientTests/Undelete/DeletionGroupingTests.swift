@@ -209,11 +209,44 @@ import Testing
         history.put("configmaps/shop/a", "configmaps/shop/b", "minions/a")
         history.delete("configmaps/shop/a")
         if sign == "a creation" { history.put("configmaps/shop/c") }
+        history.put("configmaps/depot/elsewhere")
         if sign == "a change" { history.put("configmaps/shop/b") }
         for _ in 0..<(sign == "other writes" ? 30 : 3) { history.put("minions/a") }
         history.delete("configmaps/shop/b")
         #expect(history.deletions().count == (sign == "nothing" ? 1 : 2))
         #expect(history.deletions(boundary: history.revision).count == 2)
+    }
+
+    @Test("with a clock, no creation splits a deletion", arguments: [true, false])
+    mutating func creation(hasTimes: Bool) {
+        history.hasTimes = hasTimes
+        history.put("configmaps/shop/a", "configmaps/shop/b", "configmaps/shop/c")
+        history.wait(30)
+        history.delete("configmaps/shop/a")
+        history.put("jobs/depot/build")
+        history.wait(3)
+        history.delete("configmaps/shop/b")
+        history.put("jobs/shop/build")
+        history.delete("configmaps/shop/c")
+        #expect(history.deletions().map(\.keys.count) == [3])
+    }
+
+    @Test("a line names a workload or a definition, however many objects went")
+    mutating func names() {
+        let definitions = ["a", "b", "c"].map { "apiextensions.k8s.io/customresourcedefinitions/\($0).example.com" }
+        for paths in [definitions, definitions + ["roles/shop/a", "deployments/shop/operator"]] {
+            for path in paths { history.put(path) }
+            for path in paths { history.delete(path) }
+            history.wait(30)
+        }
+        history.put("roles/shop/a", "secrets/shop/a", "statefulsets/shop/db")
+        history.delete("roles/shop/a", "secrets/shop/a", "statefulsets/shop/db")
+        #expect(
+            history.summaries == [
+                "definition a.example.com and 2 more",
+                "definition a.example.com and 2 more, deployment shop/operator, 1 other",
+                "statefulset shop/db, role shop/a, 1 other",
+            ])
     }
 
     @Test("what went in a gap or after the source is one deletion, and one without its beginning has no command")

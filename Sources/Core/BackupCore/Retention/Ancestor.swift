@@ -20,6 +20,16 @@ package struct Ancestor: Equatable, Sendable {
         self.index = index
     }
 
+    /// A history that the operator has given up, of which the cluster has taken over no state.
+    package static func givenUp(_ history: UInt64) -> Ancestor { Ancestor(history: history, index: LogIndex(.max)) }
+
+    package var isGivenUp: Bool { index == LogIndex(.max) }
+
+    /// The value of `metaKey`.
+    package static func encode(_ list: [Ancestor]) -> Bytes {
+        Bytes(list.prefix(countMax).flatMap { MetaKeys.bigEndian($0.history) + MetaKeys.bigEndian($0.index.rawValue) })
+    }
+
     /// Names a history. The cluster's ID alone does not, because it comes from flags.
     ///
     /// - Parameter founding: See `MetaKeys.founding`; 0 for a cluster that version 0.1 or 0.2 founded.
@@ -43,11 +53,10 @@ package struct Ancestor: Equatable, Sendable {
         // An image of etcd has no history, and neither has one from before its cluster's first request.
         guard let clusterID = value(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian), founding != 0 else { return }
         let own = Ancestor(history: history(clusterID: clusterID, founding: founding ?? 0), index: index)
-        let all = ([own] + list(value(metaKey))).prefix(countMax)
-        let bytes = all.flatMap { MetaKeys.bigEndian($0.history) + MetaKeys.bigEndian($0.index.rawValue) }
+        let all = encode([own] + list(value(metaKey)))
         let terms = value(MetaKeys.terms)
         meta.removeAll { $0.key == metaKey || $0.key == termsKey }
         if let terms { meta.append(MetaChange(key: termsKey, value: terms)) }
-        meta.append(MetaChange(key: metaKey, value: Bytes(bytes)))
+        meta.append(MetaChange(key: metaKey, value: all))
     }
 }

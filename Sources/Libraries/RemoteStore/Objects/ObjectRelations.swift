@@ -12,6 +12,8 @@ package struct ObjectRelations: Sendable, Equatable {
     package var isTerminating = false
     /// The time at which the deletion was requested, in seconds since 1970.
     package var deletionSeconds: Int?
+    /// Of a terminating object: the finalizers for which it waits.
+    package var finalizers: [String] = []
     /// Of a PersistentVolume: the UID of its claim.
     package var claimUID: String?
     /// Of a PersistentVolume: its claim, as `NAMESPACE/NAME`.
@@ -82,6 +84,7 @@ package struct ObjectRelations: Sendable, Equatable {
         if let time = metadata?["deletionTimestamp"]?.string {
             let grace = metadata?["deletionGracePeriodSeconds"]?.integer
             noteDeletion(due: ObjectHeader.seconds(parsing: time), graceSeconds: grace)
+            finalizers = (metadata?["finalizers"]?.array ?? []).map { $0.string ?? "" }
         }
         noteMarks(label: { metadata?["labels"]?[$0]?.string }, annotation: { metadata?["annotations"]?[$0]?.string })
         if object["type"]?.string != "kubernetes.io/service-account-token" { account = nil }
@@ -131,6 +134,7 @@ package struct ObjectRelations: Sendable, Equatable {
             if owner.number(6) == 1 { hasController = true }
         }
         if let time = metadata.all(9).first { noteDeletion(due: time.number(1), graceSeconds: metadata.number(10)) }
+        if isTerminating { finalizers = metadata.all(14).map(\.string) }
         let labels = metadata.all(11)
         let annotations = metadata.all(12)
         noteMarks(label: { Self.entry($0, in: labels) }, annotation: { Self.entry($0, in: annotations) })

@@ -10,13 +10,22 @@ package struct Deletion {
     /// False if it lies somewhere in revisions that the source lacks, from `number` on.
     package let isSeen: Bool
     /// False if it began before the source's oldest revision.
-    let canBeUndone: Bool
+    package let canBeUndone: Bool
     /// Such as `deployment shop/web and its ReplicaSets`.
     package let summary: String
     /// Ascending.
     package let keys: [Bytes]
     /// Those of `keys` that the target lacks, without the ones that controllers make by themselves.
     package let missingKeys: [Bytes]
+    /// Those of `keys` under which the target has another object now. Empty before `compare`, like the next two.
+    package private(set) var replacedKeys: [Bytes] = []
+    /// Those whose present values differ from the deleted ones, and cannot be read.
+    private var doubtfulKeys: [Bytes] = []
+    private var terminatingKeys: [Bytes] = []
+    /// The identities of the deleted objects whose keys the target has.
+    private var identities: [Bytes: Int] = [:]
+    /// The objects that were still terminating at the end of the source, or whose end it lacks.
+    let unfinishedKeys: [Bytes]
     /// The objects that somebody made or changed after the beginning.
     let lateKeys: [Bytes]
 
@@ -34,6 +43,44 @@ package struct Deletion {
         lateKeys =
             wanted.filter { $0.id.createRevision >= began && $0.holders.isEmpty }.map(\.id.key)
             + group.roots.filter { causes.endings[$0].lastChange > began }.map { causes.endings[$0].id.key }
+        let all = group.members.map { causes.endings[$0] }
+        unfinishedKeys = all.filter { live[$0.id.key] == $0.id.createRevision }.map(\.id.key)
+        for life in wanted where live[life.id.key] != nil && identities[life.id.key] == nil {
+            identities[life.id.key] = life.identity
+        }
+    }
+
+    /// The keys whose values `compare` needs.
+    var presentKeys: [Bytes] { identities.keys.sorted() }
+
+    /// What has become of its objects, such as `exists now`; nil if they are simply gone.
+    package var state: String? {
+        func part(_ some: [Bytes], _ text: String) -> String? {
+            some.isEmpty ? nil : keys.count == 1 ? text : "\(some.count) \(text)"
+        }
+        let parts = [
+            part(terminatingKeys, "still terminating"), part(replacedKeys, "replaced"),
+            part(doubtfulKeys, "perhaps replaced"),
+        ].compactMap { $0 }
+        guard parts.isEmpty else { return parts.joined(separator: ", ") }
+        return missingKeys.isEmpty ? "exists now" : nil
+    }
+
+    /// True if the deletions of a newer source show this one too. Those are the latest ones, without a gap.
+    package func isCovered(by recent: [Deletion]) -> Bool {
+        if isSeen { return recent.contains { $0.number <= number } }
+        // The end of the backups may lie before the store's history.
+        let shown = Set(recent.flatMap(\.keys))
+        return !recent.isEmpty && missingKeys.allSatisfy(shown.contains) && keys.contains(where: shown.contains)
+    }
+
+    /// Tells the objects that are back from others of the same names.
+    mutating func compare(with live: [Bytes: StoredObject]) {
+        let present = presentKeys.compactMap { live[$0] }
+        let others = present.filter { $0.identity != identities[$0.key] }
+        replacedKeys = others.filter { !$0.isOpaque }.map(\.key)
+        doubtfulKeys = others.filter(\.isOpaque).map(\.key)
+        terminatingKeys = present.filter { $0.isTerminating && $0.identity == identities[$0.key] }.map(\.key)
     }
 
     /// The command that prints the plan to undo it; nil if there is none.
@@ -54,9 +101,14 @@ package struct Deletion {
         parts += named(rest.filter(\.isNamespace).map(\.name), "namespace")
         parts += named(rest.filter(\.isDefinition).map(\.name), "definition")
         rest.removeAll(where: \.isContainer)
-        if parts.isEmpty {
-            let first = places(Array(group.roots.prefix(2)))
-            parts = first.map { "\($0.kindName) \($0.fullName)" }
+        // Definitions alone do not tell which installation went. A workload's name does.
+        let roots = places(group.roots).filter { !$0.isContainer }
+        let workloads = roots.filter(PendingFinalizers.isWorkload)
+        let hasTitle = !releases.isEmpty || places(shown).contains(where: \.isNamespace)
+        if parts.isEmpty || !hasTitle && !workloads.isEmpty {
+            let candidates = workloads + roots.filter { !PendingFinalizers.isWorkload($0) }
+            let first = candidates.prefix(parts.isEmpty ? 2 : 1)
+            parts += first.map { "\($0.kindName) \($0.fullName)" }
             rest.removeAll { place in first.contains { $0.resource == place.resource && $0.fullName == place.fullName }
             }
             let kinds = Set(rest.map(\.pluralKind)).sorted()
@@ -72,7 +124,7 @@ package struct Deletion {
     }
 
     private static func named(_ names: [String], _ noun: String) -> [String] {
-        names.count > 2 ? [counted(names.count, noun)] : names.map { "\(noun) \($0)" }
+        names.count > 2 ? ["\(noun) \(names[0]) and \(names.count - 1) more"] : names.map { "\(noun) \($0)" }
     }
 }
 

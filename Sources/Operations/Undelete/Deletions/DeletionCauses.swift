@@ -88,7 +88,7 @@ struct DeletionCauses {
             var changes = all.filter { $0.revision > ending.id.createRevision && $0.revision < last }
                 .sorted { $0.revision < $1.revision }
             guard var mark = changes.popLast(), let first = objects.first(where: { $0.start.revision > mark.revision }),
-                !log.timeline.isPause(from: mark, to: first.start, areRelated: true),
+                !log.timeline.isPause(from: mark, to: first.start),
                 !isInEndingNamespace(first, log.registry, endings)
             else { continue }
             while let earlier = changes.popLast(),

@@ -41,9 +41,8 @@ struct DeletionGrouping {
             }
             guard let group = groupOfRoot[causes.roots[index]] else { continue }
             groups[group].members.append(index)
-            if causes.uninstall(of: index) != nil || !timeline.isPause(from: groups[group].latest, to: ending.start) {
-                groups[group].latest = ending.start
-            }
+            let isLate = timeline.isPause(from: groups[group].latest, to: ending.start, beside: causes.places[index])
+            if causes.uninstall(of: index) != nil || !isLate { groups[group].latest = ending.start }
         }
     }
 
@@ -74,7 +73,8 @@ struct DeletionGrouping {
         // All objects of a group come from the state before its beginning.
         guard ending.isSeen, ending.id.createRevision < group.began.revision else { return false }
         let isRelated = ending.application.map(group.applications.contains) ?? false
-        let follows = !timeline.isPause(from: group.latest, to: ending.start, areRelated: isRelated)
+        let follows = !timeline.isPause(
+            from: group.latest, to: ending.start, beside: isRelated ? nil : causes.places[index])
         if causes.uninstalls.contains(index) {
             // The mark is the first thing that Helm does, unless an operator runs Helm for an object that is being deleted.
             return follows
@@ -104,7 +104,7 @@ struct DeletionGrouping {
         return follows
             || isRelated
                 && group.lateEnds.contains {
-                    $0.revision < revision && !timeline.isPause(from: $0, to: ending.start, areRelated: true)
+                    $0.revision < revision && !timeline.isPause(from: $0, to: ending.start)
                 }
     }
 }

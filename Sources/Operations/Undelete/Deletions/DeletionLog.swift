@@ -137,6 +137,6 @@ struct DeletionLog {
         guard isNew, !life.isRoutine, !life.isOpaque, life.holders.isEmpty,
             !Self.madeByControllers.contains(object.place?.builtInName ?? "")
         else { return }
-        timeline.addCreation(at: object.revision)
+        timeline.addCreation(at: object.revision, in: object.place?.namespace)
     }
 }

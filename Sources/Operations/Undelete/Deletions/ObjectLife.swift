@@ -30,6 +30,8 @@ struct ObjectLife {
     var isSeen = true
 
     private(set) var uid: Int?
+    /// See `StoredObject.identity`. Nil if another object of its name is as good.
+    private(set) var identity: Int?
     /// The objects whose deletion deletes this one: its owners, or the claim of a volume that is erased with it.
     private(set) var holders: [Int] = []
     /// The Service of an address or of Endpoints, as `NAMESPACE/NAME`.
@@ -52,6 +54,7 @@ struct ObjectLife {
     /// Takes the traits of the newest version.
     mutating func update(_ object: StoredObject, at place: ObjectPlace) {
         isOpaque = object.isOpaque
+        identity = object.isMadeByControllers ? nil : object.identity
         isRoutine = Self.records.contains(place.builtInName)
         // `martletctl setup` tests k3s with such an object.
         if place.builtInName == "configmaps", place.name.hasPrefix("martlet-check-") { isRoutine = true }

@@ -18,8 +18,6 @@ struct Moment {
 struct Timeline {
     /// The namespace controller waits as long before it begins, so its work never prolongs a command's.
     private static let pauseSeconds = 5
-    /// A shorter time counts as a pause if somebody created an object in it.
-    private static let shortPauseSeconds = 2
     /// Without any clock, so many revisions count as a pause.
     private static let pauseRevisions: Int64 = 20
     /// The year 2000. An earlier time comes from a clock that was never set.
@@ -30,7 +28,8 @@ struct Timeline {
     private var renewals: [Bytes: (revision: Int64, seconds: Int)] = [:]
     /// Spans of revisions that took at least a pause, by their ends.
     private var spans: [ClosedRange<Int64>] = []
-    private var creations: [Int64] = []
+    /// The revisions of the creations, by their namespace.
+    private var creations: [String?: [Int64]] = [:]
 
     var hasClock: Bool { !spans.isEmpty }
 
@@ -47,25 +46,29 @@ struct Timeline {
     }
 
     /// Adds the creation of an object that no controller made.
-    mutating func addCreation(at revision: Int64) { creations.append(revision) }
+    mutating func addCreation(at revision: Int64, in namespace: String?) {
+        creations[namespace, default: []].append(revision)
+    }
 
     mutating func endPart() {
         renewals = [:]
         spans.sort { $0.upperBound < $1.upperBound }
-        creations.sort()
+        creations = creations.mapValues { $0.sorted() }
     }
 
-    /// - Parameter areRelated: True if the deleted objects belong to one application. Only time separates those.
-    func isPause(from earlier: Moment, to later: Moment, areRelated: Bool = false) -> Bool {
+    /// - Parameter place: That of the object that went later. Without any clock, a creation in its namespace counts as a
+    ///   pause. Nil if the deleted objects belong to one application, because only time separates those.
+    func isPause(from earlier: Moment, to later: Moment, beside place: ObjectPlace? = nil) -> Bool {
         guard earlier.revision < later.revision else { return false }
-        let next = creations.dropFirst(Self.count(of: creations) { $0 <= earlier.revision }).first
-        let hasCreation = !areRelated && next ?? .max < later.revision
         if let first = earlier.seconds, let second = later.seconds {
-            return abs(second - first) >= (hasCreation ? Self.shortPauseSeconds : Self.pauseSeconds)
+            return abs(second - first) >= Self.pauseSeconds
         }
         if let first = earlier.stamp, let second = later.stamp, abs(second - first) >= Self.pauseSeconds { return true }
-        if hasCreation { return true }
-        guard hasClock else { return later.revision - earlier.revision > Self.pauseRevisions }
+        guard hasClock else {
+            let near = place.flatMap { creations[$0.namespace] } ?? []
+            let next = near.dropFirst(Self.count(of: near) { $0 <= earlier.revision }).first
+            return next ?? .max < later.revision || later.revision - earlier.revision > Self.pauseRevisions
+        }
         return spans.dropFirst(Self.count(of: spans) { $0.upperBound <= earlier.revision })
             .lazy.prefix { $0.upperBound < later.revision }.contains { $0.lowerBound > earlier.revision }
     }

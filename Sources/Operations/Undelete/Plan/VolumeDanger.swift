@@ -50,6 +50,17 @@ struct VolumeDanger {
         return hasWarned ? "First keep the volumes that are named above. " : ""
     }
 
+    /// What must precede the advice to end a deletion. The garbage collector then deletes the dependents, and those may
+    /// be claims.
+    func precautionForDependents(live: [Bytes: StoredObject]) -> String {
+        let owned = erasable.filter { volume in
+            holders(of: volume).first.flatMap { live[$0]?.relations?.ownerUIDs.isEmpty } == false
+        }
+        guard !owned.isEmpty else { return "" }
+        let commands = owned.map { "  \(Self.retainCommand($0.place?.name ?? ""))\n" }
+        return "A claim goes with its owner, so keep the volumes of the claims that have one:\n" + commands.joined()
+    }
+
     /// The claim, and then its namespace.
     private func holders(of volume: StoredObject) -> [Bytes] {
         guard let key = volume.relations?.claim.map(registry.claimKey) else { return [] }

@@ -25,6 +25,15 @@ package struct UndeleteSource {
         case backups(BackupArchive, address: String)
     }
 
+    /// The place in the backups at which a search begins, to go backwards.
+    private struct End {
+        let chain: BackupChain
+        /// Nil for the chain's last revision.
+        var limit: Int64?
+        /// The search goes on in the histories from which the chain's was restored.
+        var ancestors: [Ancestor] = []
+    }
+
     package let origin: Origin
     /// The flags that name the source, for the commands that a plan advises. Each has a space before it.
     package var flags: String
@@ -76,9 +85,9 @@ package struct UndeleteSource {
             return (reader, state)
         case .backups(let archive, _):
             return try Self.failing {
-                let (chain, limit) = try moment(in: archive, warn: target.progress.warn)
-                var reader = make(limit)
-                let state = try readBackups(archive, (chain, limit), &reader, areas, warn: target.progress.warn, body)
+                let end = try moment(in: archive, warn: target.progress.warn)
+                var reader = make(end.limit)
+                let state = try readBackups(archive, end, &reader, areas, warn: target.progress.warn, body)
                 return (reader, state)
             }
         case .snapshot(let file, let identities, let checksHash):
@@ -130,12 +139,13 @@ package struct UndeleteSource {
     }
 
     private func readBackups(
-        _ archive: BackupArchive, _ end: (chain: BackupChain, limit: Int64?), _ reader: inout some HistoryReader,
+        _ archive: BackupArchive, _ end: End, _ reader: inout some HistoryReader,
         _ areas: [Bytes], warn: (String) -> Void, _ body: (KeyRecord) -> Void
     ) throws -> SourceState? {
         let prefixes = reader.prefixes
         var read: [(stretch: BackupStretch, revisions: ClosedRange<Int64>)] = []
-        for stretch in archive.stretches(leadingTo: end.chain, revision: end.limit) {
+        let own = archive.stretches(leadingTo: end.chain, revision: end.limit)
+        for stretch in own + archive.stretches(of: end.ancestors) {
             if let last = read.last?.stretch,
                 try !reader.needsOlderPart(isAdjacent: stretch.leadsTo(last), before: last.start.seconds)
             {
@@ -171,25 +181,34 @@ package struct UndeleteSource {
     }
 
     /// The chain at whose end the search begins, or the chain and the revision of the moment that the flags name.
-    private func moment(in archive: BackupArchive, warn: (String) -> Void) throws -> (BackupChain, Int64?) {
+    private func moment(in archive: BackupArchive, warn: (String) -> Void) throws -> End {
         let chains = archive.chains
         if let toSeconds {
             let target = BackupTarget.time(toSeconds)
             let revision = try archive.withState(at: target, warn: warn) { _, moment, _ in moment.revision }
-            return (try BackupChoice(target, among: chains).chain, revision)
+            let chain = try BackupChoice(target, among: chains).chain
+            return End(chain: chain, limit: revision, ancestors: archive.ancestors(of: chain))
         }
         guard let toRevision else {
-            let chain = try BackupTarget.newest.chain(among: chains)
-            if archive.histories.count > 1 {
+            var ancestors: [Ancestor] = []
+            let chain = try BackupTarget.newest.chain(among: chains) { chain in
+                ancestors = archive.ancestors(of: chain)
+                return ancestors
+            }
+            let known: [UInt64?] = [chain.history] + ancestors.map(\.history)
+            if archive.histories.contains(where: { !known.contains($0.id) }) {
                 warn(
                     "the backup location has several histories; this command uses that of \(chain.title), and "
                         + "--history chooses another")
             }
-            return (chain, nil)
+            return End(chain: chain, ancestors: ancestors)
         }
         // A snapshot on its own has the revisions since its last compaction too.
         let later = chains.filter { $0.end.revision >= toRevision }.min { $0.end.revision < $1.end.revision }
-        if let later, archive.histories.count == 1, chains.allSatisfy({ $0.id == nil }) { return (later, toRevision) }
-        return (try BackupChoice(.revision(toRevision), among: chains).chain, toRevision)
+        if let later, archive.histories.count == 1, chains.allSatisfy({ $0.id == nil }) {
+            return End(chain: later, limit: toRevision)
+        }
+        let chain = try BackupChoice(.revision(toRevision), among: chains).chain
+        return End(chain: chain, limit: toRevision, ancestors: archive.ancestors(of: chain))
     }
 }

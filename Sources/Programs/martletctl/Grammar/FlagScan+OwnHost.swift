@@ -25,7 +25,9 @@ extension FlagScan {
         if Self.takersOfLocation.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
         // Only backups know times.
         if value("--to-time") ?? value("--since") != nil, !namesEndpoint { addDefault("--from", location, flags) }
-        guard location.hasPrefix("s3://"), words.contains(location) || value("--from") == location else { return [:] }
+        if command == ["deleted"], value("--from") == nil, !namesEndpoint { addDefault("--backups", location, flags) }
+        let named = words + [value("--from"), value("--backups")].compactMap { $0 }
+        guard location.hasPrefix("s3://"), named.contains(location) else { return [:] }
         // A key's ID and its secret must come from the same source.
         let hasOwnKeys = environment("AWS_ACCESS_KEY_ID") != nil
         return host.bucketVariables.filter { environment($0.key) == nil && !(hasOwnKeys && $0.key.hasPrefix("AWS_")) }

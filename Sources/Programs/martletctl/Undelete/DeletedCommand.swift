@@ -11,7 +11,8 @@ struct DeletedCommand: AsyncParsableCommand {
         discussion: """
             Each line stands for the Kubernetes objects that went together, such as those of one `kubectl delete -f` or \
             `helm uninstall`. The newest comes first. What controllers delete in their ordinary work is left out. Only \
-            backups have times; other sources show revisions. The command writes nothing.
+            backups have times; other sources show revisions. On a host that `setup` has made, the list goes on with the \
+            last day of its backups. The command writes nothing.
             """)
 
     @Option(
@@ -19,6 +20,12 @@ struct DeletedCommand: AsyncParsableCommand {
             "List the deletions in backups from this time on: RFC 3339, or a duration such as 2h; the last day of the "
                 + "backups unless given.", valueName: "time"))
     var since: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Without --from, go on in these backups where the store's history ends; the host's unless given, and none "
+                + "if empty.", valueName: "location"), completion: .directory)
+    var backups = ""
 
     @Option(help: "The prefix of all keys of objects.")
     var storagePrefix = "/registry"
@@ -34,7 +41,10 @@ struct DeletedCommand: AsyncParsableCommand {
         let objects = try ResourceOptions.parse(["--storage-prefix=" + storagePrefix])
         try await global.undeletion(objects, from: { try origin.open($0, relativeTime: text) }) {
             undeletion, _, progress in
-            let start = undeletion.source.times.map { named ?? min($0.newest, UTCTime.now) - 86_400 }
+            if origin.from == nil, !backups.isEmpty {
+                return try await listBoth(undeletion, since: named, relativeTime: text, isJSON: isJSON, progress)
+            }
+            let start = Self.start(of: undeletion.source, named: named)
             if named != nil, start == nil {
                 Output.error("Warning: \(undeletion.source.title) has no times, so --since leaves nothing out")
             }
@@ -42,17 +52,58 @@ struct DeletedCommand: AsyncParsableCommand {
             progress.print(
                 isJSON
                     ? Self.json(deletions, undeletion.source) : Self.text(deletions, undeletion.source, since: start))
-            if named == nil, !deletions.isEmpty, let start, undeletion.source.times?.oldest ?? start < start {
-                Output.error("These are the deletions since \(UTCTime.text(start)). --since goes further back.")
-            }
+            if named == nil, !deletions.isEmpty { Self.tellOfEarlier(in: undeletion.source, than: start) }
         }
+    }
+
+    private static func start(of source: UndeleteSource, named: Int?) -> Int? {
+        source.times.map { named ?? min($0.newest, UTCTime.now) - 86_400 }
+    }
+
+    /// Lists the store's history, and then what only the backups have. The first part does not wait for the backups,
+    /// whose location may hang.
+    private func listBoth(
+        _ undeletion: Undeletion, since named: Int?, relativeTime: String?, isJSON: Bool, _ progress: ProgressDisplay
+    ) async throws {
+        let all = try await undeletion.deletions(since: nil)
+        let recent = all.filter(\.canBeUndone)
+        let flags = undeletion.source.flags
+        if !isJSON { progress.print(Self.lines(recent, flags: flags).map { $0 + "\n" }.joined()) }
+        var older = (source: undeletion.source, deletions: all.filter { !$0.canBeUndone })
+        do {
+            var options = origin
+            options.from = backups
+            var source = try options.open(progress, relativeTime: relativeTime)
+            source.flags += flags
+            let start = Self.start(of: source, named: named)
+            let found = try await undeletion.reading(source).deletions(since: start, hasWarned: true)
+            older = (source, found.filter { !$0.isCovered(by: recent) })
+        } catch {
+            let problem = "the backups in \(backups) cannot be read: \(error)"
+            guard !all.isEmpty else {
+                throw CommandError.failure("the store's history has no deletion, but it is short, and \(problem)")
+            }
+            Output.error("Warning: earlier deletions are not listed, because \(problem)")
+        }
+        let start = Self.start(of: older.source, named: named)
+        if isJSON {
+            progress.print(Self.json(recent, undeletion.source, older: older))
+        } else if !older.deletions.isEmpty || recent.isEmpty {
+            progress.print(Self.text(older.deletions, older.source, since: start))
+        }
+        if named == nil, !(recent + older.deletions).isEmpty { Self.tellOfEarlier(in: older.source, than: start) }
+    }
+
+    private static func tellOfEarlier(in source: UndeleteSource, than start: Int?) {
+        guard let start, source.times?.oldest ?? start < start else { return }
+        Output.error("These are the deletions since \(UTCTime.text(start)). --since goes further back.")
     }
 
     /// A line for each deletion, in three columns.
     static func lines(_ deletions: [Deletion], flags: String) -> [String] {
         let rows = deletions.map { deletion in
             let revision = deletion.isSeen ? "revision \(deletion.number)" : "after revision \(deletion.number - 1)"
-            let summary = deletion.summary + (deletion.missingKeys.isEmpty ? " (exists now)" : "")
+            let summary = deletion.summary + (deletion.state.map { " (\($0))" } ?? "")
             return (
                 moment: deletion.seconds.map(UTCTime.text) ?? revision, summary: TerminalText.line(summary),
                 remedy: deletion.command(flags: flags) ?? "(began before the oldest revision that was read)"
@@ -73,6 +124,7 @@ struct DeletedCommand: AsyncParsableCommand {
                 json.field("command", unlessEmpty: deletion.command(flags: flags) ?? "")
                 json.field("keys", unlessEmpty: deletion.keys.map(\.description))
                 json.field("missing", unlessEmpty: deletion.missingKeys.map(\.description))
+                json.field("replaced", unlessEmpty: deletion.replacedKeys.map(\.description))
             }
         }
     }
@@ -89,11 +141,18 @@ struct DeletedCommand: AsyncParsableCommand {
         return lines(deletions, flags: source.flags).map { $0 + "\n" }.joined()
     }
 
-    private static func json(_ deletions: [Deletion], _ source: UndeleteSource) -> String {
+    private static func json(
+        _ deletions: [Deletion], _ source: UndeleteSource, older: (source: UndeleteSource, deletions: [Deletion])? = nil
+    ) -> String {
         var json = JSONText()
         json.object { json in
             json.field("source", source.title)
-            json.field("deletions", array: { write(deletions, flags: source.flags, to: &$0) })
+            json.field(
+                "deletions",
+                array: { json in
+                    write(deletions, flags: source.flags, to: &json)
+                    if let older { write(older.deletions, flags: older.source.flags, to: &json) }
+                })
         }
         return json.text + "\n"
     }

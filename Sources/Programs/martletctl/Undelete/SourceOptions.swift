@@ -101,8 +101,3 @@ extension UndeleteSource {
         if root != "/registry/" { flags += " --storage-prefix \(shellWord(root))" }
     }
 }
-
-private func shellWord(_ text: String) -> String {
-    let isPlain = !text.isEmpty && text.allSatisfy { $0.isLetter || $0.isNumber || "/:._-+@".contains($0) }
-    return isPlain ? text : "'" + text.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
-}

@@ -21,6 +21,11 @@ package struct BackupStretch {
 
     /// True if the other stretch continues this one without a gap.
     package func leadsTo(_ other: BackupStretch?) -> Bool { chain.id != nil && last == other?.start.index }
+
+    /// The part up to an entry; nil if the stretch begins later.
+    func cut(after index: LogIndex) -> BackupStretch? {
+        start.index > index ? nil : BackupStretch(chain: chain, span: span, first: first, last: min(last, index))
+    }
 }
 
 /// Reads a history backwards, to find a change of which only the key is known.

@@ -12,10 +12,14 @@ package enum BackupTarget: Equatable, Sendable {
 
     /// Chooses the chain that has the moment. Throws if none has it, or if it is unclear which one is meant.
     ///
-    /// - Parameter chains: At least one, in the order of `BackupChain.group`.
-    package func chain(among chains: [BackupChain]) throws -> BackupChain {
+    /// - Parameters:
+    ///   - chains: At least one, in the order of `BackupChain.group`.
+    ///   - ancestors: Returns those that a chain's snapshot records.
+    package func chain(
+        among chains: [BackupChain], ancestors: (BackupChain) -> [Ancestor] = { _ in [] }
+    ) throws -> BackupChain {
         let choice = try BackupChoice(self, among: chains)
-        _ = try choice.warnings(ancestors: [])
+        _ = try choice.warnings(ancestors: ancestors(choice.chain))
         return choice.chain
     }
 

@@ -1,0 +1,65 @@
+import Primitives
+import RemoteStore
+
+/// The terminating objects that wait for an operator. It has no I/O.
+///
+/// An operator that comes back finishes their deletion, and erases what they stand for, such as a database's volumes.
+struct PendingFinalizers {
+    private static let workloads: Set<String> = [
+        "deployments", "statefulsets", "daemonsets", "replicasets", "replicationcontrollers", "jobs", "cronjobs",
+        "pods",
+    ]
+
+    /// In the order of their keys.
+    let objects: [StoredObject]
+
+    /// - Parameter live: Values of the target.
+    init(among live: some Sequence<StoredObject>) {
+        objects = live.filter { $0.isTerminating && !Self.foreign(of: $0).isEmpty }.sorted { $0.key < $1.key }
+    }
+
+    /// True for an object that makes pods run.
+    static func isWorkload(_ place: ObjectPlace?) -> Bool { workloads.contains(place?.builtInName ?? "") }
+
+    /// Kubernetes' own finalizers protect data or free resources, and their controllers never go with an accident.
+    static func isOfKubernetes(_ finalizer: String) -> Bool {
+        let domain = "." + finalizer.prefix { $0 != "/" }
+        return [".orphan", ".foregroundDeletion", ".kubernetes", ".external-attacher"].contains(domain)
+            || domain.hasSuffix(".kubernetes.io") || domain.hasSuffix(".k8s.io")
+    }
+
+    /// Returns nil if no workload of the plan can wake up to a waiting object.
+    ///
+    /// - Parameter precaution: What must be done before the objects go.
+    func refusal(of plan: UndeletePlan, precaution: String) -> UndeleteError? {
+        // A namespace that holds a waiting object never ends by itself, so its workloads count too.
+        let held = plan.omissions.filter { if case .containerIsTerminating = $0.reason { true } else { false } }
+        let woken = (plan.objects(.comesBack) + held.flatMap(\.objects)).filter { Self.isWorkload($0.place) }
+        guard !woken.isEmpty, let first = objects.first else { return nil }
+        let registry = plan.selection.scope.registry
+        let others = objects.count > 1 ? ", and \(objects.count - 1) more wait likewise" : ""
+        let text =
+            "\(registry.title(of: first.key)) is terminating and waits for the finalizer "
+            + "\(Self.foreign(of: first)[0].element)\(others). If its operator is among the workloads that would come "
+            + "back (\(UndeleteReport.names(woken.map { registry.title(of: $0.key) }))), it would erase what the "
+            + "object stands for. \(precaution)Let the deletion end without the operator, and then repeat this "
+            + "command. The objects of the deletion come back as they were before it:"
+        return .failure(([text] + objects.map { "  " + Self.removal(from: $0) }).joined(separator: "\n"))
+    }
+
+    private static func foreign(of object: StoredObject) -> [(offset: Int, element: String)] {
+        (object.relations?.finalizers ?? []).enumerated().filter { !isOfKubernetes($0.element) }
+    }
+
+    /// The patch fails if the list has changed meanwhile, so it never removes another finalizer.
+    private static func removal(from object: StoredObject) -> String {
+        let operations: [JSONValue] = foreign(of: object).reversed().flatMap { position, name -> [JSONValue] in
+            let path = JSONValue.string("/metadata/finalizers/\(position)")
+            return [["op": "test", "path": path, "value": .string(name)], ["op": "remove", "path": path]]
+        }
+        let patch = String(decoding: JSONValue.array(operations).bytes, as: UTF8.self)
+        let namespace = object.place?.namespace.map { ["-n", $0] } ?? []
+        let words = [object.place?.resource.fullName ?? "", object.place?.name ?? ""] + namespace
+        return "kubectl patch \(words.map(shellWord).joined(separator: " ")) --type=json -p \(shellWord(patch))"
+    }
+}
