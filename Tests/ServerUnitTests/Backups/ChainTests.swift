@@ -46,6 +46,18 @@ extension ServerUnitTests {
             }
         }
 
+        @Test func aChainWithoutASnapshotIsLeftOutWithAWarning() throws {
+            let sound = [file(10), file(11, 20)]
+            for later in [file(25, 30, chain: 2), file(25, 30, chain: 2, history: 8)] {
+                let choice = try BackupChoice(.newest, among: BackupChain.group(sound + [later]))
+                #expect(choice.chain.id?.number == 1)
+                let warnings = try choice.warnings(ancestors: []).map { "\($0)" }
+                #expect(warnings.count == 1 && warnings[0].contains("has no snapshot"), "\(warnings)")
+            }
+            let earlier = [file(2, 5), file(10, chain: 2)]
+            #expect(try BackupChoice(.newest, among: BackupChain.group(earlier)).warnings(ancestors: []).isEmpty)
+        }
+
         @Test func momentsBetweenChainsAndInTwoHistoriesAreRefused() {
             let names = [file(10), file(11, 20), file(30, chain: 2), file(31, 40, chain: 2)]
             let targets: [BackupTarget] = [.newest, .revision(20), .revision(30), .time(20), .time(35), .time(99)]

@@ -13,12 +13,16 @@ package struct BackupChoice {
     private var others: [BackupHistory] = []
     /// Those of `others` that could be meant too.
     private var rivals: [BackupHistory] = []
+    /// The chains that the newest state leaves out, because they have no snapshot.
+    private var baseless: [BackupChain] = []
 
     /// Throws if no chain has the moment, or if it is unclear which one is meant. Call `warnings` before a restore.
     ///
     /// - Parameter chains: At least one, in the order of `BackupChain.group`.
     package init(_ target: BackupTarget, among chains: [BackupChain]) throws {
-        let histories = BackupHistory.group(chains)
+        // A full location may take a new chain's incremental files, but not its snapshot. Nothing can restore those.
+        let skipsBaseless = target == .newest && chains.contains { !$0.snapshots.isEmpty }
+        let histories = BackupHistory.group(chains.filter { !skipsBaseless || !$0.snapshots.isEmpty })
         var rivals: [BackupHistory] = []
         switch target {
         case .newest:
@@ -39,6 +43,11 @@ package struct BackupChoice {
         let id = history.id
         others = histories.filter { $0.id != id }
         self.rivals = rivals.filter { $0.id != id }
+        let end = chain.end
+        baseless = chains.filter { other in
+            guard skipsBaseless, other.snapshots.isEmpty else { return false }
+            return other.history == id && other.end.index > end.index || other.end.seconds > end.seconds
+        }
     }
 
     private init(_ target: BackupTarget, in history: BackupHistory) throws {
@@ -92,6 +101,11 @@ package struct BackupChoice {
                 "the backup location has several histories; this restore takes the first, and --history chooses "
                     + "another:"
                     + Self.lines([history] + doubtful))
+        }
+        for other in baseless {
+            warnings.append(
+                "\(other.title) has no snapshot, so its changes up to \(other.end) cannot be restored. The newest state "
+                    + "that can is \(chain.end)")
         }
         if case .time(let seconds) = target, seconds > timeline.endSeconds {
             warnings.append("that time is after the newest backup, so this is the newest state: \(history.end)")
