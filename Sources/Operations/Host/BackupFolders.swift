@@ -1,3 +1,4 @@
+import Backups
 import Glibc
 package import HostPlans
 import IOInterfaces
@@ -7,31 +8,42 @@ import ToolSupport
 /// Looks at a folder for backups, and opens it to the service.
 ///
 /// The user `martlet` has another number on each host. So a folder belongs to a group whose number is the same on all.
+/// An NFS server may ignore that group, and the folder is then opened to all users. It also treats root as nobody, so
+/// root reads and changes files as their owner.
 package enum BackupFolders {
     private static let group = "martlet-backups"
     private static let groupID: gid_t = 52379
-    private static let networkSystems = ["nfs", "cifs", "smb", "fuse.", "ceph", "9p", "virtiofs", "glusterfs"]
+    /// The beginnings of the names that file systems, NAS systems and desktops add to any folder.
+    private static let vendorNames = [
+        "@", "#", "$", "~snapshot", ".@", "._", ".Apple", ".DS_Store", ".Trash", ".TemporaryItems", ".Spotlight",
+        ".fseventsd", ".nfs", ".smb", ".recycle", ".snap", ".streams", ".stfolder", ".wdmc", ".zfs", ".directory",
+        "lost+found", "Thumbs.db", "desktop.ini", "System Volume Information", "Network Trash Folder",
+        "Temporary Items", "aquota.",
+    ]
 
     package static func findings(_ path: String) -> FolderFindings {
         var folder = FolderFindings()
-        let nearest = HostFiles.exists(path) ? path : parentDirectory(of: path)
-        var about = stat()
-        var disk = statvfs()
-        guard stat(nearest, &about) == 0, statvfs(nearest, &disk) == 0 else {
+        let nearest = status(of: path) == nil ? parentDirectory(of: path) : path
+        let mounts = MountTable()
+        let real = HostFiles.resolved(nearest) + path.dropFirst(nearest.count)
+        if let point = mounts.missingMount(of: path) ?? mounts.missingMount(of: real) {
+            folder.problem =
+                "\(point) is not mounted, so \(path) would be on this host's own disk: run `mount \(point)`"
+            return folder
+        }
+        guard let about = status(of: nearest) else {
             folder.problem = "\(nearest): \(errorText(errno).lowercased()). Mount the backups' disk there"
             return folder
         }
-        var store = stat()
-        folder.isOnStoreDisk =
-            (stat(HostPath.data, &store) == 0 || stat("/var/lib", &store) == 0) && store.st_dev == about.st_dev
-        folder.isOnNetwork = networkSystems.contains(where: fileSystem(of: nearest).hasPrefix)
-        let isOurs = about.st_gid == groupID || about.st_uid == getpwnam(HostFiles.serviceUser)?.pointee.pw_uid
-        let names = (try? SystemFileSystem().list(path)) ?? []
+        folder.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == about.st_dev
+        // The look has woken an automounter.
+        folder.isOnNetwork = MountTable().mount(of: real)?.isOnNetwork == true
+        var disk = statvfs()
         if about.st_mode & S_IFMT != S_IFDIR {
             folder.problem = "\(nearest) is not a folder"
-        } else if disk.f_flag & UInt(ST_RDONLY) != 0 {
-            folder.problem = "\(nearest) is read-only"
-        } else if !isOurs, names.contains(where: { !$0.hasPrefix("martlet-") && $0 != "lost+found" }) {
+        } else if statvfs(nearest, &disk) == 0, disk.f_flag & UInt(ST_RDONLY) != 0 {
+            folder.problem = "\(nearest) is read-only: mount it with the option rw"
+        } else if hasOtherUse(path), !names(in: path).contains(where: { BackupName($0) != nil }) {
             folder.problem = "\(path) has other files: give the backups a folder of their own, such as \(path)/martlet"
         }
         return folder
@@ -48,34 +60,113 @@ package enum BackupFolders {
         if getgrnam(group)?.pointee.gr_gid == groupID {
             try Program.run(["usermod", "--append", "--groups", group, user])
         }
-        // A network folder may refuse these changes, and be writable all the same.
-        let isNew = mkdir(path, 0o700) == 0
-        var about = stat()
-        if isNew || stat(path, &about) == 0 && about.st_gid != groupID {
-            for name in (try? SystemFileSystem().list(path)) ?? [] where name.hasPrefix("martlet-") {
-                var file = stat()
-                guard lstat("\(path)/\(name)", &file) == 0, file.st_mode & S_IFMT == S_IFREG else { continue }
-                if lchown("\(path)/\(name)", .max, groupID) == 0 { chmod("\(path)/\(name)", 0o640) }
-            }
-            chmod(path, 0o2700)
-            _ = chown(path, .max, groupID)
+        let parent = parentDirectory(of: path)
+        if status(of: path) == nil, !change(parent, { mkdir(path, 0o700) }) {
+            throw failure("\(path) cannot be made: \(errorText(errno).lowercased())", at: parent)
         }
-        if stat(path, &about) == 0, about.st_gid == groupID { chmod(path, 0o2770) }
+        let isOnNetwork = MountTable().mount(of: HostFiles.resolved(path))?.isOnNetwork == true
+        let isOwn = !hasOtherUse(path)
+        // Other hosts may depend on a network folder that is open to all.
+        let isOpen = isOnNetwork && (status(of: path)?.st_mode ?? 0) & S_IWOTH != 0
+        if isOwn, isOpen {
+            change(path) { chmod(path, 0o777) }
+        } else if isOwn, change(path, { chown(path, .max, groupID) }), status(of: path)?.st_gid == groupID {
+            change(path) { chmod(path, 0o2770) }
+        }
+        var problem = try problemOfWriting(to: path)
+        if problem != nil, isOwn, isOnNetwork, let before = status(of: path), change(path, { chmod(path, 0o777) }) {
+            problem = try problemOfWriting(to: path)
+            if problem == nil {
+                let text =
+                    "the share ignores the group \(group), so all its users may now add and remove files in \(path)"
+                Line("backups", text).print()
+            } else {
+                change(path) { chmod(path, before.st_mode & 0o7777) }
+            }
+        }
+        if let problem { throw failure("the user \(user) cannot write to \(path): \(problem)", at: path) }
+        shareFiles(in: path)
+    }
+
+    /// Lets the service read the encrypted backups that other hosts have written. Those in clear text stay private.
+    private static func shareFiles(in path: String) {
+        guard let folder = status(of: path) else { return }
+        for name in names(in: path) where name.hasPrefix("martlet-") {
+            let file = "\(path)/\(name)"
+            guard let mode = SharedFolder.mode(of: name, inFolderWith: folder.st_mode), let about = status(of: file),
+                about.st_mode & mode != mode || mode & S_IROTH == 0 && about.st_gid != folder.st_gid
+            else { continue }
+            // Others can write to the folder, so the name may be a link by now.
+            change(file) {
+                let descriptor = open(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+                guard descriptor >= 0 else { return -1 }
+                defer { close(descriptor) }
+                var opened = stat()
+                guard fstat(descriptor, &opened) == 0, opened.st_mode & S_IFMT == S_IFREG, opened.st_nlink == 1 else {
+                    return 0
+                }
+                return mode & S_IROTH != 0 || fchown(descriptor, .max, folder.st_gid) == 0
+                    ? fchmod(descriptor, mode) : -1
+            }
+        }
+    }
+
+    /// Nil if the service's user can create a file in the folder, and remove it.
+    private static func problemOfWriting(to path: String) throws -> String? {
+        let user = HostFiles.serviceUser
         let script = #"cd "$1" && file=$(mktemp martlet-check.XXXXXX) && echo check >"$file" && rm "$file""#
         let asUser = ["setpriv", "--reuid", user, "--regid", user, "--init-groups"]
         let (status, output) = try Program.attempt(["timeout", "60"] + asUser + ["sh", "-c", script, "sh", path])
-        guard status != 0 else { return }
-        throw CommandError.failure(
-            "the user \(user) cannot write to \(path): \(output.isEmpty ? "it does not answer" : output). "
-                + "Let the group with the number \(groupID) write there, and enter the folders above it")
+        return status == 0 ? nil : output.isEmpty ? "it does not answer" : output
     }
 
-    /// The type of the file system that has the path.
-    private static func fileSystem(of path: String) -> String {
-        let parts = HostFiles.resolved(path).split(separator: "/")
-        let mounts = ((try? HostFiles.read("/proc/self/mounts")) ?? "").split(separator: "\n")
-        let fields = mounts.map { $0.split(separator: " ") }
-        return fields.last { $0.count > 2 && parts.starts(with: $0[1].split(separator: "/")) }.map { String($0[2]) }
-            ?? ""
+    /// Adds the remedy for the kind of file system.
+    private static func failure(_ problem: String, at path: String) -> CommandError {
+        let mount = MountTable().mount(of: HostFiles.resolved(path))
+        if let mount, mount.isSMB {
+            return .failure(
+                "\(problem). Mount \(mount.point) with the options gid=\(groupID),file_mode=0660,dir_mode=0770, and "
+                    + "with an account that may write to the share")
+        }
+        guard mount?.isNFS == true else {
+            return .failure(
+                "\(problem). Let the group with the number \(groupID) write there, and enter the folders above it")
+        }
+        return .failure(
+            "\(problem). On the NFS server, export the share with rw, make the folder with `install -d -m 0777`, and let "
+                + "all users enter the folders above it. Or export it with rw,all_squash,anonuid=OWNER, which a NAS "
+                + "calls mapping all users to one account")
+    }
+
+    /// True for a folder with files of the user's, whose access must stay as it is.
+    private static func hasOtherUse(_ path: String) -> Bool {
+        guard let about = status(of: path), about.st_gid != groupID,
+            about.st_uid != getpwnam(HostFiles.serviceUser)?.pointee.pw_uid
+        else { return false }
+        return names(in: path).contains { !$0.hasPrefix("martlet-") && !vendorNames.contains(where: $0.hasPrefix) }
+    }
+
+    private static func names(in path: String) -> [String] {
+        func list() -> [String]? { try? SystemFileSystem().list(path) }
+        return list() ?? SharedFolder.owner(of: path)?.act(list) ?? []
+    }
+
+    private static func status(of path: String) -> stat? {
+        var about = stat()
+        if stat(path, &about) == 0 { return about }
+        guard errno == EACCES, let owner = SharedFolder.owner(of: parentDirectory(of: path)) else { return nil }
+        return owner.act { stat(path, &about) } == 0 ? about : nil
+    }
+
+    /// Makes a system call as root, and if that fails as the owner of a file, with the backups' group.
+    @discardableResult
+    private static func change(_ path: String, _ call: () -> Int32) -> Bool {
+        if call() == 0 { return true }
+        let reason = errno
+        if let owner = status(of: path), SharedFolder.Account(user: owner.st_uid, group: groupID).act(call) == 0 {
+            return true
+        }
+        errno = reason
+        return false
     }
 }

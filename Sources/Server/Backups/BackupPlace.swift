@@ -141,18 +141,18 @@ struct BackupFolder: BackupPlace {
 
     func names() throws -> [String] {
         if isCreated { try explaining { try files.createDirectory(path) } }
-        return try files.list(path)
+        return try asOwnerIfRefused(of: path) { () throws(IOError) in try files.list(path) }
     }
 
     func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry] {
         try names().filter { $0.utf8.starts(with: prefix.utf8) && $0 > start }.map {
-            PlaceEntry(text: $0, sizeBytes: try? files.size("\(path)/\($0)"))
+            PlaceEntry(text: $0, sizeBytes: try? size(of: $0))
         }
     }
 
     func entries(named names: [String]) throws -> [PlaceEntry] {
         try names.compactMap { name in
-            do throws(IOError) { return PlaceEntry(text: name, sizeBytes: try files.size("\(path)/\(name)")) } catch {
+            do throws(IOError) { return PlaceEntry(text: name, sizeBytes: try size(of: name)) } catch {
                 guard error.errno == ENOENT else { throw error }
                 return nil
             }
@@ -161,10 +161,9 @@ struct BackupFolder: BackupPlace {
 
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
         let file = try explaining { try SnapshotFile(partOf: "\(path)/\(name)", checksHash: false) }
-        // The members' users may have different numbers, and then share the folder through its group.
         var folder = stat()
-        if name.hasSuffix(".age"), stat(path, &folder) == 0, folder.st_mode & S_ISGID != 0 {
-            chmod("\(path)/\(name)\(SnapshotFile.partSuffix)", 0o640)
+        if stat(path, &folder) == 0, let mode = SharedFolder.mode(of: name, inFolderWith: folder.st_mode) {
+            chmod("\(path)/\(name)\(SnapshotFile.partSuffix)", mode)
         }
         while let chunk = try next() {
             try checkRoom(for: chunk.count)
@@ -209,12 +208,30 @@ struct BackupFolder: BackupPlace {
     }
 
     func read(_ name: String, range: Range<Int>) throws -> Bytes {
-        let file = try files.open("\(path)/\(name)", .readOnly)
-        let left = max(0, try file.size() - range.lowerBound)
-        return left == 0 ? Bytes() : try file.read(count: min(left, range.count), at: range.lowerBound)
+        try asOwnerIfRefused(of: "\(path)/\(name)") { () throws(IOError) in
+            let file = try files.open("\(path)/\(name)", .readOnly)
+            let left = max(0, try file.size() - range.lowerBound)
+            return left == 0 ? Bytes() : try file.read(count: min(left, range.count), at: range.lowerBound)
+        }
     }
 
     func remove(_ name: String) throws {
-        do throws(IOError) { try files.remove("\(path)/\(name)") } catch { if error.errno != ENOENT { throw error } }
+        do throws(IOError) {
+            try asOwnerIfRefused(of: path) { () throws(IOError) in try files.remove("\(path)/\(name)") }
+        } catch { if error.errno != ENOENT { throw error } }
+    }
+
+    private func size(of name: String) throws(IOError) -> Int {
+        try asOwnerIfRefused(of: path) { () throws(IOError) in try files.size("\(path)/\(name)") }
+    }
+
+    /// An NFS server treats root as nobody, unless it is told otherwise. Root then does what `sudo -u OWNER` would.
+    private func asOwnerIfRefused<Result>(of item: String, _ body: () throws(IOError) -> Result) throws(IOError)
+        -> Result
+    {
+        do { return try body() } catch {
+            guard error.errno == EACCES, let owner = SharedFolder.owner(of: item) else { throw error }
+            return try owner.act(body)
+        }
     }
 }

@@ -1,0 +1,89 @@
+import Glibc
+
+/// The file systems that are mounted, and those that should be. It touches none of them, because one may hang.
+package struct MountTable {
+    package struct Mount: Equatable {
+        package let point: String
+        /// Such as `ext4` or `nfs4`.
+        package let type: String
+        /// True for a disk of this host that is mounted as a whole.
+        let isDevice: Bool
+
+        package var isSMB: Bool { type.hasSuffix("cifs") || type.hasPrefix("smb") }
+        package var isNFS: Bool { type.hasPrefix("nfs") || type == "fuse.nfs" }
+        package var isOnNetwork: Bool {
+            isSMB || isNFS
+                || ["fuse.", "ceph", "9p", "virtiofs", "gfs2", "ocfs2", "autofs"].contains(where: type.hasPrefix)
+        }
+
+        /// True if no other host can have these files. A folder that is bound from elsewhere may be shared.
+        package var isOfThisHost: Bool { !isOnNetwork && (isDevice || point == "/") }
+    }
+
+    private let mounts: [Mount]
+    private let planned: [String]
+
+    /// - Parameters:
+    ///   - mountInfo: The text of `/proc/self/mountinfo`.
+    ///   - fstab: The text of `/etc/fstab`.
+    package init(mountInfo: String, fstab: String) {
+        mounts = mountInfo.split(separator: "\n").compactMap { line in
+            let fields = line.split(separator: " ")
+            guard let dash = fields.firstIndex(of: "-"), dash > 4, dash + 2 < fields.count else { return nil }
+            return Mount(
+                point: Self.path(fields[4]), type: String(fields[dash + 1]),
+                isDevice: fields[3] == "/" && fields[dash + 2].hasPrefix("/dev/"))
+        }
+        planned = fstab.split(whereSeparator: \.isNewline).compactMap { line in
+            let fields = line.split(whereSeparator: \.isWhitespace)
+            return fields.count > 1 && !fields[0].hasPrefix("#") && fields[1].hasPrefix("/")
+                ? Self.path(fields[1]) : nil
+        }
+    }
+
+    /// Reads this host's tables.
+    package init() {
+        func text(_ path: String) -> String {
+            guard let file = fopen(path, "re") else { return "" }
+            defer { fclose(file) }
+            var bytes: [UInt8] = []
+            while case let byte = fgetc(file), byte != EOF { bytes.append(UInt8(byte)) }
+            return String(decoding: bytes, as: UTF8.self)
+        }
+        self.init(mountInfo: text("/proc/self/mountinfo"), fstab: text("/etc/fstab"))
+    }
+
+    /// The file system that has a path without links.
+    package func mount(of path: String) -> Mount? {
+        mounts.filter { Self.isInside(path, $0.point) }.reversed().max { $0.point.count < $1.point.count }
+    }
+
+    /// The mount point on the way to a path at which nothing is mounted, although fstab lists it. Nil if there is none.
+    ///
+    /// - Parameter known: A mount point that the path is known to have had; empty for none.
+    package func missingMount(of path: String, known: String = "") -> String? {
+        let present = mount(of: path)?.point ?? "/"
+        let absent = planned.filter { Self.isInside(path, $0) && $0.count > present.count }
+        // The disk may have moved to a folder further up, but not to the root.
+        let isLost = known.count > present.count && mount(of: known)?.point == "/"
+        return (absent + (isLost ? [known] : [])).first { point in
+            // The kernel lists mount points without links.
+            guard let real = realpath(point, nil) else { return true }
+            defer { free(real) }
+            return !mounts.contains { $0.point == String(cString: real) }
+        }
+    }
+
+    private static func isInside(_ path: String, _ folder: String) -> Bool {
+        path.split(separator: "/").starts(with: folder.split(separator: "/"))
+    }
+
+    /// Both tables write a blank as `\040`.
+    private static func path(_ field: Substring) -> String {
+        let parts = field.split(separator: "\\", omittingEmptySubsequences: false)
+        let rest = parts.dropFirst().map { part in
+            UInt8(part.prefix(3), radix: 8).map { String(UnicodeScalar($0)) + part.dropFirst(3) } ?? "\\" + part
+        }
+        return "/" + (String(parts[0]) + rest.joined()).split(separator: "/").joined(separator: "/")
+    }
+}

@@ -1,0 +1,55 @@
+import Glibc
+import IOInterfaces
+
+/// The rules of access in a folder that several hosts use, whose users have different numbers.
+package enum SharedFolder {
+    /// A user and a group, as a file system sees them.
+    package struct Account {
+        private typealias Exchange = @convention(c) (UInt32) -> UInt32
+
+        // Swift's module of the C library lacks these two.
+        private static let exchangeUser = unsafeBitCast(dlsym(nil, "setfsuid"), to: Exchange.self)
+        private static let exchangeGroup = unsafeBitCast(dlsym(nil, "setfsgid"), to: Exchange.self)
+
+        private let user: UInt32
+        private let group: UInt32
+
+        package init(user: UInt32, group: UInt32) {
+            self.user = user
+            self.group = group
+        }
+
+        /// Runs `body` with this account's access to files. It takes root, and affects only the calling thread.
+        package func act<Result, Failure>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+            let groupBefore = Self.exchangeGroup(group)
+            let userBefore = Self.exchangeUser(user)
+            defer {
+                _ = Self.exchangeUser(userBefore)
+                _ = Self.exchangeGroup(groupBefore)
+            }
+            return try body()
+        }
+    }
+
+    /// The mode that lets the other hosts read a backup; nil if it stays private, as every file in clear text does.
+    ///
+    /// A folder is shared through its group, or with everybody if its server ignores further groups.
+    package static func mode(of name: String, inFolderWith folderMode: UInt32) -> UInt32? {
+        guard name.hasSuffix(".age") else { return nil }
+        if folderMode & S_IWOTH != 0 { return 0o644 }
+        return folderMode & S_ISGID != 0 ? 0o640 : nil
+    }
+
+    /// The owner of a file or a folder. Nil if it is unknown, or if this process cannot act for another.
+    package static func owner(of path: String) -> Account? {
+        func visible() -> Account? {
+            var about = stat()
+            return stat(path, &about) == 0 ? Account(user: about.st_uid, group: about.st_gid) : nil
+        }
+        guard geteuid() == 0 else { return nil }
+        if let found = visible() { return found }
+        // Only the owner of the folder may be able to look into it.
+        guard errno == EACCES, case let parent = parentDirectory(of: path), parent != path else { return nil }
+        return owner(of: parent)?.act(visible)
+    }
+}
