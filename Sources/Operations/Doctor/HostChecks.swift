@@ -7,7 +7,8 @@ import Transport
 /// k3s that uses it. They are warnings on a host that `setup` made, because it has promised all that. Elsewhere they are
 /// notes, because the operator may have other means, and scripts rely on the exit code.
 struct HostChecks {
-    static let rules = ["no-backup", "open-port", "not-enabled", "k3s-elsewhere"] + ServerVisit.rules
+    static let rules =
+        ["no-backup", "open-port", "not-enabled", "k3s-elsewhere"] + ServerVisit.rules + LocationChecks.rules
 
     let cluster: ClusterReport
     /// Nil unless the examined endpoints lead to this host's service.
@@ -16,7 +17,13 @@ struct HostChecks {
 
     private var severity: Finding.Severity { host?.record == nil ? .note : .warning }
 
-    var findings: [Finding] { [backups, ports, boot, datastore].compactMap { $0 } }
+    var findings: [Finding] { [backups, ports, boot, datastore].compactMap { $0 } + location }
+
+    private var location: [Finding] {
+        guard let host, let record = host.record else { return [] }
+        return LocationChecks(record: record, mounts: MountTable(root: host.root), memberCount: cluster.members.count)
+            .findings
+    }
 
     private var backups: Finding? {
         let locations = cluster.members.map { $0.report?.flags.first { $0.name == "backup-to" }?.value }

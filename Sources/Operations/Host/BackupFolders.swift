@@ -24,20 +24,18 @@ package enum BackupFolders {
     package static func findings(_ path: String) -> FolderFindings {
         var folder = FolderFindings()
         let nearest = status(of: path) == nil ? parentDirectory(of: path) : path
-        let mounts = MountTable()
-        let real = HostFiles.resolved(nearest) + path.dropFirst(nearest.count)
-        if let point = mounts.missingMount(of: path) ?? mounts.missingMount(of: real) {
-            folder.problem =
-                "\(point) is not mounted, so \(path) would be on this host's own disk: run `mount \(point)`"
-            return folder
-        }
+        folder.problem = problemOfMount(at: path)
+        guard folder.problem == nil else { return folder }
         guard let about = status(of: nearest) else {
             folder.problem = "\(nearest): \(errorText(errno).lowercased()). Mount the backups' disk there"
             return folder
         }
         folder.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == about.st_dev
         // The look has woken an automounter.
-        folder.isOnNetwork = MountTable().mount(of: real)?.isOnNetwork == true
+        let mount = MountTable().mount(of: HostFiles.resolved(nearest))
+        folder.isOnNetwork = mount?.isOnNetwork == true
+        folder.isOfThisHost = mount?.isOfThisHost == true
+        folder.mountPoint = mount?.point == "/" ? "" : mount?.point
         var disk = statvfs()
         if about.st_mode & S_IFMT != S_IFDIR {
             folder.problem = "\(nearest) is not a folder"
@@ -50,12 +48,15 @@ package enum BackupFolders {
     }
 
     /// Throws unless the service's user can write to the folder afterwards, and read what is there.
-    package static func prepare(_ path: String) throws {
+    ///
+    /// - Returns: What the user must know of the folder's access.
+    package static func prepare(_ path: String) throws -> Line? {
         let user = HostFiles.serviceUser
         if path == HostPath.localBackups {
             try Program.run(["install", "-d", "-m", "0700", "-o", user, "-g", user, path])
-            return
+            return nil
         }
+        if let problem = problemOfMount(at: path) { throw CommandError.failure(problem) }
         if getgrgid(groupID) == nil { try Program.run(["groupadd", "--gid", "\(groupID)", group]) }
         if getgrnam(group)?.pointee.gr_gid == groupID {
             try Program.run(["usermod", "--append", "--groups", group, user])
@@ -73,19 +74,34 @@ package enum BackupFolders {
         } else if isOwn, change(path, { chown(path, .max, groupID) }), status(of: path)?.st_gid == groupID {
             change(path) { chmod(path, 0o2770) }
         }
+        var notice: Line?
         var problem = try problemOfWriting(to: path)
         if problem != nil, isOwn, isOnNetwork, let before = status(of: path), change(path, { chmod(path, 0o777) }) {
             problem = try problemOfWriting(to: path)
             if problem == nil {
                 let text =
                     "the share ignores the group \(group), so all its users may now add and remove files in \(path)"
-                Line("backups", text).print()
+                notice = Line("backups", text)
             } else {
                 change(path) { chmod(path, before.st_mode & 0o7777) }
             }
         }
         if let problem { throw failure("the user \(user) cannot write to \(path): \(problem)", at: path) }
         shareFiles(in: path)
+        return notice
+    }
+
+    /// Nil unless the path lies below the mount point of a disk that is missing.
+    private static func problemOfMount(at path: String) -> String? {
+        let parent = parentDirectory(of: path)
+        let real = HostFiles.resolved(HostFiles.resolved(parent) + path.dropFirst(parent.count))
+        let known = OwnHost().record.flatMap { $0.backupLocation == path ? $0.backupMount : nil } ?? ""
+        let mounts = MountTable()
+        guard let point = mounts.missingMount(of: path, known: known) ?? mounts.missingMount(of: real) else {
+            return nil
+        }
+        return
+            "\(point) is not mounted, so \(path) would be on this host's own disk. Mount it, or choose another folder"
     }
 
     /// Lets the service read the encrypted backups that other hosts have written. Those in clear text stay private.

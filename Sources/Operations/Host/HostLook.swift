@@ -50,6 +50,14 @@ package enum HostLook {
         where path.hasPrefix("/") {
             host.folders[path] = BackupFolders.findings(path)
         }
+        if let path = host.recoveryFile(.inheritance)?.settings[Settings.location], path.hasPrefix("/"),
+            path != present,
+            host.unfinished == .restored, host.folders[path] == nil
+        {
+            host.folders[path] = BackupFolders.findings(path)
+            // Trouble with the next backups must not keep a restored cluster down.
+            host.folders[path]?.problem = nil
+        }
         host.hasSQLiteLibrary = dlopen("libsqlite3.so.0", RTLD_LAZY) != nil
         host.hasCurlLibrary = dlopen("libcurl.so.4", RTLD_LAZY) != nil
         host.freshKey = try Self.key(AgeIdentity(bytes: AgeIdentity.randomBytes()))

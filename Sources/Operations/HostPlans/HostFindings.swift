@@ -203,6 +203,10 @@ package struct FolderFindings: Sendable {
     package var problem: String?
     package var isOnStoreDisk = false
     package var isOnNetwork = false
+    /// True if no other host can have its files.
+    package var isOfThisHost = false
+    /// Empty on the system's disk; nil if it is unknown.
+    package var mountPoint: String?
 
     package init() {}
 }

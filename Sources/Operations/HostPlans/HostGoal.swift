@@ -114,7 +114,7 @@ struct HostGoal {
 
     var recordSteps: [Step] {
         var record = HostRecord()
-        record.backupLocation = location
+        noteBackups(in: &record)
         record.identityFile = HostFile.identity.rawValue
         record.notifyURL = recovery.notifyURL
         record.heartbeatURL = recovery.heartbeatURL

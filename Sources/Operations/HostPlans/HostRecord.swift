@@ -13,6 +13,10 @@ package struct HostRecord: Equatable, Sendable {
     package var keyFile = "/var/lib/martlet/pki/client.key"
     /// A folder, or `s3://BUCKET/PREFIX`.
     package var backupLocation = ""
+    /// The mount point of the disk that has the folder, unless that is the system's.
+    package var backupMount = ""
+    /// The location that the backups had before a restore put them on the card.
+    package var meantLocation = ""
     /// The file with the backups' private key, as `--identity` takes it.
     package var identityFile = ""
     package var notifyURL = ""
@@ -29,7 +33,7 @@ package struct HostRecord: Equatable, Sendable {
             ("ENDPOINT", \.endpoint), ("CACERT", \.caFile), ("CERT", \.certificateFile), ("KEY", \.keyFile),
             ("BACKUP_TO", \.backupLocation), ("IDENTITY", \.identityFile), ("NOTIFY", \.notifyURL),
             ("HEARTBEAT", \.heartbeatURL), ("RECOVERY_FILE", \.recoveryFile), ("K3S_TOKEN", \.k3sToken),
-            ("INVITATION", \.invitation),
+            ("INVITATION", \.invitation), ("BACKUP_MOUNT", \.backupMount), ("MEANT_FOR", \.meantLocation),
         ]
     }
 
@@ -46,8 +50,12 @@ package struct HostRecord: Equatable, Sendable {
 
     /// The content of the file.
     package var text: String {
-        "# Written by martletctl. To change it, run `martletctl setup` with the new values.\n"
-            + Self.fields.map { "\($0.name)=\(self[keyPath: $0.value])\n" }.joined()
+        // Without the later fields, the file of an earlier release needs no change.
+        let written = Self.fields.filter {
+            !["BACKUP_MOUNT", "MEANT_FOR"].contains($0.name) || !self[keyPath: $0.value].isEmpty
+        }
+        return "# Written by martletctl. To change it, run `martletctl setup` with the new values.\n"
+            + written.map { "\($0.name)=\(self[keyPath: $0.value])\n" }.joined()
     }
 
     /// The part of a token that encrypts k3s' data. The long form `K10HASH::server:SECRET` also names k3s' CA.

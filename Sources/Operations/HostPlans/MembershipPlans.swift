@@ -107,6 +107,7 @@ extension HostPlan {
                 throw Refusal("the cluster's backups go to \(folder), which is not mounted on this host: mount it")
             }
             plan.steps.append(.prepareFolder(folder))
+            plan.tellOfSplitBackups(in: folder, on: host)
         } else {
             try host.checkCurlLibrary()
         }

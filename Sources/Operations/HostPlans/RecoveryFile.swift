@@ -31,6 +31,8 @@ package struct RecoveryFile: Equatable, Sendable {
     package var attachments: [String: String] = [:]
     /// Set by a restore whose cluster is to grow again.
     var hadOtherMembers = false
+    /// Set by a restore that puts the backups on the card: the location for which they were meant.
+    var meantLocation = ""
     /// The record that a new server follows. Only `join` and `restore` hand one over.
     package var server: ServerRecord?
 
@@ -54,6 +56,7 @@ package struct RecoveryFile: Equatable, Sendable {
             case "notify:": notifyURL = value
             case "heartbeat:": heartbeatURL = value
             case "other-members:": hadOtherMembers = true
+            case "meant-for:": meantLocation = value
             case "server:":
                 server = Base64.standard.decode(value.utf8).map {
                     ServerRecord(text: String(decoding: $0, as: UTF8.self))
@@ -91,6 +94,7 @@ package struct RecoveryFile: Equatable, Sendable {
         fields += earlierK3sTokens.map { ("earlier-k3s-token", $0) }
         fields += k3sSettings.sorted { $0.key < $1.key }.map { ("k3s-setting", "\($0)=\($1)") }
         fields += [("notify", notifyURL), ("heartbeat", heartbeatURL), ("other-members", hadOtherMembers ? "yes" : "")]
+        fields.append(("meant-for", meantLocation))
         fields += settings.text.split(separator: "\n").map { ("setting", String($0)) }
         for (path, text) in attachments.sorted(by: { $0.key < $1.key }) {
             fields.append(("file", String(decoding: Base64.standard.encode(text.utf8), as: UTF8.self) + " " + path))

@@ -88,9 +88,7 @@ extension HostPlan {
         let placing = host.store == nil ? member.placeNewStore(in: &plan) : []
         if let transfer { plan.describe(transfer, isNewServer: isNewServer) }
         plan.describeLoss(request, backup, on: host)
-        if let location = inheritance.settings[Settings.location], location != host.record?.backupLocation {
-            plan.tell("backups", "go to \(location) from now on")
-        }
+        plan.tellOfNextBackups(inheritance, on: host)
         if host.store == nil, !request.endsHistory {
             plan.tell("backups", "the old ones stay until you remove them. With --end-history, they age out")
         }
@@ -214,6 +212,7 @@ extension HostPlan {
         let locations = [host.settings[Settings.location], backup.location].compactMap { $0 }
         let usable = locations.first { $0 != HostPath.localBackups && (try? host.checkLocation($0)) != nil }
         file.settings.moveBackups(to: usable ?? HostPath.localBackups)
+        file.meantLocation = host.displacedLocation(by: usable ?? HostPath.localBackups, key: request.key) ?? ""
         return file
     }
 

@@ -59,13 +59,14 @@ struct SetupPlanner {
     private mutating func beginEmpty() -> Course {
         let hasFolder = host.k3s.token != nil || host.k3s.hasSQLite
         if hasFolder || host.k3s.hasRun { plan.tell("k3s", "begin an empty cluster. All its pods end") }
-        return Course(mark: .emptying, newStore: clearStore(), k3sFolder: hasFolder ? .setAsideK3s : nil)
+        return Course(mark: .emptying, newStore: clearStore() + [succession], k3sFolder: hasFolder ? .setAsideK3s : nil)
     }
 
     private mutating func importSQLite() -> Course {
         let version = host.k3s.version.isEmpty ? "" : host.k3s.version + " "
         plan.tell("k3s", "\(version)on SQLite: stop it, and import its data. Pods keep running")
-        return Course(mark: .importing, newStore: clearStore() + [.importSQLite], cluster: host.k3s.cluster)
+        return Course(
+            mark: .importing, newStore: clearStore() + [.importSQLite, succession], cluster: host.k3s.cluster)
     }
 
     private mutating func changeWhatDiffers() -> Course {
@@ -95,6 +96,12 @@ struct SetupPlanner {
     private mutating func clearStore() -> [Step] {
         if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
         return host.stopping([.volatileStore, .martlet]) + [.setAsideStore] + goal.member.placeNewStore(in: &plan)
+    }
+
+    /// Without the old store, only the location knows what `--afresh` gives up.
+    private var succession: Step {
+        let isLost = goal.request.startsAfresh == true && host.store == nil
+        return .giveUpHistories(alsoAt: isLost ? goal.member.effective.shared : nil)
     }
 
     /// k3s gets the store's data. Its folder goes if it belongs to others.
@@ -229,7 +236,8 @@ struct SetupPlanner {
         let growth =
             "This member is alone now. For each other host: run `martletctl invite` here, and its command there. Until "
             + "then, keep k3s and martlet stopped there."
-        return recoveryAdvice + (goal.situation == .restored && goal.request.isGrowing ? [growth] : [])
+        return recoveryAdvice + goal.adviceForOtherHosts
+            + (goal.situation == .restored && goal.request.isGrowing ? [growth] : [])
     }
 
     private var recoveryAdvice: [String] {
@@ -259,7 +267,7 @@ struct SetupPlanner {
             plan.tell("store", "take over \(names.joined(separator: ", ")) from \(file)")
         }
         goal.transfer?.describe(in: &plan)
-        if goal.isNewLocation { plan.tell("backups", "to \(goal.location)") }
+        if goal.isNewLocation { plan.tell("backups", goal.textOfLocation) }
         if goal.leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
         if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, course.cluster?.uid != nil {
             plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners make them again")

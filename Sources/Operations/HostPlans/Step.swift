@@ -40,6 +40,8 @@ package enum Step: Equatable, Sendable {
     /// Brings this server's record in the store up to date.
     case recordServer
     case importSQLite
+    /// Tells a new store that the backups of the data before it, and all at this location, are no sign of a lost disk.
+    case giveUpHistories(alsoAt: Settings?)
     /// Sets SQLite aside, and puts a file in its place on which k3s does not start.
     case blockSQLite
     case unblockSQLite
@@ -76,7 +78,7 @@ extension Step {
     /// The step in words, without secrets; nil for one that changes nothing that a user sees.
     package func text(on layout: HostLayout) -> String? {
         switch self {
-        case .mark, .noWayBack, .report: nil
+        case .mark, .noWayBack, .report, .giveUpHistories: nil
         case .write(let file, _): "write \(layout.path(file))"
         case .remove(let file): "remove \(layout.path(file))"
         case .takeOver(let names, let file): "turn \(names.joined(separator: ", ")) in \(file) into comments"

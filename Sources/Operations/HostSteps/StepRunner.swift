@@ -94,13 +94,14 @@ final class StepRunner {
         case .makeFolder(let path): try Program.run(["mkdir", "-p", "-m", "0700", path])
         case .recordServer: try await ServerUpkeep.record(try HostLook.files())
         case .importSQLite: try importSQLite()
+        case .giveUpHistories(let settings): giveUpHistories(alsoAt: settings)
         case .exportSQLite: try exportSQLite()
         case .blockSQLite: _ = try KineBlock.place(at: layout.sqlite)
         case .unblockSQLite: try KineBlock.lift(at: layout.sqlite)
         case .claimRestore(let peerURLs): try claimRestore(against: peerURLs)
         case .restore(let order): try restore(order)
         case .prepareFolder(let path, let mayFail):
-            do { try BackupFolders.prepare(path) } catch  where mayFail { Line("warning", "\(error)").print() }
+            do { try BackupFolders.prepare(path)?.print() } catch  where mayFail { Line("warning", "\(error)").print() }
         case .checkBucket(let settings, let mayFail):
             do { try BackupLook(settings, keys: []).checkWriting() } catch  where mayFail {
                 Line("warning", "this host cannot write the backups when it leads: \(error)").print()

@@ -106,7 +106,16 @@ package struct BackupLook {
             throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
         }
         let keys = files.flatMap(\.keys)
-        let saved = try read(archive, request, keys: keys, into: &backup)
+        let split =
+            MountTable().isOfThisHost(HostFiles.resolved(location)) ? HostPlan.textOfSplitBackups(in: location) : nil
+        let saved: SavedServer
+        do { saved = try read(archive, request, keys: keys, into: &backup) } catch let error as TransferError {
+            guard let split, host.store?.others.isEmpty != true else { throw error }
+            throw CommandError.failure("\(error)\nIn a cluster, \(split). Try the same command on the other hosts")
+        }
+        if let split, backup.members.count > 1 || host.store?.others.isEmpty == false {
+            backup.warnings.append("\(split). The other hosts may have later writes")
+        }
         saved.describe(in: &backup, later: [], files: files, on: host)
         let isWhole = backup.k3sToken != nil && backup.server != nil && !backup.secrets.isMissing
         guard backup.hasK3sData, !isWhole, backup.revision < backup.newestRevision else { return backup }

@@ -1,5 +1,3 @@
-import Glibc
-
 /// The file systems that are mounted, and those that should be. It touches none of them, because one may hang.
 package struct MountTable {
     package struct Mount: Equatable {
@@ -42,15 +40,16 @@ package struct MountTable {
     }
 
     /// Reads this host's tables.
-    package init() {
-        func text(_ path: String) -> String {
-            guard let file = fopen(path, "re") else { return "" }
-            defer { fclose(file) }
-            var bytes: [UInt8] = []
-            while case let byte = fgetc(file), byte != EOF { bytes.append(UInt8(byte)) }
-            return String(decoding: bytes, as: UTF8.self)
-        }
+    ///
+    /// - Parameter root: Stands before their paths; empty except in tests.
+    package init(root: String = "") {
+        func text(_ path: String) -> String { (try? HostFiles.read(root + path)) ?? "" }
         self.init(mountInfo: text("/proc/self/mountinfo"), fstab: text("/etc/fstab"))
+    }
+
+    /// True if a backup location is a folder that no other host can have.
+    package func isOfThisHost(_ location: String) -> Bool {
+        location.hasPrefix("/") && mount(of: location)?.isOfThisHost == true
     }
 
     /// The file system that has a path without links.
@@ -68,9 +67,8 @@ package struct MountTable {
         let isLost = known.count > present.count && mount(of: known)?.point == "/"
         return (absent + (isLost ? [known] : [])).first { point in
             // The kernel lists mount points without links.
-            guard let real = realpath(point, nil) else { return true }
-            defer { free(real) }
-            return !mounts.contains { $0.point == String(cString: real) }
+            let real = HostFiles.resolved(point)
+            return !mounts.contains { $0.point == real }
         }
     }
 

@@ -1,0 +1,52 @@
+import Diagnosis
+import Host
+import HostPlans
+
+/// The rules for the disk that has this host's backups. They do not touch the location, which may hang.
+struct LocationChecks {
+    static let rules = ["backup-on-card", "backup-split"]
+
+    let record: HostRecord
+    let mounts: MountTable
+    let memberCount: Int
+
+    private var location: String { record.backupLocation }
+
+    var findings: [Finding] { [missingMount ?? displacement ?? split].compactMap { $0 } }
+
+    private var missingMount: Finding? {
+        guard location.hasPrefix("/"), let point = mounts.missingMount(of: location, known: record.backupMount) else {
+            return nil
+        }
+        let isListed = mounts.missingMount(of: location) != nil
+        return Finding(
+            .warning, "backup-on-card",
+            "\(point) is not mounted, so the backups in \(location) do not reach their disk.",
+            why: "They fail, or they lie on this host's own disk and die with it.",
+            remedy: isListed ? "Mount it:" : "Add it to /etc/fstab, so that it is there after a boot, and mount it:",
+            command: "mount \(Settings.shellWord(point))")
+    }
+
+    private var displacement: Finding? {
+        guard !record.meantLocation.isEmpty else { return nil }
+        return Finding(
+            .warning, "backup-on-card",
+            "Since a restore, the backups go to \(location), and not to \(record.meantLocation).",
+            why: "They lie on this host's own disk, and die with it.",
+            remedy: "Make that location usable, or name another one, which may also be the present one:",
+            command: "martletctl setup --backup-to \(Settings.shellWord(record.meantLocation))")
+    }
+
+    private var split: Finding? {
+        // The path may lead through a link.
+        guard memberCount > 1, mounts.isOfThisHost(record.backupMount.isEmpty ? location : record.backupMount) else {
+            return nil
+        }
+        return Finding(
+            .note, "backup-split",
+            "The members share no backup location: \(HostPlan.textOfSplitBackups(in: location)).",
+            why: "A restore finds only a part of the moments on each host, and those of a dead host are lost.",
+            remedy: "Run this on every host, with one network folder or bucket as LOCATION:",
+            command: "martletctl setup --backup-to LOCATION")
+    }
+}

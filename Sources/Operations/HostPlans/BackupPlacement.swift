@@ -1,0 +1,71 @@
+/// What the plans record and say about the place of the backups.
+extension HostFindings {
+    /// True if backups there die with the store's disk.
+    func isOnCard(_ location: String) -> Bool {
+        location == HostPath.localBackups || folders[location]?.isOnStoreDisk == true
+    }
+
+    /// The location for which the backups were meant, if a restore has to put them on the card instead.
+    func displacedLocation(by chosen: String, key: RecoveryFile?) -> String? {
+        let known = [settings[Settings.location], record?.meantLocation, key?.settings[Settings.location]]
+        let meant = known.compactMap { $0 }.first { !$0.isEmpty && $0 != HostPath.localBackups }
+        return isOnCard(chosen) && meant != chosen ? meant : nil
+    }
+}
+
+extension HostPlan {
+    /// Says why a cluster needs one location for all hosts.
+    package static func textOfSplitBackups(in location: String) -> String {
+        "only the leader makes backups, and \(location) is on each host's own disk. So each has only the times in which "
+            + "it led"
+    }
+
+    mutating func tellOfSplitBackups(in location: String, on host: HostFindings) {
+        guard location == HostPath.localBackups || host.folders[location]?.isOfThisHost == true else { return }
+        let remedy = "For a whole backup, run on every host: martletctl setup --backup-to SHARE"
+        tell("backups", "\(Self.textOfSplitBackups(in: location)). \(remedy)")
+    }
+
+    /// - Parameter file: What the restored host inherits.
+    mutating func tellOfNextBackups(_ file: RecoveryFile, on host: HostFindings) {
+        guard let location = file.settings[Settings.location] else { return }
+        if location != host.record?.backupLocation {
+            let card = host.isOnCard(location) ? ", and die with this host's disk" : ""
+            tell("backups", "go to \(location) from now on\(card)")
+        }
+        guard !file.meantLocation.isEmpty else { return }
+        let command = "martletctl setup --backup-to \(Settings.shellWord(file.meantLocation))"
+        tell("warning", "the backups were meant for \(file.meantLocation). When this host can write there: \(command)")
+    }
+}
+
+extension HostGoal {
+    /// Notes what `doctor` needs to see that backups which were meant for another disk land on the card.
+    func noteBackups(in record: inout HostRecord) {
+        let before = host.record?.backupLocation == location ? host.record : nil
+        record.backupLocation = location
+        record.backupMount = host.folders[location].flatMap(\.mountPoint) ?? before?.backupMount ?? ""
+        guard request.backupLocation == nil else { return }
+        let inherited = situation.isInherited ? host.recoveryFile(.inheritance)?.meantLocation : nil
+        record.meantLocation = inherited ?? before?.meantLocation ?? ""
+    }
+
+    var textOfLocation: String {
+        "to \(location)" + (host.isOnCard(location) ? ", which is on the store's own disk" : "")
+    }
+
+    /// Each host has its own settings for backups and messages.
+    var adviceForOtherHosts: [String] {
+        let others = situation.keepsStore ? host.store?.others.map(\.title) ?? [] : []
+        // The URLs are secrets.
+        let flags = [
+            request.backupLocation.map { "--backup-to \(Settings.shellWord($0))" },
+            request.notifyURL.map { $0.isEmpty ? "--notify ''" : "--notify URL" },
+        ].compactMap { $0 }
+        guard !others.isEmpty, !flags.isEmpty else { return [] }
+        let command = "martletctl setup \(flags.joined(separator: " "))"
+        return [
+            "The other hosts need this too. Unless they have it, run on \(others.joined(separator: " and ")): \(command)"
+        ]
+    }
+}
