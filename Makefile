@@ -148,7 +148,7 @@ test-all:
 
 # One debug build, all tests without a server, the conformance suite, and the README's commands on one member and on three.
 check test: export MARTLET_TESTS := $(call joined,$(comma),$(COMPUTING) $(UNITS) $(FIRST_STEPS))
-test: PRODUCTS = martletPackageTests martlet-simulate martlet martletctl martlet-conformance
+test: PRODUCTS = martletPackageTests martlet-simulate martlet martletctl
 test: libraries
 	@./scripts/dependencies openssl
 	@$(PROGRAMS)
@@ -185,13 +185,11 @@ test-servers: libraries
 
 # The packages and the image on booted hosts, the console in a browser, lives, and real control planes.
 test-system: libraries
-	@$(MAKE) --no-print-directory --jobs 2 test-packages downloads
+	@$(MAKE) --no-print-directory downloads & \
+	    $(MAKE) --no-print-directory package image package-conformance; status=$$?; wait $$! && exit $$status
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-installation test-operation
 
-.PHONY: test-packages server-downloads
-test-packages:
-	@$(MAKE) --no-print-directory --jobs 1 package image package-conformance
-
+.PHONY: server-downloads
 server-downloads: reference
 	@./scripts/dependencies $(TEST_PACKAGES)
 	@./scripts/clients .build/clients
@@ -353,7 +351,8 @@ SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
 soak: TESTED := $(RELEASE)
 soak: export MARTLET_SOAK := 1
 soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
-soak: server-downloads downloads build bench-program upgrade sanitize
+soak: server-downloads downloads build bench-program sanitize
+	@$(MAKE) --no-print-directory upgrade
 	$(PROGRAMS)
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
 	$(TEST) timed --no-parallel --filter InRealTime

@@ -339,7 +339,11 @@ let package = Package(
             ]),
         tests(
             "ConformanceTests",
-            ["Conformance", "Client", "Transport", "Wire", "EtcdAPI", "Primitives", nio, posix, protobuf]),
+            [
+                "Conformance", "ConformanceRuns", "Client", "Transport", "Wire", "EtcdAPI", "Primitives", nio, posix,
+                protobuf,
+            ]),
+        library("ConformanceRuns", ["Conformance"], in: "Tests"),
         tests("ConformanceUnitTests", ["Conformance", "Primitives"]),
         tests("ResourceCodecTests", ["RemoteStore", "Primitives", "YAML"]),
         tests(
@@ -382,6 +386,7 @@ let package = Package(
         library(
             "TestSupport", ["ServerProcesses", "Client", "Transport", "EtcdAPI", nio, posix, concurrencyHelpers],
             in: "Tests"),
+        tests("FirstStepsTests", ["ConformanceRuns", "TestSupport", "ServerProcesses"]),
         tests(
             "ServerUnitTests",
             [

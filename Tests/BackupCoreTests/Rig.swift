@@ -15,6 +15,10 @@ final class Rig {
     var answers: [StanceAnswer] = []
     var isDown = false
     var isFull = false
+    /// True if the location takes the bytes of a snapshot, and then drops them with an error.
+    var dropsSnapshots = false
+    /// Runs after each removal, before the turn hears of it.
+    var afterRemoval: (() -> Void)?
     var peersNote = BackupNote.missing
     var lagNote = BackupNote.missing
     private(set) var status = BackupStatus.idle
@@ -25,7 +29,7 @@ final class Rig {
     private var backlog = ChangeBacklog()
     private var turn: BackupTurn?
     private var due: [BackupLane: Int] = [:]
-    private var last = EntryID(term: Term(2), index: LogIndex(2))
+    private(set) var last = EntryID(term: Term(2), index: LogIndex(2))
 
     init(snapshotSeconds: Int = 3600, keep: Int = 24, isBucket: Bool = true, isEncrypted: Bool = false) {
         schedule = BackupSchedule(
@@ -70,7 +74,7 @@ final class Rig {
         _ = backlog.record(batch, at: member.milliseconds)
     }
 
-    private func runRound(_ lane: BackupLane) {
+    func runRound(_ lane: BackupLane) {
         var event = BackupEvent.woke
         while let step = turn?.run(lane, after: event, member) {
             status = step.status
@@ -104,6 +108,7 @@ final class Rig {
         case .verify(let receipt): downloadedBytes += receipt.sizeBytes
         case .remove(let text):
             if let position = files.firstIndex(where: { $0.text == text }) { files.remove(at: position) }
+            afterRemoval?()
         default: break
         }
         return .done
@@ -128,7 +133,10 @@ final class Rig {
     private func put(_ name: BackupName, bytes: Int) -> BackupEvent {
         if isFull { return .failed(BackupFailure(.full, "no room")) }
         uploadedBytes += bytes
-        files.append(BackupFile(name, sizeBytes: bytes))
-        return .written(BackupReceipt(name: name, sizeBytes: bytes, sha256: []))
+        let receipt = BackupReceipt(name: name, sizeBytes: bytes, sha256: [])
+        if dropsSnapshots, name.kind == .snapshot { return .failed(BackupFailure(.other, "reset", receipt: receipt)) }
+        let earlier = files.lastIndex { $0.name.first <= name.first }
+        files.insert(BackupFile(name, sizeBytes: bytes), at: earlier.map { $0 + 1 } ?? 0)
+        return .written(receipt)
     }
 }

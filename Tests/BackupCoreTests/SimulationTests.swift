@@ -17,15 +17,6 @@ import Testing
         for kind in kinds { #expect(counters[kind] ?? 0 > 0, "\(kind) never happened") }
     }
 
-    /// Each has a coincidence that one seed in thousands has, such as a member's new settings during a removal.
-    @Test(
-        arguments: [3099, 3495, 4139, 7610, 7862, 10361, 13897, 15646, 34072, 36175, 38352, 1_798_353_051_095]
-            as [UInt64])
-    func rareSeedPasses(_ seed: UInt64) {
-        let report = BackupSimulation.run(seed: seed)
-        #expect(report.violation == nil, "\(report.failureText ?? "")")
-    }
-
     @Test func sameSeedSameRun() {
         let runs = (0..<2).map { _ in BackupSimulation.run(seed: 7) }
         #expect(runs[0].steps == runs[1].steps && runs[0].counters == runs[1].counters)

@@ -4,7 +4,7 @@ import Testing
 /// Tests of the conformance suite: its checkers give correct verdicts, and it detects every falsified response.
 ///
 /// The tests start real servers: the reference etcd from `MARTLET_REFERENCE` and Martlet from `MARTLET_BIN`, which
-/// `make test` sets. Each test has its own servers, because cases expect exact revisions.
+/// `make test-servers` sets. Each test has its own servers, because cases expect exact revisions.
 @Suite("Conformance", .timeLimit(.minutes(15))) struct ConformanceTests {
     /// The repository's folder of case files.
     static let casesFolder =
@@ -15,7 +15,7 @@ import Testing
     /// of skipping it.
     static func program(_ name: String, in variable: String) throws -> String {
         guard let folder = ProcessInfo.processInfo.environment[variable], !folder.isEmpty else {
-            throw TestFailure("\(variable) is not set: run the tests with `make test`, which sets it")
+            throw TestFailure("\(variable) is not set: run the tests with `make test-servers`, which sets it")
         }
         let path = folder + "/" + name
         guard FileManager.default.isExecutableFile(atPath: path) else {

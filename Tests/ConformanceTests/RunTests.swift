@@ -1,4 +1,5 @@
 import Client
+import ConformanceRuns
 import EtcdAPI
 import Foundation
 import Testing
@@ -9,52 +10,10 @@ import Wire
 
 extension ConformanceTests {
     @Suite("against servers", .serialized) struct RunTests {
-        /// Cases that wait for leases to expire, load a server for long, or transfer many megabytes. In this
-        /// unoptimised build they take tens of seconds. `make conformance` runs them.
-        private static let slow = [
-            "expir", "kept-alive", "survives", "not-before", "killed", "thousand", "starvation", "large-answer",
-            "message-bytes", "paused-process", "not-enough-started",
-        ]
-
-        /// Distributes the cases over several runs at the same time, each with its own servers. Returns the number of
-        /// passed cases.
-        private func passed(
-            _ program: String, _ server: String, areas: Set<String> = [], runs: Int = 1
-        ) async throws -> Int {
-            let cases = try Suite.load(folder: ConformanceTests.casesFolder).filter { item in
-                !Self.slow.contains { item.id.contains($0) }
-            }
-            let launcher = try ServerLauncher(command: program)
-            defer { launcher.discard() }
-            var options = RunOptions()
-            options.launcher = launcher
-            options.areas = areas
-            options.deviations = try Deviations(
-                file: ConformanceTests.casesFolder + "/../deviations.yaml", server: server)
-            return try await withThrowingTaskGroup(of: RunReport.self) { [options] group in
-                for run in 0..<runs {
-                    let dealt = cases.indices.filter { $0 % runs == run }.map { cases[$0] }
-                    group.addTask { try await Runner(dealt, options: options).run() }
-                }
-                var passed = 0
-                for try await report in group {
-                    expectSuccess(report)
-                    passed += report.count("pass")
-                }
-                return passed
-            }
-        }
-
-        private func expectSuccess(_ report: RunReport) {
-            for result in report.results {
-                if case .failed(let message) = result.outcome { Issue.record("\(result.id): \(message)") }
-            }
-        }
-
         @Test("Martlet passes the suite")
         func martlet() async throws {
             let program = try ConformanceTests.program("martlet", in: "MARTLET_BIN")
-            #expect(try await passed("env SWIFT_BACKTRACE=enable=no \(program)", "martlet", runs: 4) >= 300)
+            #expect(try await QuickRun.passed("env SWIFT_BACKTRACE=enable=no \(program)", "martlet", runs: 4) >= 300)
         }
 
         @Test("the reference passes the suite, so the cases are right")
@@ -63,7 +22,7 @@ extension ConformanceTests {
             let areas: Set = [
                 "kv", "txn", "range", "revisions", "errors", "health", "http", "lock", "election", "gateway",
             ]
-            #expect(try await passed(program, "etcd-3.5.1", areas: areas, runs: 2) >= 200)
+            #expect(try await QuickRun.passed(program, "etcd-3.5.1", areas: areas, runs: 2) >= 200)
         }
 
         @Test("a member without a leader names the members that have not started as the reason")
@@ -74,7 +33,7 @@ extension ConformanceTests {
             options.launcher = launcher
             options.filters = ["not-enough-started-members"]
             let report = try await Runner(try Suite.load(folder: ConformanceTests.casesFolder), options: options).run()
-            expectSuccess(report)
+            QuickRun.expectSuccess(report)
             #expect(report.count("pass") == 1)
         }
 
@@ -92,7 +51,7 @@ extension ConformanceTests {
             let report = try await Runner(
                 try Suite.load(folder: ConformanceTests.casesFolder), options: options
             ).run()
-            expectSuccess(report)
+            QuickRun.expectSuccess(report)
             #expect(report.memberCount == 3 && report.count("pass") == 4 && report.count("skip") == 1)
         }
 

@@ -26,10 +26,10 @@ def run(script, prefix=(), cwd=None):
 
 
 def sections(path):
-    """The command blocks of a manual, by the heading above them. Blocks marked as `text` are output, and left out."""
+    """The command blocks of a manual, by the heading above them. Blocks marked `text` or `console` have output."""
     parts = re.split(r"^##+ (.*)\n", (ROOT / path).read_text(), flags=re.M)
     fence = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.M | re.S)
-    return {heading: [textwrap.dedent(block) for kind, block in fence.findall(text) if kind != "text"]
+    return {heading: [textwrap.dedent(block) for kind, block in fence.findall(text) if kind not in ("text", "console")]
             for heading, text in zip(["", *parts[1::2]], parts[::2])}
 
 

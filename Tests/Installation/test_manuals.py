@@ -13,6 +13,7 @@ class Manuals(Case):
         names = ["backups", "certificates", "full-store", "sizing", "upgrade"]
         names += ["monitoring", "restore", "troubleshooting", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
+        guides += ["docs/reference/backups-by-hand.md"]
         guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "install", "statefulset"]]
         untested = [(path, heading) for path in ["README.md", "docs/reference/objects.md", *guides]
                     for heading, commands in sections(path).items()
@@ -30,9 +31,9 @@ class Manuals(Case):
             self.assertTrue(any(line.startswith(command) for line in shown), command)
 
     def test_first_commands(self):
-        make, write = blocks("README.md", "Try it")
+        """FirstStepsTests check the README's transcripts. This test has the commands around them."""
+        [make] = blocks("README.md", "Try it")
         first, *others = [line.split("#")[0].strip() for line in make.splitlines()]
-        # `make test` runs this test.
         self.assertEqual(others, ["make test"])
         [install] = blocks("README.md", "Put it under k3s")
         # The tests of these guides run the same commands.
@@ -41,7 +42,11 @@ class Manuals(Case):
         guides += blocks("docs/reference/by-hand.md", "With the socket")
         self.assertLessEqual(set(install.splitlines()), set("".join(guides).splitlines()))
         self.start(f"ETCD_DATA_DIR={self.folder}/data {first}", ready="Try in another terminal", cwd=ROOT)
-        self.assertEqual(run(write).split(), ["OK", "/hello", "world"])
+        self.assertEqual(run("martletctl put /hello world; martletctl get /hello").split(), ["OK", "/hello", "world"])
+        [check] = blocks("README.md", "Check any endpoint")
+        guide = blocks("conformance/README.md", "Install it") + blocks("conformance/README.md", "Run it")
+        shown = [line.replace(".build/packages/conformance/", "") for line in check.splitlines()]
+        self.assertLessEqual(set(shown), {"make package-conformance", *"".join(guide).splitlines()})
 
     def test_objects(self):
         self.start("exec martlet", ready=READY)

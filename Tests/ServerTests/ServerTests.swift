@@ -3,7 +3,7 @@ import Testing
 
 /// Tests the running server from outside, with real processes, real clients, and a real etcd for comparison.
 ///
-/// `make test` sets two variables of the environment:
+/// `make test-servers` sets two variables of the environment:
 /// - `MARTLET_BIN`: the folder of the `martlet` binary under test; without it, the debug binary beside this bundle;
 /// - `MARTLET_REFERENCE`: the folder of the `etcd` and `etcdctl` that the server is compared with.
 ///

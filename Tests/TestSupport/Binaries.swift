@@ -6,7 +6,7 @@ package enum Binaries {
     package static func martlet() throws -> String {
         if let folder = environment("MARTLET_BIN") { return try executable(folder + "/martlet", "MARTLET_BIN") }
         let beside = URL(fileURLWithPath: testBundlePath()).deletingLastPathComponent().path
-        return try executable(beside + "/martlet", "MARTLET_BIN (unset; `make test` sets it)")
+        return try executable(beside + "/martlet", "MARTLET_BIN (unset; `make test-servers` sets it)")
     }
 
     package static func etcd() throws -> String { try reference("etcd") }
@@ -27,7 +27,7 @@ package enum Binaries {
     /// A program of the reference release: `etcd`, `etcdctl` or `etcdutl`.
     package static func reference(_ name: String) throws -> String {
         guard let folder = environment("MARTLET_REFERENCE") else {
-            try lack("needs etcd in MARTLET_REFERENCE, which `make test` provides")
+            try lack("needs etcd in MARTLET_REFERENCE, which `make test-servers` provides")
         }
         return try executable(folder + "/" + name, "MARTLET_REFERENCE")
     }

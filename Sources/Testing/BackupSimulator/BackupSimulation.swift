@@ -92,13 +92,21 @@ package final class BackupSimulation {
         BackupSimulation(seed: seed, bug: bug, print: print).run()
     }
 
-    private init(seed: UInt64, bug: BackupBug?, print: ((String) -> Void)?) {
+    private convenience init(seed: UInt64, bug: BackupBug?, print: ((String) -> Void)?) {
         var random = PRNG(seed: seed)
         let isBucket = random.chance(oneIn: 2)
-        options = Options(
+        let options = Options(
             changesMilliseconds: random.chance(oneIn: 5) ? 0 : 4000, isBucket: isBucket,
             hidesFullness: isBucket && random.chance(oneIn: 2), hasWrongClocks: random.chance(oneIn: 6),
             hasEqualSettings: random.chance(oneIn: 2))
+        self.init(options, random: random, seed: seed, bug: bug, print: print)
+    }
+
+    /// A world without clusters. The tests of the checker fill it themselves.
+    init(_ options: Options, random: PRNG, seed: UInt64, bug: BackupBug? = nil, print: ((String) -> Void)? = nil) {
+        var random = random
+        let isBucket = options.isBucket
+        self.options = options
         // An audit is due after 30 intervals in a bucket, and here after two in a folder. Three more are for its round.
         // A bucket's listing of more than 120 names is due one interval later for every four.
         location = SimulatedLocation(noticeMilliseconds: (isBucket ? 33 : 5) * 4000) { names in

@@ -6,7 +6,7 @@ import Testing
 
 extension ClusterTests {
     @Suite("disks") struct Disks {
-        /// Only root can freeze a file system. `make test` and CI run as root.
+        /// Only root can freeze a file system. `make test-servers` and CI run as root.
         @Test(
             "a leader whose disk stalls gives up leadership, and recovers later",
             .needsMounts)

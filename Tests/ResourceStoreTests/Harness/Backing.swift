@@ -15,7 +15,7 @@ enum Backing: String, CaseIterable, Sendable, CustomTestStringConvertible {
     /// A real etcd.
     case etcd
 
-    /// The stores that can run here. A real etcd needs `MARTLET_REFERENCE`, which `make test` sets.
+    /// The stores that can run here. A real etcd needs `MARTLET_REFERENCE`, which `make test-servers` sets.
     static var available: [Backing] {
         allCases.filter { $0 != .etcd || Binaries.environment("MARTLET_REFERENCE") != nil }
     }

@@ -5,7 +5,7 @@ import TestSupport
 struct SmallDisk {
     let folder: TemporaryFolder
 
-    /// Returns false if mounting is not allowed. It needs root, and some containers forbid it. `make test` and CI run
+    /// Returns false if mounting is not allowed. It needs root, and some containers forbid it. `make test-servers` and CI run
     /// as root.
     static func isPermitted() async throws -> Bool {
         guard let disk = try? await SmallDisk(megabytes: 1) else { return false }

@@ -1,0 +1,50 @@
+package import Conformance
+import Foundation
+import Testing
+
+/// Runs the conformance suite inside a test, without its slow cases.
+package enum QuickRun {
+    private static let casesFolder = URL(fileURLWithPath: #filePath + "/../../../conformance/cases").standardized.path
+
+    /// Cases that wait for leases to expire, load a server for long, or transfer many megabytes. In this
+    /// unoptimised build they take tens of seconds. `make conformance` runs them.
+    private static let slow = [
+        "expir", "kept-alive", "survives", "not-before", "killed", "thousand", "starvation", "large-answer",
+        "message-bytes", "paused-process", "not-enough-started",
+    ]
+
+    /// Distributes the cases over several runs at the same time, each with its own servers. Returns the number of
+    /// passed cases.
+    package static func passed(
+        _ program: String, _ server: String, areas: Set<String> = [], runs: Int = 1
+    ) async throws -> Int {
+        let cases = try Suite.load(folder: casesFolder).filter { item in
+            !Self.slow.contains { item.id.contains($0) }
+        }
+        let launcher = try ServerLauncher(command: program)
+        defer { launcher.discard() }
+        var options = RunOptions()
+        options.launcher = launcher
+        options.areas = areas
+        options.deviations = try Deviations(
+            file: casesFolder + "/../deviations.yaml", server: server)
+        return try await withThrowingTaskGroup(of: RunReport.self) { [options] group in
+            for run in 0..<runs {
+                let dealt = cases.indices.filter { $0 % runs == run }.map { cases[$0] }
+                group.addTask { try await Runner(dealt, options: options).run() }
+            }
+            var passed = 0
+            for try await report in group {
+                expectSuccess(report)
+                passed += report.count("pass")
+            }
+            return passed
+        }
+    }
+
+    package static func expectSuccess(_ report: RunReport) {
+        for result in report.results {
+            if case .failed(let message) = result.outcome { Issue.record("\(result.id): \(message)") }
+        }
+    }
+}
