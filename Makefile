@@ -6,9 +6,7 @@ TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3
     libfaketime
 SYSTEM_PACKAGES := mmdebstrap systemd-container $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
-OLD_VERSION    := 3.4.23
 REFERENCE      := .build/reference
-OLD_REFERENCE  := .build/reference-$(OLD_VERSION)
 RELEASE        := .build/release
 # Links to the programs that the tests start. The server and martletctl are those of the package.
 TESTED         := .build/tested
@@ -293,30 +291,10 @@ bench-undelete: build bench-program
 	@./scripts/dependencies python3 age
 	./benchmarks/bench-undelete $(RELEASE) .build/bench
 
-# An older etcd, from Debian's package, for the conformance report.
-$(OLD_REFERENCE)/usr/bin/etcd:
-	mkdir -p $(OLD_REFERENCE)
-	cd $(OLD_REFERENCE) && apt-get download etcd-server && dpkg-deb -x etcd-server_*.deb .
-
-# Runs the conformance suite on Martlet with one and three members and on two versions of etcd, and writes
-# conformance/REPORT.md. Failed cases are in the report and do not stop it.
-CONFORMANCE = $(RELEASE)/martlet-conformance --deviations conformance/deviations.yaml --format json
-REPORTS := .build/conformance
-conformance: reference $(OLD_REFERENCE)/usr/bin/etcd build
+# Writes conformance/REPORT.md. ETCD=PATH chooses another etcd, and KINE=PATH adds kine.
+conformance: $(ETCD) build
 	$(BUILD) martlet-conformance
-	mkdir -p $(REPORTS)
-	-$(CONFORMANCE) --server martlet --report $(REPORTS)/martlet.json \
-	    --server-command "$(CURDIR)/$(RELEASE)/martlet"
-	-$(CONFORMANCE) --server martlet --report $(REPORTS)/martlet-3.json --members 3 \
-	    --server-command "$(CURDIR)/$(RELEASE)/martlet"
-	-$(CONFORMANCE) --server etcd-$(ETCD_VERSION) --report $(REPORTS)/etcd.json \
-	    --server-command "$(CURDIR)/$(REFERENCE)/etcd"
-	-$(CONFORMANCE) --server etcd-$(OLD_VERSION) --report $(REPORTS)/etcd-old.json \
-	    --server-command "$(CURDIR)/$(OLD_REFERENCE)/usr/bin/etcd"
-	$(RELEASE)/martlet-conformance matrix Martlet=$(REPORTS)/martlet.json \
-	    "Martlet, 3 members=$(REPORTS)/martlet-3.json" \
-	    "etcd $(ETCD_VERSION)=$(REPORTS)/etcd.json" "etcd $(OLD_VERSION)=$(REPORTS)/etcd-old.json" \
-	    --append conformance/mutations.md --output conformance/REPORT.md
+	./scripts/conformance-report $(RELEASE) $(ETCD) $(KINE)
 
 # The conformance suite on the emulated server for arm64, and on a cluster of both architectures. For an x86 host.
 .PHONY: conformance-arm64
