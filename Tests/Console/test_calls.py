@@ -19,6 +19,7 @@ class Receiver(http.server.ThreadingHTTPServer):
     def __init__(self, case: Case, pki: Path | None = None) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.status = 200
+        self.answer = b""
         self.requests: list[tuple[str, dict[str, str], str]] = []
         if pki:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -43,8 +44,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.server.status == 200:
             self.server.requests.append((self.requestline, dict(self.headers), body))
         self.send_response(self.server.status)
-        self.send_header("Content-Length", "0")
+        self.send_header("Content-Length", str(len(self.server.answer)))
         self.end_headers()
+        self.wfile.write(self.server.answer)
 
     do_GET = do_POST
 
@@ -67,6 +69,16 @@ class Calls(Case):
         self.assertEqual(headers["Authorization"], "Basic bWU6cEBzcw==")
         self.assertEqual(headers["Content-Type"], "text/plain; charset=utf-8")
         self.assertIn("This is a test", body)
+
+    def test_monitor_that_does_not_know_the_url(self) -> None:
+        receiver = Receiver(self)
+        flags = ["doctor", "--test-message", f"--heartbeat={receiver.url}/ping"]
+        receiver.answer = b"OK"
+        self.assertEqual(martletctl(*flags).returncode, 0)
+        receiver.answer = b"OK (not found)"
+        refused = martletctl(*flags)
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertIn("does not know this URL", refused.stderr)
 
 
 class HostOfSetup(Case):

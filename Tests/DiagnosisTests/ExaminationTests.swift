@@ -49,6 +49,17 @@ struct ExaminationTests {
         #expect(old.map(\.command) == ["martletctl backup remove \(isSetUp ? "" : "PLACE ")--history ab"])
     }
 
+    @Test func clockThatJumpsAtBootMakesNoBackupOverdue() {
+        func isOverdue(after uptime: Double) -> Bool {
+            rules {
+                ($0.report!.time, $0.report!.startTime, $0.report!.uptimeSeconds) = (9e6, 200, uptime)
+                ($0.report!.backupTime, $0.report!.backupIntervalSeconds) = (100, 60)
+            }.contains("backup-overdue")
+        }
+        #expect(!isOverdue(after: 30))
+        #expect(isOverdue(after: 300))
+    }
+
     @Test func fullLocationNamesOtherHistoriesAndNoLossWhileChangesArrive() {
         func found(_ rule: String, _ change: (inout MemberReport) -> Void) -> Finding? {
             findings {

@@ -121,6 +121,11 @@ import Testing
         let restored = host.after { try Situation("", host, .restore()).plan(on: $0) }
         #expect(restored.found.files[.dropIn]?.hasSuffix("[Unit]\nRequiresMountsFor=/mnt/fast/wal\n") == true)
         #expect(throws: Refusal.self) { try setup(host.changed { $0.found.extraArguments = ["--data-dir=/x"] }) }
+        for arguments in [["--wal-dir=/mnt/log"], ["--wal-dir", "/mnt/log", "--log-level=debug"]] {
+            let flagged = host.changed { $0.found.extraArguments = arguments }
+            #expect(flagged.found.layout.log == "/mnt/log")
+            _ = try Situation("", flagged, .restore()).plan(on: flagged.found)
+        }
     }
 
     @Test func theUsersTokenWinsUntilTheStoreHasData() {

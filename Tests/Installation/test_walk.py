@@ -171,7 +171,10 @@ class Walk(HostCase):
         for host in [second, third]:
             host.start_writer()
         self.expect_voters(third, 3)
-        self.assertEqual(first.run(f"{STORE} get --prefix --keys-only /martlet/"), "")
+        # The codes and the mark of the Leases' store are gone, and each server has its record.
+        eventually(lambda: self.assertEqual(
+            [key.rpartition("/")[0] for key in first.run(f"{STORE} get --prefix --keys-only /martlet/").split()],
+            ["/martlet/servers"] * 3))
         for host in self.hosts:
             host.run(f"""
                 test ! -e /run/martlet-once.env

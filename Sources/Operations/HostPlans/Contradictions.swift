@@ -48,7 +48,7 @@ extension HostFindings {
         guard argument.hasPrefix("-") else { return false }
         let flag = argument.drop { $0 == "-" }.prefix { $0 != "=" }
         let name = "ETCD_" + flag.uppercased().split(separator: "-").joined(separator: "_")
-        let own = [Settings.name, Settings.logFolder, "ETCD_DATA_DIR", "ETCD_DEFAULT_DATA_DIR"]
+        let own = [Settings.name, "ETCD_DATA_DIR", "ETCD_DEFAULT_DATA_DIR"]
         return name.hasPrefix("ETCD_BACKUP_")
             || (foreignSettings + Settings.urls + Settings.oneTime + own).contains(name)
     }

@@ -67,8 +67,15 @@ package struct HostFindings: Sendable {
         var layout = HostLayout()
         layout.k3sSettings = k3s.settingsFile
         layout.k3sData = k3s.dataFolder
-        layout.log = settings[Settings.logFolder] ?? unitSettings[Settings.logFolder] ?? ""
+        layout.log = logArgument ?? settings[Settings.logFolder] ?? unitSettings[Settings.logFolder] ?? ""
         return layout
+    }
+
+    private var logArgument: String? {
+        let words = extraArguments.flatMap { $0.hasPrefix("-") ? $0.split(separator: "=", maxSplits: 1) : [$0[...]] }
+        return zip(words, words.dropFirst()).reversed().first { ["--wal-dir", "-wal-dir"].contains($0.0) }.map {
+            String($0.1)
+        }
     }
 
     /// The backups' keys that this host has.
