@@ -42,6 +42,14 @@ import Testing
         #expect(refusal?.description.contains("is a copy of pi1") == true)
     }
 
+    @Test func aCopyOfASingleServerJoinsUnderItsOwnName() throws {
+        var invitation = ModelHost.invitation
+        invitation.names = ["pi1"]
+        let copy = ModelHost.single.changed { ($0.found.hostName, $0.found.addresses) = ("pi9", ["10.0.0.9"]) }
+        let plan = try HostPlan.join(invitation, SetupRequest(), on: copy.found)
+        #expect(plan.steps.first == .tryJoin(token: invitation.token, name: "pi9", peerURL: "https://10.0.0.9:2380"))
+    }
+
     @Test func inviteAsksBeforeItReplacesAHostThatAnswers() throws {
         func question(_ host: ModelHost) throws -> String? {
             try HostPlan.invite(replacing: "pi2", address: nil, seconds: 60, on: host.found).question

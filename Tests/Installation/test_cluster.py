@@ -3,7 +3,7 @@ import concurrent.futures
 import threading
 
 from hosts import NAMES, Host, address
-from support import ROOT, Case, blocks, needs_kubernetes
+from support import ROOT, Case, blocks, needs_kubernetes, run
 from waiting import eventually
 
 GUIDE = "docs/reference/by-hand.md"
@@ -85,3 +85,84 @@ class Growth(Case):
         for new in moved:
             eventually(hosts[1].run, f"martletctl member list | grep https://{new}:2380")
         self.assertEqual(eventually(hosts[2].run, "martletctl get --print-value-only /from"), "the-start")
+
+
+class OtherHosts(Case):
+    """The host commands on copied cards, at new addresses, and on all hosts at once."""
+
+    def test_copies_new_addresses_and_restores(self) -> None:
+        nas = self.folder / "nas"
+        run(f"mkdir {nas}; mount -t tmpfs -o mode=0755 nas {nas}")
+        self.addCleanup(run, f"umount --lazy {nas}")
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor())
+        hosts = list(self.pool.map(lambda name: Host(self, name, options=f"--bind {nas}:/mnt/nas"), NAMES))
+        list(self.pool.map(lambda host: host.run("apt-get install -y ./martlet_*.deb"), hosts))
+        for host in hosts:
+            run(f"ip -n {host.name} route add default via 10.0.0.5")
+            host.profile = "exec 2>&1"
+        hosts[0].run("martletctl setup --yes --backup-to /mnt/nas/martlet; martletctl put /from the-start")
+        self.grow_by_copies(*hosts)
+        self.move_all(hosts)
+        self.restore_all(hosts)
+
+    def copy_card(self, source: Host, target: Host) -> None:
+        for host in (source, target):
+            host.power_off()
+        run(f"""
+            for path in etc var/lib/martlet; do
+                rm -rf {target.root}/$path; cp -a {source.root}/$path {target.root}/$path
+            done
+            echo {target.name} >{target.root}/etc/hostname
+        """)
+        source.reboot(self)
+        eventually(source.run, "martletctl get /from")
+        target.reboot(self)
+        eventually(target.run, "systemctl is-active multi-user.target || journalctl -u martlet | grep 'is a copy'")
+
+    def expect_members(self, host: Host, names: list[str]) -> None:
+        members = [line.split(", ") for line in host.run("martletctl member list").splitlines()]
+        self.assertEqual(sorted((member[2], member[-1]) for member in members), [(name, "false") for name in names])
+
+    def grow_by_copies(self, first: Host, second: Host, third: Host) -> None:
+        def join(host: Host) -> None:
+            host.run(first.run("martletctl invite --yes").splitlines()[-1] + " --yes")
+
+        self.copy_card(first, second)
+        join(second)
+        self.copy_card(second, third)
+        self.assertIn("is a copy of store-1", third.run("martletctl leave --yes"))
+        self.expect_members(second, NAMES[:2])
+        self.copy_card(second, third)
+        join(third)
+        self.expect_members(second, NAMES)
+        self.assertIn("store-1 answers", first.run("if martletctl invite --replace store-1; then exit 1; fi"))
+
+    def move_all(self, hosts: list[Host]) -> None:
+        [tell] = blocks("docs/operating/cluster.md", "All members have new addresses")
+        moved = [address(host.name).replace(".0.1", ".0.2") for host in hosts]
+        for host, new in zip(hosts, moved, strict=True):
+            host.power_off()
+            run(f"""
+                ip -n {host.name} address flush dev eth0; ip -n {host.name} address add {new}/24 dev eth0
+                ip -n {host.name} route add default via 10.0.0.5
+            """)
+        list(self.pool.map(lambda host: host.reboot(self), hosts))
+        eventually(hosts[1].run, f"{{ martletctl doctor || true; }} | grep 'has the new address {moved[1]}'")
+        commands = [tell.strip(), "martletctl setup", "martletctl setup"]
+        list(self.pool.map(lambda host, command: host.run(command + " --yes"), hosts, commands))
+        for new in moved:
+            eventually(hosts[1].run, f"martletctl member list | grep https://{new}:2380")
+
+    def restore_all(self, hosts: list[Host]) -> None:
+        eventually(hosts[0].run, "martletctl restore --rehearse")
+        hosts[2].run("systemctl disable --now martlet")
+        plan = hosts[0].run("if martletctl restore --dry-run; then exit 1; fi")
+        self.assertRegex(plan, r"(?s)The plan:.*silent +store-2\..*first run this on store-1")
+        for host in hosts[:2]:
+            host.run("systemctl disable --now martlet")
+        list(self.pool.map(lambda host: host.run("martletctl restore --yes || true"), hosts))
+        serving = [host for host in hosts if host.run("systemctl is-active martlet || true") == "active"]
+        self.assertLessEqual(len(serving), 1)
+        if not serving:
+            hosts[0].run("martletctl restore --yes")
+        self.expect_members((serving or hosts)[0], [(serving or hosts)[0].name])

@@ -88,9 +88,11 @@ extension HostPlan {
         }
         let isResumed = host.unfinished == .joining(invitation: invitation.id)
         // A card that was copied from a member has that member's name and address in its settings.
-        if !host.hasOwnSettings, invitation.names.contains(host.settings[Settings.name] ?? "") {
+        if invitation.names.contains(host.settings[Settings.name] ?? "") {
             request.name = request.name ?? host.hostName
-            if host.lostAddress == nil { request.address = request.address ?? host.addresses.first }
+            if !host.hasOwnSettings, host.lostAddress == nil {
+                request.address = request.address ?? host.addresses.first
+            }
         }
         var member = try MemberSettings(request, isShared: true, on: host)
         let transfer = invitation.server.map { ServerTransfer(record: $0, host: host, takesManifests: false) }
