@@ -184,15 +184,23 @@ import Testing
 
     // MARK: It can fail
 
-    /// Release 0.5.0 reported no split, knew no growth, and let every restore on a member's disk stop the others.
+    /// The four rules by which release 0.5.0 stopped a member with data. It reported no split.
     private static func release05(_ own: Standing, _ other: Standing, _ contact: Meeting.Contact) -> Meeting {
-        var other = other
-        other.isBeside = false
-        switch Meeting.between(own, and: other, contact) {
-        case .split: return .apart
-        case .givesWay(.outgrown) where own.origin == nil: return .apart
-        case let meeting: return meeting
+        guard case .dialled(let url, let key, let expected) = contact else { return .strangers }
+        if !own.cluster.others.isEmpty, let recorded = own.cluster.members.first(where: { $0.peerURLs == [url] }) {
+            let isSameMember = own.cluster.sharesHistory(with: other.cluster) && other.cluster.memberID == recorded.id
+            if recorded.id == own.cluster.memberID { return isSameMember ? .givesWay(.copy) : .strangers }
+            guard key == recorded.key else { return .strangers }
+            if isSameMember, other.removed.contains(own.cluster.memberID) { return .givesWay(.removed) }
+            return !key.isEmpty && other.ancestors.contains(own.history) ? .givesWay(.superseded) : .strangers
         }
+        var claimant = other.cluster
+        claimant.memberID = expected
+        guard own.isAlone, own.removed.isEmpty, claimant.hasServed, let listed = claimant.own,
+            listed.name == own.cluster.own?.name, own.origin == Origin(peerURLs: listed.peerURLs),
+            claimant.hasLeader || claimant.owner == own.cluster.owner
+        else { return .strangers }
+        return .givesWay(.displaced(by: claimant))
     }
 
     @Test func theRulesOfRelease05Fail() {
@@ -208,5 +216,7 @@ import Testing
             "needlessStop: a (\(three)) and c (\(three), restored on c rehearsed)",
         ]
         #expect(known.filter { !found.contains($0) } == [])
+        // Those rules did stop the image of a member that had begun empty.
+        #expect(!found.contains("silentSplit: a (founded) and b (\(three))"))
     }
 }
