@@ -16,15 +16,23 @@ from .network import ip
 
 
 @contextlib.contextmanager
-def aside(hosts: list[Host]) -> Iterator[None]:
-    """These hosts serve as clusters that the operator will give up. They make no backups, and are off in the end."""
+def without_backups(hosts: list[Host]) -> Iterator[None]:
+    """A second cluster would fork the backups. Every restore would then ask which chain is meant."""
     settings = [{name: host.settings.pop(name) for name in list(host.settings) if "backup" in name} for host in hosts]
+    yield
+    for host, kept in zip(hosts, settings, strict=True):
+        host.settings |= kept
+
+
+@contextlib.contextmanager
+def aside(hosts: list[Host]) -> Iterator[None]:
+    """These hosts serve as clusters that the operator will give up. They are off in the end."""
     for host in hosts:
         host.excuse |= May.BE_APART
-    yield
-    for host, kept in zip(hosts, settings):
-        host.kill()
-        host.settings |= kept
+    with without_backups(hosts):
+        yield
+        for host in hosts:
+            host.kill()
 
 
 def await_split(cluster: Cluster, one: Host, other: Host) -> None:
@@ -105,7 +113,7 @@ def old_image_returns(cluster: Cluster, host: Host, chance: random.Random) -> It
         cluster.add(cluster.new_host())
     cluster.ledger.await_writes()
     # The image serves its old data until it has met the others.
-    with cluster.ledger.paused():
+    with cluster.ledger.paused(), without_backups([host]):
         host.kill()
         empty(host.disk.path)
         copy(image, host.disk.path)
@@ -123,9 +131,10 @@ def old_image_returns(cluster: Cluster, host: Host, chance: random.Random) -> It
             # An image from after a removal or a force cannot be told from a sibling.
             await_split(cluster, host, cluster.others(host)[0])
             host.kill()
-            remedies.replace(cluster, host)
         elif "old image" not in host.last_line():
             raise Violation(f"{host.name} does not say that it is an old image: {host.last_line()}")
+    if not host.has_failed:
+        remedies.replace(cluster, host)
 
 
 @event(Area.EVERYTHING, May.NEED_NEW_URL, sizes=(2, 3), tokens=True)
@@ -144,3 +153,33 @@ def swap_addresses(cluster: Cluster, host: Host, chance: random.Random) -> Itera
     for each in (host, other):
         each.start()
     cluster.await_strength()
+
+
+@event(Area.EVERYTHING, May.NOTHING, sizes=(3,))
+def miss_new_leader(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
+    """While a member is off, a new host joins and comes to lead. Afterwards the new host takes another's place."""
+    others, new = cluster.others(host), cluster.new_host()
+    host.kill()
+    yield
+    if cluster.has_tokens:
+        cluster.start_with_token(new, cluster.command(others, "token", "create"))
+    else:
+        output = cluster.command(others, "member", "add", new.name, "--learner", "--peer-urls", new.peer_url)
+        cluster.start_with_settings(new, output)
+    new_id = cluster.member_id(new, at=others[0])
+
+    def leads() -> bool:
+        time.sleep(0.5)
+        if not cluster.has_tokens:
+            cluster.run(others, "member", "promote", new_id)
+        return not cluster.run([*others, new], "move-leader", new_id).returncode
+
+    wait(leads, f"{new.name} does not come to lead")
+    cluster.hosts = [*cluster.hosts, new]
+    host.start()
+    cluster.await_strength()
+    leaving = chance.choice(others)
+    leaving.excuse |= May.STAY_DOWN
+    cluster.remove(leaving)
+    leaving.kill()
+    empty(leaving.disk.path)
