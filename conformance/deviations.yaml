@@ -2,10 +2,6 @@
 # a list of cases and reasons; a case ID may end in *. If `failure` is set, the entry covers only failures whose message
 # contains that text. Use with `--deviations FILE --server NAME`.
 martlet: []
-etcd-3.7.1:
-  - case: guarantees/prev-kv-under-compaction
-    reason: etcd reads the old pair when it sends the event and leaves it out if it is compacted by then (rpc.proto, prev_kv); Kubernetes ends such a watch (k8s#76675).
-    failure: has no previous pair
 kine:
   - case: kubernetes/progress-every-100-ms
     reason: Under load, kine 0.16.4 can answer a progress request while older events are still on their way to the watch. An API server can then serve a consistent list that lacks them.
