@@ -1,3 +1,4 @@
+import Doctor
 import Primitives
 import RemoteStore
 import Testing
