@@ -58,9 +58,13 @@ package enum StoreLook {
             let address = MemberURL.host(of: own.peerURL),
             !HostNetwork.leadsHere(address), HostNetwork.listens(address, port: 2379)
         else { return false }
-        let endpoint = MemberURL.make(address, port: 2379)
-        let status = try? await StoreAccess.withClient([endpoint], seconds: 5) { try await $0.status() }
-        return status?.header.memberID == own.id
+        func memberID(at endpoint: String) async -> UInt64? {
+            (try? await StoreAccess.withClient([endpoint], seconds: 5) { try await $0.status() })?.header.memberID
+        }
+        guard await memberID(at: MemberURL.make(address, port: 2379)) == own.id else { return false }
+        // A router may forward that address to this host. The member of a copy does not run beside its original.
+        guard HostNetwork.listens("localhost", port: 2379) else { return true }
+        return await memberID(at: HostRecord().endpoint) == nil
     }
 
     /// The cluster in the files of a stopped member; nil if they cannot be read.
