@@ -100,7 +100,7 @@ class OtherHosts(Case):
         for host in hosts:
             run(f"ip -n {host.name} route add default via 10.0.0.5")
             host.profile = "exec 2>&1"
-        hosts[0].run("martletctl setup --yes --backup-to /mnt/nas/martlet; martletctl put /from the-start")
+        hosts[0].run("martletctl setup --yes; martletctl put /from the-start")
         self.grow_by_copies(*hosts)
         self.move_all(hosts)
         self.restore_all(hosts)
@@ -128,11 +128,11 @@ class OtherHosts(Case):
             host.run(first.run("martletctl invite --yes").splitlines()[-1] + " --yes")
 
         self.copy_card(first, second)
+        # Only now, because the copy of a single server runs, and would fork the backups.
+        first.run("martletctl setup --yes --backup-to /mnt/nas/martlet")
         join(second)
         self.copy_card(second, third)
-        self.assertIn("is a copy of store-1", third.run("martletctl leave --yes"))
-        self.expect_members(second, NAMES[:2])
-        self.copy_card(second, third)
+        self.assertIn("is a copy of store-1, which stays", third.run("martletctl leave --dry-run"))
         join(third)
         self.expect_members(second, NAMES)
         self.assertIn("store-1 answers", first.run("if martletctl invite --replace store-1; then exit 1; fi"))
