@@ -307,7 +307,9 @@ let package = Package(
         tests("FileFuzzingTests", ["FileFuzzing", "Primitives"]),
         tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
         tests("HostPlansTests", ["HostPlans"]),
-        tests("HostTests", ["Host", "HostPlans", "Doctor", "Restore", "Kine", "Backups", "Diagnosis", "Primitives"]),
+        tests(
+            "HostTests",
+            ["Host", "HostPlans", "Doctor", "Restore", "Kine", "Backups", "Diagnosis", "Primitives", "StateMachine"]),
         tests("BackupCoreTests", ["BackupCore", "BackupSimulator", "Primitives", "StateMachine"]),
         tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
         tests("AuthTests", ["Auth", "Wire", "Primitives"]),

@@ -66,7 +66,7 @@ package enum HostNetwork {
     }
 
     /// False if the name or address leads only to other machines. A socket can be bound only to an own address.
-    static func leadsHere(_ host: String) -> Bool {
+    package static func leadsHere(_ host: String) -> Bool {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?

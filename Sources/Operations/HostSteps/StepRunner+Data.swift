@@ -67,6 +67,7 @@ extension StepRunner {
             order.choice, into: HostPath.data, name: order.name, peerURL: order.peerURL)
         restore.logDirectory = layout.log
         restore.ignoresRunningMembers = order.ignoresMembers
+        restore.heldPort = heldPorts.isEmpty ? nil : Self.peerPort
         restore.endsHistory = order.endsHistory
         let outcome = try keepingSignalHandlers {
             try restore.run(progress: { _, _, _ in }, warn: { Output.error("Warning: \($0)") })

@@ -7,6 +7,7 @@ import ToolSupport
 extension StepRunner {
     /// Enough for the others to be dialled, and for an election.
     private static let searchSeconds = 30
+    static let peerPort = 2380
 
     func findMembers(advice: String) async throws {
         try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
@@ -24,9 +25,11 @@ extension StepRunner {
     /// Keeps two hosts from being restored at once. Each first takes connections at its peer port, and then looks at the
     /// others'. So at least one of them sees the other. The port stays taken until the member starts.
     func claimRestore(against peerURLs: [String]) throws {
-        heldPorts += HostNetwork.listen(port: 2380)
+        heldPorts += HostNetwork.listen(port: Self.peerPort)
         wayBack?.add { [self] in releasePorts() }
-        let answering = HostNetwork.answering(peerURLs).compactMap(MemberURL.host).sorted()
+        // The backup may list this host under a name that only the resolver knows.
+        let hosts = HostNetwork.answering(peerURLs).compactMap(MemberURL.host)
+        let answering = hosts.filter { !HostNetwork.leadsHere($0) }.sorted()
         guard !answering.isEmpty else { return }
         throw CommandError.failure(
             "\(answering.joined(separator: " and ")) is being restored too, or has started its member. Restore only one "

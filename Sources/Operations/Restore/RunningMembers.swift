@@ -9,7 +9,9 @@ enum RunningMembers {
     private static let timeout = TimeAmount.seconds(2)
 
     /// Describes each member that answers.
-    static func find(among members: [ClusterMember]) -> [String] {
+    ///
+    /// - Parameter heldPort: a port that the caller itself has opened at this host's addresses.
+    static func find(among members: [ClusterMember], heldPort: Int?) -> [String] {
         var dials: [(title: String, channel: EventLoopFuture<any Channel>)] = []
         for member in members {
             for text in member.peerURLs {
@@ -24,8 +26,10 @@ enum RunningMembers {
         }
         return dials.compactMap { dial in
             guard let channel = try? dial.channel.wait() else { return nil }
-            channel.close(promise: nil)
-            return dial.title
+            defer { channel.close(promise: nil) }
+            // A connection to an own address also comes from that address.
+            let isHere = channel.localAddress?.ipAddress == channel.remoteAddress?.ipAddress
+            return heldPort != nil && isHere && channel.remoteAddress?.port == heldPort ? nil : dial.title
         }
     }
 }

@@ -83,7 +83,8 @@ extension SnapshotRestore {
     /// Throws if the member would be a cluster of its own beside the old one, whose clients could then write to both.
     private func checkStopped(_ members: [ClusterMember], _ plan: DataDirectoryRestore.Plan) throws(CommandError) {
         guard plan.members.count == 1, !ignoresRunningMembers else { return }
-        let running = RunningMembers.find(among: members.filter { $0.peerURLs != plan.members[0].peerURLs })
+        let others = members.filter { $0.peerURLs != plan.members[0].peerURLs }
+        let running = RunningMembers.find(among: others, heldPort: heldPort)
         guard !running.isEmpty else { return }
         throw .failure(
             "other members of the old cluster still answer: \(running.joined(separator: ", ")). Clients could write to "
@@ -108,7 +109,9 @@ extension SnapshotRestore {
         }
         let names = former.map { $0.name.isEmpty ? $0.peerURLs[0] : $0.name }.joined(separator: ", ")
         // Only a member with its old key can prove the restore to the others.
-        guard replacement.hasAuthority, !ignoresRunningMembers, RunningMembers.find(among: former).isEmpty else {
+        guard replacement.hasAuthority, !ignoresRunningMembers,
+            RunningMembers.find(among: former, heldPort: heldPort).isEmpty
+        else {
             return
                 "Old members that run, or start later, go on with their old data: \(names). `martletctl doctor` then "
                 + "reports two clusters"

@@ -67,6 +67,8 @@ package struct SnapshotRestore {
     package var peerURLs: String?
     package var endsHistory = false
     package var ignoresRunningMembers = false
+    /// A port that the caller has opened on this host. What answers there is no member.
+    package var heldPort: Int?
 
     package init(source: PlaceSettings, dataDirectory: String) {
         self.source = source
