@@ -43,6 +43,11 @@ class Shares(Case):
     def test_backups_on_every_kind_of_share(self):
         self.assertIn("all_squash", self.refused("martletctl setup --yes --backup-to /mnt/nas/closed/martlet"))
         self.assertIn("gid=52379", self.refused("martletctl setup --yes --backup-to /mnt/nas/smb-of-root/martlet"))
+        # A folder that has to be opened to all users has protected a copy in clear text so far.
+        made = self.folder / "shares/closed-export/martlet"
+        run(f"install -d -m 0700 -o 1024 {made}; install -m 0644 -o 1024 /dev/null {made}/martlet-copy.db")
+        self.assertIn("all its users", self.host.run("martletctl setup --yes --backup-to /mnt/nas/closed/martlet"))
+        self.assertEqual((made / "martlet-copy.db").stat().st_mode & 0o77, 0)
         for kind in WALKED:
             with self.subTest(kind):
                 self.walk(kind)

@@ -76,7 +76,7 @@ package enum BackupFolders {
         }
         var notice: Line?
         var problem = try problemOfWriting(to: path)
-        if problem != nil, isOwn, isOnNetwork, let before = status(of: path), change(path, { chmod(path, 0o777) }) {
+        if problem != nil, isOwn, isOnNetwork, let before = status(of: path), openToAll(path) {
             problem = try problemOfWriting(to: path)
             if problem == nil {
                 let text =
@@ -104,6 +104,18 @@ package enum BackupFolders {
             "\(point) is not mounted, so \(path) would be on this host's own disk. Mount it, or choose another folder"
     }
 
+    /// A copy of a backup in clear text may have been private only through its folder.
+    private static func openToAll(_ path: String) -> Bool {
+        for name in names(in: path) where !name.hasSuffix(".age") {
+            let file = "\(path)/\(name)"
+            guard let about = status(of: file), about.st_mode & S_IFMT == S_IFREG, about.st_mode & 0o077 != 0 else {
+                continue
+            }
+            guard change(plainFile: file, { fchmod($0, about.st_mode & 0o700) }) else { return false }
+        }
+        return change(path) { chmod(path, 0o777) }
+    }
+
     /// Lets the service read the encrypted backups that other hosts have written. Those in clear text stay private.
     private static func shareFiles(in path: String) {
         guard let folder = status(of: path) else { return }
@@ -112,17 +124,8 @@ package enum BackupFolders {
             guard let mode = SharedFolder.mode(of: name, inFolderWith: folder.st_mode), let about = status(of: file),
                 about.st_mode & mode != mode || mode & S_IROTH == 0 && about.st_gid != folder.st_gid
             else { continue }
-            // Others can write to the folder, so the name may be a link by now.
-            change(file) {
-                let descriptor = open(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
-                guard descriptor >= 0 else { return -1 }
-                defer { close(descriptor) }
-                var opened = stat()
-                guard fstat(descriptor, &opened) == 0, opened.st_mode & S_IFMT == S_IFREG, opened.st_nlink == 1 else {
-                    return 0
-                }
-                return mode & S_IROTH != 0 || fchown(descriptor, .max, folder.st_gid) == 0
-                    ? fchmod(descriptor, mode) : -1
+            change(plainFile: file) {
+                mode & S_IROTH != 0 || fchown($0, .max, folder.st_gid) == 0 ? fchmod($0, mode) : -1
             }
         }
     }
@@ -184,5 +187,18 @@ package enum BackupFolders {
         }
         errno = reason
         return false
+    }
+
+    /// Makes a system call on a file's descriptor. Others can write to the folder, so the name may be a link by now.
+    @discardableResult
+    private static func change(plainFile file: String, _ call: (_ descriptor: Int32) -> Int32) -> Bool {
+        change(file) {
+            let descriptor = open(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+            guard descriptor >= 0 else { return -1 }
+            defer { close(descriptor) }
+            var opened = stat()
+            let isPlain = fstat(descriptor, &opened) == 0 && opened.st_mode & S_IFMT == S_IFREG && opened.st_nlink == 1
+            return isPlain ? call(descriptor) : -1
+        }
     }
 }

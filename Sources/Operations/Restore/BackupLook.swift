@@ -106,8 +106,7 @@ package struct BackupLook {
             throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
         }
         let keys = files.flatMap(\.keys)
-        let split =
-            MountTable().isOfThisHost(HostFiles.resolved(location)) ? HostPlan.textOfSplitBackups(in: location) : nil
+        let split = textOfSplit(reading: location, writtenTo: backup.settings[Settings.location] ?? location)
         let saved: SavedServer
         do { saved = try read(archive, request, keys: keys, into: &backup) } catch let error as TransferError {
             guard let split, host.store?.others.isEmpty != true else { throw error }
@@ -125,6 +124,12 @@ package struct BackupLook {
             }
         saved.describe(in: &backup, later: later ?? [], files: files, on: host)
         return backup
+    }
+
+    /// Nil unless the members had no common location. A local copy of a share's backups is whole.
+    private static func textOfSplit(reading location: String, writtenTo origin: String) -> String? {
+        let isLocal = origin == location && MountTable().isOfThisHost(HostFiles.resolved(location))
+        return isLocal || origin == HostPath.localBackups ? HostPlan.textOfSplitBackups(in: origin) : nil
     }
 
     private static func read(

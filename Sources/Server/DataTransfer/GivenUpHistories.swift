@@ -13,6 +13,7 @@ package enum GivenUpHistories {
     package static func histories(in dataDirectory: String) -> [UInt64] {
         var options = LMDBOptions()
         options.isReadOnly = true
+        options.defersPageCheck = true
         guard let backend = try? LMDBBackend.open(path: DataLayout(dataDirectory).store, options: options) else {
             return []
         }

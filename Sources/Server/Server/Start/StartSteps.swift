@@ -173,9 +173,11 @@ final class StartSteps {
         earlier.ports.metrics.start.noteDisk(wasEmpty: try configuration.lostLog.wasEmpty())
         let ended: [EndedHistory] = EndedHistory.list(
             core.store.meta(EndedHistory.metaKey), clusterID: core.identity.clusterID)
+        // The cluster of a history that was given up on this host may run on, and must not stop for this member.
+        let restored: [Ancestor] = Ancestor.list(core.store.meta(Ancestor.metaKey)).filter { !$0.isGivenUp }
         return OpenedMember(
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
-            ancestors: Ancestor.list(core.store.meta(Ancestor.metaKey)).map(\.history) + ended.map(\.history),
+            ancestors: restored.map(\.history) + ended.map(\.history),
             isBeside: start.findings.disk?.markers.contains(.beside) == true)
     }
 
