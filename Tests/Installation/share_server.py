@@ -1,7 +1,8 @@
 """A stand-in for a network share, on FUSE: share_server.py EXPORT MOUNT_POINT [OPTION...]. It prints `ready`.
 
     root_squash   Root counts as nobody. That is the default of Linux' NFS server.
-    manage_gids   Only the caller's primary group counts. That is the default of Debian's /etc/nfs.conf.
+    manage_gids   Only the caller's primary group counts. That is the default of Debian's /etc/nfs.conf. A real
+                  server may still respect the groups of a user whose number it does not know.
     all_squash    Everybody counts as nobody.
     smb           The server has one account. The client shows and checks the owner and the modes of its mount options,
                   which are gid=, file_mode= and dir_mode=, and ignores changes of them.
