@@ -157,7 +157,9 @@ def swap_addresses(cluster: Cluster, host: Host, chance: random.Random) -> Itera
 
 @event(Area.EVERYTHING, May.NOTHING, sizes=(3,))
 def miss_new_leader(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
-    """While a member is off, a new host joins and comes to lead. Afterwards the new host takes another's place."""
+    """While a member is off, a new host joins and comes to lead. Afterwards the cluster shrinks to three again."""
+    # Two of three would refuse the addition.
+    cluster.add(cluster.new_host())
     others, new = cluster.others(host), cluster.new_host()
     host.kill()
     yield
@@ -178,8 +180,9 @@ def miss_new_leader(cluster: Cluster, host: Host, chance: random.Random) -> Iter
     cluster.hosts = [*cluster.hosts, new]
     host.start()
     cluster.await_strength()
-    leaving = chance.choice(others)
-    leaving.excuse |= May.STAY_DOWN
-    cluster.remove(leaving)
-    leaving.kill()
-    empty(leaving.disk.path)
+    for leaving in chance.sample(others, 2):
+        leaving.excuse |= May.STAY_DOWN
+        cluster.remove(leaving)
+        leaving.kill()
+        empty(leaving.disk.path)
+        cluster.await_strength()
