@@ -45,7 +45,10 @@ import Testing
     @Test func aCopyOfASingleServerJoinsUnderItsOwnName() throws {
         var invitation = ModelHost.invitation
         invitation.names = ["pi1"]
-        let copy = ModelHost.single.changed { ($0.found.hostName, $0.found.addresses) = ("pi9", ["10.0.0.9"]) }
+        let copy = ModelHost.single.changed {
+            ($0.found.hostName, $0.found.addresses) = ("pi9", ["10.0.0.9"])
+            $0.found.answering = [ModelHost.partner.peerURL]
+        }
         let plan = try HostPlan.join(invitation, SetupRequest(), on: copy.found)
         #expect(plan.steps.first == .tryJoin(token: invitation.token, name: "pi9", peerURL: "https://10.0.0.9:2380"))
     }

@@ -6,10 +6,12 @@ import Testing
 /// Lets all pairs of members meet that a few commands can make, and checks the two invariants of `Meeting` against the
 /// true stories of their data.
 @Suite struct MeetingPairsTests {
-    /// The decision, and whether members look at the URLs from before a restore or a force.
+    /// The decision, whether members look at the URLs from before a restore or a force, and the networks to try.
     private struct Rules {
         var decide: (Standing, Standing, Meeting.Contact) -> Meeting = { Meeting.between($0, and: $1, $2) }
         var visitsFormerPeers = true
+        /// Whether the first can reach the second, and the second the first.
+        var networks: [(Bool, Bool)] = [(true, true), (true, false), (false, true)]
     }
 
     private enum Fault: Hashable {
@@ -110,7 +112,7 @@ import Testing
     private static func faults(of one: RunningMember, and other: RunningMember, _ rules: Rules) -> Set<Fault> {
         let (there, back) = (Visit(by: one, at: other, rules), Visit(by: other, at: one, rules))
         var faults: Set<Fault> = []
-        for (goesThere, goesBack) in [(true, true), (true, false), (false, true)] {
+        for (goesThere, goesBack) in rules.networks {
             var atOne: [Meeting?] = goesThere ? [there.atCaller] : []
             var atOther: [Meeting?] = goesThere ? [there.atCallee] : []
             if goesBack { (atOne, atOther) = (atOne + [back.atCallee], atOther + [back.atCaller]) }
@@ -205,7 +207,7 @@ import Testing
 
     @Test func theRulesOfRelease05Fail() {
         var found: Set<String> = []
-        let rules = Rules(decide: Self.release05, visitsFormerPeers: false)
+        let rules = Rules(decide: Self.release05, visitsFormerPeers: false, networks: [(true, true)])
         _ = Self.check(Self.members(.founded, hasTokens: true), rules) { fault, one, other in
             found.formUnion(["\(fault): \(one) and \(other)", "\(fault): \(other) and \(one)"])
         }
