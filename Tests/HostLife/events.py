@@ -3,7 +3,6 @@ import concurrent.futures
 import dataclasses
 import json
 import re
-import time
 from collections.abc import Callable
 
 from . import promise, traits
@@ -61,6 +60,11 @@ def has_nas(world: World) -> bool:
     return "backups-on-card" not in world.traits
 
 
+def has_free_address(world: World) -> bool:
+    """Whether k3s runs on whichever address its host has."""
+    return "node-ip" not in world.traits
+
+
 def others(world: World, machine: Machine) -> list[Machine]:
     return [other for other in world.servers if other is not machine]
 
@@ -100,7 +104,12 @@ def setup(world: World, user: User, machine: Machine) -> None:
 @event(on_sqlite, lambda world: not world.has_other_backups, weight=2)
 def setup_after_trial(world: World, user: User, machine: Machine) -> None:
     """The user has tried the service with one write. The store and SQLite then both have data."""
-    machine.run("systemctl enable --now martlet; martletctl put /hello world")
+    # The member refuses a setting for backups while it has no location for them.
+    machine.run("""
+        sed -i.kept /^ETCD_BACKUP/d /etc/default/martlet
+        systemctl enable --now martlet; martletctl put /hello world
+        mv /etc/default/martlet.kept /etc/default/martlet
+    """)
     if not User(world, user.chance, "enter").decline(machine, setup_command(world)):
         user.order(machine, setup_command(world) + " --afresh")
     world.has_store = True
@@ -157,6 +166,14 @@ def invite(user: User, inviter: Machine, flags: str = "", is_main: bool = False)
     return str(joins[-1]) if joins else invite(user, inviter)
 
 
+def install_afterwards(world: World, user: User, machine: Machine) -> None:
+    """k3s comes after `join` or `restore`. A playbook may repeat the flags that the command has given it."""
+    is_plain = "plain-installs" in world.traits
+    traits.install_k3s(machine, world.traits, is_plain)
+    if traits.has_networks_as_flags(world.traits) and not is_plain:
+        user.obey(machine, user.await_findings(machine, "k3s has its networks twice", "k3s-down"))
+
+
 def admit(world: World, user: User, inviter: Machine, new: Machine, flags: str = "") -> None:
     """k3s comes to the new host before or after the join. The step's manner is that of one of the two commands."""
     is_plain = "plain-installs" in world.traits
@@ -171,7 +188,7 @@ def admit(world: World, user: User, inviter: Machine, new: Machine, flags: str =
     else:
         user.perform(new, join, renew=lambda: invite(user, inviter))
     if not new.has_k3s:
-        traits.install_k3s(new, world.traits, is_plain)
+        install_afterwards(world, user, new)
     world.servers.append(new)
     if "node-ip" in world.traits and f"https://{new.second_address}:2380" not in new.run(promise.MEMBERS):
         raise Violation(f"the member on {new.name} does not use k3s' node-ip")
@@ -229,6 +246,7 @@ def accept_loss(world: World, machine: Machine, kept: set[str], output: str) -> 
     if lost and "The plan" in output and "given up" not in output:
         raise Violation(f"the restore has lost {len(lost)} writes, and its plan has not said so: {output}")
     world.acknowledged -= lost
+    world.has_other_backups = True
 
 
 def rejoin(world: World, user: User, restored: Machine) -> None:
@@ -291,13 +309,12 @@ def new_machine(world: World, user: User, machine: Machine) -> None:
     ends_history = user.chance.random() < 0.5
     output = user.perform(new, f"martletctl restore {BACKUPS} --key copy.key" + " --end-history" * ends_history,
                           lambda: new.has("etc/martlet/host.conf"))
-    world.has_other_backups = True
     if not new.has_k3s:
-        traits.install_k3s(new, world.traits, is_plain)
+        install_afterwards(world, user, new)
     accept_loss(world, new, kept, output)
 
 
-@event(on_store, several, has_nas)
+@event(on_store, several, has_nas, weight=2)
 def restore_everywhere(world: World, user: User, machine: Machine) -> None:
     """A playbook runs the restore on all hosts at once. At most one may come up."""
     _, kept = await_backup(world, machine)
@@ -395,25 +412,39 @@ def timer_rounds(world: World, user: User, machine: Machine) -> None:
         raise Violation(f"{machine.name} is sound, and sends no heartbeat")
 
 
-@event(on_store, lambda world: "node-ip" not in world.traits)
-def new_addresses(world: World, user: User, machine: Machine) -> None:
-    """A router gives the hosts new addresses, or each other's. One command on each host must mend that."""
-    old = [each.address for each in world.servers]
-    used = old + [spare.address for spare in world.spares]
-    free = [new for new in (f"10.0.0.{number}" for number in range(20, 30)) if new not in used]
-    addresses = old[1:] + old[:1] if several(world) and user.chance.random() < 0.4 else free
-    for each in world.servers:
+def move(machines: list[Machine], addresses: list[str]) -> None:
+    for each in machines:
         each.power_off()
-    for each, new in zip(world.servers, addresses, strict=False):
+    for each, new in zip(machines, addresses, strict=False):
         each.set_address(new)
-    for each in world.servers:
+    for each in machines:
         each.power_on()
-    time.sleep(3)
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        list(pool.map(lambda each: user.order(each, "martletctl setup"), world.servers))
 
 
-@event(on_store, several, has_room, lambda world: "node-ip" not in world.traits, has_manner=True)
+@event(on_store, has_free_address, weight=2)
+def new_addresses(world: World, user: User, machine: Machine) -> None:
+    """A router gives all hosts new addresses. One command on each host must mend that."""
+    used = [each.address for each in world.servers + world.spares]
+    move(world.servers, [new for new in (f"10.0.0.{number}" for number in range(20, 30)) if new not in used])
+    if several(world):
+        user.await_findings(machine, "all hosts have moved", "address-lost")
+    user.mend_addresses(machine, others(world, machine))
+
+
+@event(on_store, several, has_free_address, weight=2)
+def swap_addresses(world: World, user: User, machine: Machine) -> None:
+    """Two hosts get each other's address."""
+    other = user.chance.choice(others(world, machine))
+    move([machine, other], [other.address, machine.address])
+    if len(world.servers) == 2:
+        user.mend_addresses(machine, [other])
+        return
+    for each in (machine, other):
+        promise.await_k3s(each)
+        user.order(each, "martletctl setup")
+
+
+@event(on_store, several, has_room, has_free_address, weight=2, has_manner=True)
 def clone_card(world: World, user: User, machine: Machine) -> None:
     """The user makes a further host from a copy of a member's disks, and lets it join."""
     clone = world.spare(is_new=True)

@@ -57,6 +57,9 @@ def check_settings(world: World, machine: Machine) -> None:
     token = machine.ask(f"cat {traits.k3s_folder(world.traits)}/server/token") or ""
     if traits.has_own_token(world.traits) and not token.endswith(":" + traits.TOKEN):
         raise Violation(f"k3s on {machine.name} has another token than the user's")
+    manifest = f"test -e {traits.k3s_folder(world.traits)}/server/manifests/traefik.yaml"
+    if "disabled-component" in world.traits and machine.ask(manifest) is not None:
+        raise Violation(f"k3s on {machine.name} deploys a component that the cluster has disabled")
     needed = {"own-networks": traits.SERVICE_RANGE, "audit-policy": "audit-policy-file="}
     if world.traits & needed.keys():
         flags = machine.ask("journalctl -u k3s -o cat | grep 'Running kube-apiserver' | tail -1") or ""

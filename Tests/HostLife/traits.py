@@ -1,7 +1,8 @@
 """Hosts as people have them. A seed draws at most one trait of each group, and all hosts of its life have those."""
 import random
 
-from k3s_hosts import OWN_KEY
+from k3s_hosts import AUDIT_POLICY, OWN_KEY
+from shares import SHARES
 
 from .machine import Machine
 
@@ -13,13 +14,15 @@ GROUPS: list[list[str]] = [
     ["spelled-false"],
     ["node-ip"],
     ["own-networks"],
+    ["disabled-component"],
     ["audit-policy"],
     ["secrets-encryption", "own-key"],
     # A quota denies new ConfigMaps in the namespace default.
     ["policy"],
     # Further hosts get k3s without the settings that all servers must share.
     ["plain-installs"],
-    ["backups-on-card"],
+    # Without one of these, the backups go to a plain folder that all hosts share.
+    ["backups-on-card", *(kind for kind, options in SHARES.items() if options)],
 ]
 TRAITS = [trait for group in GROUPS for trait in group]
 TOKEN = "the-users-own-token"
@@ -27,14 +30,15 @@ SERVICE_RANGE = "10.96.0.0/16"
 DEFAULT_CONFIG = "/etc/rancher/k3s/config.yaml"
 OTHER_CONFIG = "/etc/k3s/server.yaml"
 POLICY_FILE = "/etc/rancher/k3s/audit.yaml"
-POLICY = "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: None}]\n"
 KEY_FILE = "/etc/rancher/k3s/encryption.yaml"
 
 
 def draw(chance: random.Random) -> set[str]:
-    shares = {"backups-on-card": 0.15}
-    return {chance.choice(group) for group in GROUPS
-            if chance.random() < shares.get(group[0], len(group) / (len(group) + 2))}
+    return {chance.choice(group) for group in GROUPS if chance.random() < len(group) / (len(group) + 2)}
+
+
+def share_options(traits: set[str]) -> str:
+    return next((str(options) for kind, options in SHARES.items() if kind in traits), "")
 
 
 def k3s_folder(traits: set[str]) -> str:
@@ -56,15 +60,21 @@ def shared_settings(machine: Machine, traits: set[str]) -> list[tuple[str, str]]
     settings: list[tuple[str, str]] = []
     if "own-networks" in traits:
         settings += [("service-cidr", SERVICE_RANGE), ("cluster-cidr", "10.244.0.0/16")]
+    if "disabled-component" in traits:
+        settings.append(("disable", "traefik"))
     if "secrets-encryption" in traits:
         settings.append(("secrets-encryption", "true"))
     if "audit-policy" in traits:
-        machine.write(POLICY_FILE, POLICY)
+        machine.write(POLICY_FILE, AUDIT_POLICY)
         settings.append(("kube-apiserver-arg", f"audit-policy-file={POLICY_FILE}"))
     if "own-key" in traits:
         machine.write(KEY_FILE, OWN_KEY, 0o600)
         settings.append(("kube-apiserver-arg", f"encryption-provider-config={KEY_FILE}"))
     return settings
+
+
+def has_networks_as_flags(traits: set[str]) -> bool:
+    return "own-networks" in traits and not traits & set(GROUPS[0])
 
 
 def install_k3s(machine: Machine, traits: set[str], is_plain: bool = False) -> None:
@@ -96,4 +106,4 @@ def install_k3s(machine: Machine, traits: set[str], is_plain: bool = False) -> N
     else:
         flags = " ".join(f"--{name}={value}" for name, value in settings)
     machine.note(f"{machine.name} installs k3s: {' '.join(variables)} {flags}")
-    machine.host.run_installer(flags, "\n".join(variables))
+    machine.host.run_installer(flags, "\n".join(variables), is_bare=True)

@@ -128,9 +128,20 @@ class User:
         if self.world.receiver.heartbeats[machine.address] > before:
             raise Violation(f"{machine.name} needs its user, and sends a heartbeat")
 
-    def await_findings(self, machine: Machine, trouble: str) -> list[Finding]:
-        return wait(lambda: [each for each in machine.doctor() if not promise.is_justified(self.world, each)],
-                    lambda: f"{trouble} on {machine.name}, and doctor finds nothing", promise.SETTLING_SECONDS)
+    def await_findings(self, machine: Machine, trouble: str, rule: str = "") -> list[Finding]:
+        """The doctor's findings, or those of one rule."""
+        return wait(lambda: [each for each in machine.doctor()
+                             if each.rule == rule or not (rule or promise.is_justified(self.world, each))],
+                    lambda: f"{trouble} on {machine.name}, and doctor does not find it", promise.SETTLING_SECONDS)
+
+    def mend_addresses(self, machine: Machine, others: list[Machine]) -> None:
+        """One command on each host. Until most have had theirs, it may end without a majority."""
+        moved = " --moved " + ",".join(f"{other.name}={other.address}" for other in others) if others else ""
+        commands = [(machine, "martletctl setup" + moved), *((other, "martletctl setup") for other in others)]
+        for done, (each, command) in enumerate(commands, start=1):
+            outcome = self.agree(each, command)
+            if 2 * done > len(commands) or "no majority answers yet" not in outcome.output:
+                self.accept(each, command, outcome, had_k3s=False)
 
     def obey(self, machine: Machine, findings: list[Finding]) -> None:
         """Runs the commands of the findings as they are printed. Each must succeed."""

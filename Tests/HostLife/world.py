@@ -7,6 +7,7 @@ import threading
 import time
 
 from hosts import NAMES, address
+from shares import mount_share
 from support import Case, run
 
 from . import traits
@@ -23,9 +24,9 @@ class Lab:
 
     def __init__(self, case: Case) -> None:
         self.case = case
+        # Each life mounts its own share here.
         self.nas: pathlib.Path = case.folder / "nas"
-        run(f"mkdir {self.nas}; mount -t tmpfs -o mode=0755 nas {self.nas}")
-        case.addCleanup(run, f"umount --lazy {self.nas}")
+        self.nas.mkdir()
         self.machines: dict[str, Machine] = {}
         self.counts: collections.Counter[str] = collections.Counter()
 
@@ -69,7 +70,9 @@ class World:
         self.case = case
         self.traits = drawn
         self.log = case.enterContext(log.open("w", buffering=1))
-        run(f"find {lab.nas} -mindepth 1 -delete")
+        options = traits.share_options(drawn)
+        run(f"mount --bind {mount_share(case, options, mode='0777' if options else '0755')} {lab.nas}")
+        case.addCleanup(run, f"umount --lazy {lab.nas}")
         # The hosts that are meant to serve the cluster, and the others that are on.
         self.servers: list[Machine] = []
         self.spares: list[Machine] = []
@@ -80,7 +83,7 @@ class World:
         self.acknowledged: set[str] = set()
         # The user's copy of the recovery file.
         self.recovery = ""
-        # True once the backups' location has those of a cluster that was given up, or of a machine that has died.
+        # True once the backups' location has those of a cluster that was given up, or of the time before a restore.
         self.has_other_backups = False
         self.needless: list[str] = []
         # The servers on which the user knows k3s to be off, or to have another cluster.

@@ -9,15 +9,16 @@ from support import ROOT, Case, run
 from waiting import eventually
 
 REAL_K3S = os.environ.get("K3S")
+USUAL_FLAGS = """--kube-apiserver-arg event-ttl=2h \\
+    --disable coredns,servicelb,traefik,local-storage,metrics-server"""
 # The installer of k3s writes such a unit. Without an agent, k3s needs no container runtime.
-K3S_UNIT = """[Service]
+K3S_UNIT = f"""[Service]
 Type=notify
 NotifyAccess=all
 EnvironmentFile=-/etc/default/%N
 EnvironmentFile=-/etc/systemd/system/k3s.service.env
-ExecStart=/usr/bin/k3s server --disable-agent --advertise-address {address} \\
-    {flags} --kube-apiserver-arg event-ttl=2h \\
-    --disable coredns,servicelb,traefik,local-storage,metrics-server
+ExecStart=/usr/bin/k3s server --disable-agent --advertise-address {{address}} \\
+    {{flags}} {USUAL_FLAGS}
 TimeoutStartSec=0
 Restart=always
 RestartSec=2s
@@ -42,6 +43,7 @@ resources:
   - resources: [secrets]
     providers: [aescbc: {{keys: [{{name: own, secret: "{base64.b64encode(bytes(range(32))).decode()}"}}]}}]
 """
+AUDIT_POLICY = "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: Metadata, verbs: [create]}]\n"
 WRITER = """#!/bin/bash
 while sleep {pause}; do
     name=written-$HOSTNAME-$(date +%s%N)
@@ -49,6 +51,8 @@ while sleep {pause}; do
 done >/dev/null 2>&1
 """
 WRITER_UNIT = "[Service]\nExecStart=/bin/bash /root/writer\n[Install]\nWantedBy=multi-user.target\n"
+UID = "k3s kubectl get namespace kube-system --output=jsonpath={.metadata.uid} --request-timeout=20s"
+SECRETS = "k3s kubectl get secrets --all-namespaces --output=name --request-timeout=20s"
 LIST = "k3s kubectl get configmaps --output=name --request-timeout=20s"
 K3S_FILES = "/etc/rancher /var/lib/rancher /etc/systemd/system/k3s.service*"
 MARTLET_FILES = ("/etc/martlet /var/lib/martlet* /etc/systemd/system/martlet.service.d /usr/local/lib/systemd "
@@ -80,19 +84,23 @@ class K3sHost(Host):
         if not program.exists():
             shutil.copy(REAL_K3S or ROOT / "Tests/Installation/k3s-stand-in", program)
 
-    def run_installer(self, flags: str = "", variables: str = "") -> None:
-        """Does what k3s' installer does, and does not wait for k3s. `variables` has lines such as K3S_TOKEN=secret."""
+    def run_installer(self, flags: str = "", variables: str = "", is_bare: bool = False) -> None:
+        """Does what k3s' installer does, and does not wait for k3s.
+
+        `variables` has lines such as K3S_TOKEN=secret. A bare unit lacks the usual flags.
+        """
         self.copy_k3s()
         units = self.root / "etc/systemd/system"
-        (units / "k3s.service").write_text(K3S_UNIT.format(address=address(self.name), flags=flags))
+        unit = K3S_UNIT.replace(USUAL_FLAGS, "") if is_bare else K3S_UNIT
+        (units / "k3s.service").write_text(unit.format(address=address(self.name), flags=flags))
         if variables:
             (units / "k3s.service.env").write_text(variables + "\n")
             (units / "k3s.service.env").chmod(0o600)
         (self.root / UNINSTALL[1:]).write_text(UNINSTALLER)
         self.run(f"chmod +x {UNINSTALL}; systemctl daemon-reload; systemctl enable --now --no-block k3s")
 
-    def install_k3s(self, flags: str = "", variables: str = "") -> None:
-        self.run_installer(flags, variables)
+    def install_k3s(self, flags: str = "", variables: str = "", is_bare: bool = False) -> None:
+        self.run_installer(flags, variables, is_bare)
         eventually(self.run, "k3s kubectl create configmap installed-$(date +%s%N) --request-timeout=20s")
 
     def uninstall_k3s(self) -> None:

@@ -3,14 +3,12 @@ import hashlib
 import re
 
 from hosts import NAMES
-from k3s_hosts import OWN_KEY, K3sHost
+from k3s_hosts import OWN_KEY, SECRETS, UID, K3sHost
 from support import Case
 from waiting import eventually
 
 CONFIG = "/etc/rancher/k3s/config.yaml"
 FOLDER = "/var/lib/rancher/k3s"
-UID = "k3s kubectl get namespace kube-system --output=jsonpath={.metadata.uid} --request-timeout=20s"
-SECRETS = "k3s kubectl get secrets --all-namespaces --output=name --request-timeout=20s"
 PKI = "/var/lib/martlet/pki"
 DATASTORE = f"""datastore-endpoint: https://localhost:2379
 datastore-cafile: {PKI}/ca.crt
@@ -26,7 +24,7 @@ class Beliefs(Case):
         (self.folder / "nas").mkdir()
         self.host = K3sHost(self, NAMES[0], self.folder / "nas")
         for belief in [self.order_of_settings, self.place_of_settings, self.order_of_tokens, self.truth_values,
-                       self.needed_files, self.cluster_in_sqlite, self.cluster_in_store]:
+                       self.repeated_settings, self.needed_files, self.cluster_in_sqlite, self.cluster_in_store]:
             with self.subTest(belief.__name__):
                 self.host.run(f"systemctl stop k3s || true; rm -rf /etc/rancher {FOLDER} /srv/*")
                 belief()
@@ -67,7 +65,7 @@ class Beliefs(Case):
             CONFIG + ".d/B.YML": 'token: "second" # capitals sort first\nkube-apiserver-arg: [audit-log-maxsize=2]\n',
             CONFIG + ".d/a.yaml": "---\ntoken: 'third'\nkube-apiserver-arg+:\n- audit-log-maxbackup=3\n",
             CONFIG + ".d/b.yaml.old": "token: ignored\n",
-        }, flags="-d /srv/flag --service-cidr 10.96.0.0/16", variables="K3S_TOKEN=variable")
+        }, flags="--data-dir /srv/flag --service-cidr 10.96.0.0/16", variables="K3S_TOKEN=variable")
         flags = self.apiserver_flags()
         self.assertEqual([flags.get(f"audit-log-max{name}") for name in ["age", "size", "backup"]], [None, "2", "3"])
         self.assertEqual([flags["event-ttl"], flags["service-cluster-ip-range"]], ["2h", "10.96.0.0/16"])
@@ -105,6 +103,12 @@ class Beliefs(Case):
         self.expect_end("invalid boolean value")
         self.start_k3s({CONFIG: "cluster-init: on\ndata-dir: /srv/data\n"})
         eventually(self.host.run, "test -d /srv/data/server/db/etcd/member/wal")
+
+    def repeated_settings(self) -> None:
+        self.start_k3s({CONFIG: "data-dir: /srv/file\n"}, flags="-d /srv/flag")
+        self.expect_end("two forms of the same flag")
+        self.start_k3s({CONFIG: "service-cidr: 10.96.0.0/16\n"}, flags="--service-cidr=10.96.0.0/16")
+        self.expect_end("different IP family")
 
     def needed_files(self) -> None:
         for name in ["audit-policy-file", "encryption-provider-config", "admission-control-config-file"]:
