@@ -210,12 +210,13 @@ test-operation:
 	./scripts/kubernetes --members 3 --check
 	./scripts/test-undelete
 
-# The walk of Tests/Installation, with a real k3s program in the place of its stand-in.
+# The tests that use the stand-in for k3s, with a real program in its place.
 .PHONY: test-k3s
 test-k3s: package
 	@test -x "$(K3S)" || { echo "name a k3s program: make test-k3s K3S=PATH"; exit 2; }
 	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
-	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk
+	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_beliefs
+	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk -k test_whole_server
 
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
 .PHONY: test-link
@@ -338,6 +339,8 @@ soak: server-downloads downloads build bench-program sanitize
 	$(TEST) soak --filter 'KillSoak|ClusterSoak|MigrationSoak'
 	./scripts/damage $(RELEASE)/martlet 100
 	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
+	@$(MAKE) --no-print-directory package
+	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
 	./scripts/test-console -k test_troubled_cluster
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(SOAK_SECONDS),3600)

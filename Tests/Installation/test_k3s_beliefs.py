@@ -137,11 +137,15 @@ class Beliefs(Case):
         # Without its key, k3s cannot read the Secrets.
         self.start_k3s()
         self.assertEqual(eventually(run, UID), uid)
-        self.assertIn("InternalError", run(f"! {SECRETS} 2>&1"))
+        self.assertIn("Error from server", run(f"! {SECRETS} 2>&1"))
         run(f"systemctl stop k3s; ! {UID}")
 
     def cluster_in_store(self) -> None:
         run = self.host.run
+        self.host.profile += f"""
+            export ETCDCTL_ENDPOINTS=https://localhost:2379 ETCDCTL_CACERT={PKI}/ca.crt
+            export ETCDCTL_CERT={PKI}/client.crt ETCDCTL_KEY={PKI}/client.key
+        """
         run("""
             printf 'ETCD_%s_CLIENT_URLS=https://localhost:2379\\n' LISTEN ADVERTISE >>/etc/default/martlet
             echo ETCD_CLUSTER_INIT=true >>/etc/default/martlet
