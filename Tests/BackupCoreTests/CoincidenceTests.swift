@@ -22,11 +22,12 @@ import Testing
         return BackupName(kind, of: chain, first: entry.index, end: end, isEncrypted: false)
     }
 
-    /// A leader with eleven snapshots removes the first. Before it removes the second, its peer gives a new answer.
+    /// A leader takes a snapshot each minute, from second 20 on.
+    /// With the eleventh, it removes the first. Before it removes the second, its peer gives a new answer.
     private func pruning(interruptedBy news: [StanceAnswer]) -> Rig {
         let rig = pair()
         rig.start()
-        rig.run(seconds: 600)
+        rig.run(seconds: 620)
         #expect(rig.snapshotCount == 10)
         rig.answers = answer(keep: 2)
         rig.afterRemoval = {
@@ -48,7 +49,7 @@ import Testing
     @Test func removedSnapshotIsNotTheFirstOfItsDayForNewSettings() {
         let rig = pruning(interruptedBy: answer(keep: 2, daily: 1))
         let times = rig.files.map(\.name).filter { $0.kind == .snapshot }.map { $0.end.seconds - Rig.monday }
-        #expect(times == [60, 540, 600])
+        #expect(times == [80, 560, 620])
     }
 
     /// A clone's files make each listing of the chain begin after the refused snapshots, so none shows that they are missing.
