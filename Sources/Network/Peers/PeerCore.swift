@@ -128,6 +128,8 @@ final class PeerCore: Sendable {
 
     /// Called when another member says that this one was removed from the cluster. The delegate is told only once.
     func wasRemoved(saidBy member: MemberID) {
+        // A link outlasts its member's removal for a moment. Two members that were both forced have removed each other.
+        guard self.delegate?.isRemoved(member) != true else { return }
         let delegate = state.withLockedValue { state -> (any PeerDelegate)? in
             if state.hasSaidRemoved { return nil }
             state.hasSaidRemoved = true
