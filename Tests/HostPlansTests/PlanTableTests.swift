@@ -133,7 +133,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
             Situation(
                 "replace one of three", .member(beside: [ModelHost.partner, ModelHost.third]), .invite(replacing: "pi2")
             ),
-            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared, asks: false)
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
         ),
         (
             Situation("replace one of two", oneOfTwo, .invite(replacing: "pi2")),
@@ -273,7 +273,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
             }
             #expect(host.found.unfinished == nil, note)
             #expect(host.found.running.contains(.k3s) == whole.found.running.contains(.k3s), note)
-            // A restore or an --afresh that has changed nothing yet ends with the old cluster.
+            // An --afresh that has changed nothing yet ends with the old cluster.
             #expect(host.served == end.served || mark == .changing && host.served == situation.host.served, note)
         }
     }

@@ -39,9 +39,8 @@ struct LocationChecks {
 
     private var split: Finding? {
         // The path may lead through a link.
-        guard memberCount > 1, mounts.isOfThisHost(record.backupMount.isEmpty ? location : record.backupMount) else {
-            return nil
-        }
+        let paths = [location, record.backupMount].filter { !$0.isEmpty }
+        guard memberCount > 1, paths.allSatisfy(mounts.isOfThisHost) else { return nil }
         return Finding(
             .note, "backup-split",
             "The members share no backup location: \(HostPlan.textOfSplitBackups(in: location)).",

@@ -37,6 +37,7 @@ enum HostSituation: Equatable {
                 "a join was interrupted: repeat `martletctl join`, with a new code if need be, or give --afresh")
         case .joining: self = .interrupted
         case .left: throw Refusal("`martletctl leave` was interrupted: repeat it first")
+        case .adopting where host.store != nil: self = host.isK3sOnSQLite ? .reinstalled : .interrupted
         case nil, .trying: self = try Self.choose(request, keeping: .settled, on: host)
         default: self = try Self.choose(request, keeping: .interrupted, on: host)
         }

@@ -100,7 +100,8 @@ extension HostPlan {
         // The marks of other commands say what their data are, and hold until the restore has replaced those.
         let keepsMark =
             [.importing, .emptying, .founding, .left].contains(host.unfinished) || host.unfinished?.isJoining == true
-        plan.steps = keepsMark ? [] : [.mark(.changing)]
+        // An earlier command's mark must not meet this one's secrets.
+        plan.steps = host.unfinished?.hasInheritance == true ? [.mark(.changing)] : []
         for (path, text) in inheritance.namedAttachments.sorted(by: { $0.key < $1.key })
         where host.attachments[path] == nil {
             plan.steps.append(.writeAttachment(path: path, text: text))

@@ -106,7 +106,9 @@ struct SetupPlanner {
 
     /// k3s gets the store's data. Its folder goes if it belongs to others.
     private mutating func keepStore(mark: Unfinished) -> Course {
-        var course = Course(mark: mark, cluster: host.store?.cluster)
+        // A plain `setup` must finish the work without asking for the choice again.
+        let isChosen = goal.request.startsAfresh == false && !host.isK3sAttached || host.unfinished == .adopting
+        var course = Course(mark: mark == .changing && isChosen ? .adopting : mark, cluster: host.store?.cluster)
         let token = goal.recovery.k3sToken
         if host.isK3sOnSQLite {
             plan.tell("k3s", "set \(host.titleOfSQLite) aside. Pods that the store's data lack end")

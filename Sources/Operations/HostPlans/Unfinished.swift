@@ -8,6 +8,8 @@ package enum Unfinished: Equatable, Sendable {
     case founding
     /// The services may run with other settings than their files have.
     case changing
+    /// As `changing`, and the user has chosen the store's data over those of a reinstalled k3s.
+    case adopting
     /// All runs, but no trial restore has passed.
     case trying
     case joining(invitation: String)
@@ -28,7 +30,7 @@ package enum Unfinished: Equatable, Sendable {
         let detail = lines.count > 1 ? lines[1] : ""
         let all: [Unfinished] = [
             .importing, .emptying, .founding, .trying, .joining(invitation: detail), .joined(invitation: detail),
-            .restoring(command: detail), .restored, .leaving, .left,
+            .restoring(command: detail), .restored, .leaving, .left, .adopting,
         ]
         self = all.first { $0.name == lines.first } ?? .changing
     }
@@ -46,6 +48,7 @@ package enum Unfinished: Equatable, Sendable {
         case .emptying: "emptying"
         case .founding: "founding"
         case .changing: "changing"
+        case .adopting: "adopting"
         case .trying: "trying"
         case .joining: "joining"
         case .joined: "joined"
@@ -59,7 +62,7 @@ package enum Unfinished: Equatable, Sendable {
     /// What has not ended, in words.
     package var title: String {
         switch self {
-        case .importing, .emptying, .founding: "The setup of this host"
+        case .importing, .emptying, .founding, .adopting: "The setup of this host"
         case .changing: "A change of this host's settings"
         case .trying: "The trial of this host's backups"
         case .joining, .joined: "The join of this host"
