@@ -100,10 +100,14 @@ extension HostFindings {
             let isMartlet =
                 setting.value == HostPath.socket
                 || store != nil && isOwn(setting.value) && setting.value.hasSuffix(":2379")
-            if files[.k3sTLS] != nil { return "\(start), which overrides \(layout.path(.k3sTLS)): remove it" }
+            let move = "\(HostPath.moves)#from-postgresql-or-mysql"
+            if files[.k3sTLS] != nil {
+                let doubt = isMartlet ? "" : ". If that datastore has the cluster, first see \(move)"
+                return "\(start), which overrides \(layout.path(.k3sTLS)): remove it\(doubt)"
+            }
             return isMartlet
                 ? "\(start): move that line to \(layout.path(.k3sCluster)), which this command takes over"
-                : "\(start): to move that datastore, see \(HostPath.moves)#from-postgresql-or-mysql"
+                : "\(start): to move that datastore, see \(move)"
         }
     }
 }
