@@ -72,7 +72,8 @@ package enum BackupFolders {
         if isOwn, isOpen {
             change(path) { chmod(path, 0o777) }
         } else if isOwn, change(path, { chown(path, .max, groupID) }), status(of: path)?.st_gid == groupID {
-            change(path) { chmod(path, 0o2770) }
+            // The kernel drops the bit in silence for a caller outside of the group, as a squashed root is.
+            change(path) { chmod(path, 0o2770) == 0 && (status(of: path)?.st_mode ?? 0) & S_ISGID != 0 ? 0 : -1 }
         }
         var notice: Line?
         var problem = try problemOfWriting(to: path)
