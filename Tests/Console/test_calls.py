@@ -94,9 +94,12 @@ class HostOfSetup(Case):
                               f"--initial-cluster=m1={peer}"]
         self.launch([self.member])
         self.root = self.folder / "root"
-        for name in ["etc/martlet", "run", "var/lib"]:
+        for name in ["etc/martlet", "etc/systemd/system/multi-user.target.wants", "run", "var/lib"]:
             (self.root / name).mkdir(parents=True)
         shutil.copy("/etc/ld.so.cache", self.root / "etc")
+        units = self.root / "etc/systemd/system"
+        shutil.copy(ROOT / "manifests/deploy/systemd/martlet.service", units)
+        (units / "multi-user.target.wants/martlet.service").symlink_to("../martlet.service")
         pki = self.member.pki
         (self.root / "etc/martlet/host.conf").write_text(
             f"ENDPOINT={self.member.url}\nCACERT={pki}/ca.crt\nCERT={pki}/client.crt\nKEY={pki}/client.key\n"
