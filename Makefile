@@ -8,8 +8,6 @@ SYSTEM_PACKAGES := mmdebstrap systemd-container $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
 REFERENCE      := .build/reference
 RELEASE        := .build/release
-# Links to the programs that the tests start. The server and martletctl are those of the package.
-TESTED         := .build/tested
 
 # SwiftPM passes the defines of package traits in the order of a set. Without this every second build compiles
 # swift-protobuf, and all that imports it, again. Only the compiler gets it: servers and tests keep random hashing.
@@ -129,11 +127,11 @@ comma := ,
 joined = $(subst $() ,$1,$(strip $2))
 only   = --filter '^($(call joined,|,$1))\.'
 # Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
-PRODUCTS = martletPackageTests martlet-bench martlet-simulate
+PRODUCTS = martletPackageTests martlet-simulate
 PROGRAMS = for product in $(PRODUCTS); do \
     $(SWIFT_BUILD) -debug-info-format none -Xswiftc -use-ld=lld --product $$product || exit; done
 MINIO   := $(CURDIR)/.build/minio/bin/minio
-TEST     = MARTLET_BIN=$(TESTED) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
+TEST     = MARTLET_BIN=$(RELEASE) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
 
 # The core's random tests compute: see Package.swift.
 check quick test test-servers test-system soak upgrade: export MARTLET_OPTIMISE := 1
@@ -173,8 +171,8 @@ quick:
 # The optimised server under real clients, beside etcd, and on failing disks. Downloads wait, so they run beside the build.
 test-servers: export MARTLET_TESTS := $(call joined,$(comma),$(NETWORK) $(SUITES) $(SERVERS))
 test-servers: libraries
-	@$(MAKE) --no-print-directory --jobs 2 test-programs server-downloads PRODUCTS="martletPackageTests martlet-bench"
-	./scripts/surface check $(TESTED)
+	@$(MAKE) --no-print-directory --jobs 2 test-programs server-downloads PRODUCTS=martletPackageTests
+	./scripts/surface check $(RELEASE)
 	@$(MAKE) --no-print-directory test-link
 	@$(TEST) network --no-parallel $(call only,$(NETWORK))
 	@$(TEST) suites $(call only,$(SUITES))
@@ -237,10 +235,9 @@ screenshots: build
 	MARTLET_PLOT_SAMPLES=24 ./scripts/test-console -k test_troubled_cluster
 	cp .build/screenshots/*.png docs/images/
 
-test-programs: build
+# The programs that the tests start are those of the package.
+test-programs: build bench-program
 	$(PROGRAMS)
-	@mkdir -p $(TESTED)
-	@ln -sfr $(RELEASE)/martlet $(RELEASE)/martletctl .build/debug/martlet-bench $(TESTED)
 
 lint: format
 	./scripts/lint
@@ -327,7 +324,6 @@ sanitize: build bench-program
 # them, the fuzzer, and each of the tests that kill and damage real members, to that time.
 SOAK_MINUTES :=
 SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
-soak: TESTED := $(RELEASE)
 soak: export MARTLET_SOAK := 1
 soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
 soak: server-downloads downloads build bench-program sanitize
