@@ -275,6 +275,15 @@ import Transport
         #expect(a.recorder[\.removals] == 1)
     }
 
+    @Test func aRemovedMemberCannotRemoveItsRemover() async throws {
+        let (a, b) = (try await TestMember(1), try await TestMember(2))
+        a.recorder.state.withLockedValue { _ = $0.removed.insert(MemberID(2)) }
+        b.recorder.state.withLockedValue { _ = $0.removed.insert(MemberID(1)) }
+        a.knows((b, b.url))
+        try await expectRefused(a, by: b, PeerProtocol.removedText, PeerProtocol.removedText)
+        #expect(a.recorder[\.removals] == 0)
+    }
+
     @Test func aMemberThatIsRemovedWhileItTalks() async throws {
         let (a, b) = (try await TestMember(1), try await TestMember(2))
         TestMember.introduce(a, b)

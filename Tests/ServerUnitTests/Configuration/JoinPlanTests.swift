@@ -85,4 +85,19 @@ struct JoinPlanTests {
         #expect(!records(["refused", ""], ["", ""]))
         #expect(!records(["refused", ""], ["refused", "timed out"]))
     }
+
+    @Test("only a host that has another member's address looks for the members at all addresses")
+    func guessedAddresses() {
+        var configuration = ServerConfiguration()
+        configuration.pki = MemberPKI(dataDirectory: "/nowhere")
+        // No machine has an address that is reserved for examples.
+        let (here, first, second) = ("https://127.0.0.1:2380", "https://203.0.113.1:2380", "https://203.0.113.2:2380")
+        func guesses(_ urls: String...) -> [String] {
+            let members = zip(Self.voters, urls).map { ClusterMember(id: $0.id, name: $0.name, peerURLs: [$1]) }
+            return configuration.guessedPeerURLs(own: MemberID(1), among: members)
+        }
+        #expect(guesses(first, here, second) == [first, second])
+        #expect(guesses(here, first, second).isEmpty)
+        #expect(guesses(first, second).isEmpty)
+    }
 }

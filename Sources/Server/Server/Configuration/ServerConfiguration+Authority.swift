@@ -45,16 +45,25 @@ extension ServerConfiguration {
         pki = files
     }
 
-    /// The URLs at which a member is dialled: the recorded ones, those of `--moved-members`, and those that other members
-    /// have listed for it. A member that has moved also tries its own old URLs, because the router may have given that
-    /// address to another member. The key tells who answers there.
-    func peerURLs(of member: ClusterMember, listed: [ClusterMember], own: ClusterMember?) -> [String] {
-        let hasMoved: Bool = pki != nil && hasGivenPeerURLs
-        let left: [String] = hasMoved ? own?.peerURLs.filter { !AddressChange.isAmong(givenPeerURLs, $0) } ?? [] : []
+    /// The URLs at which a member is dialled: the recorded ones, those of `--moved-members`, those that other members
+    /// have listed for it, and the guesses.
+    func peerURLs(of member: ClusterMember, listed: [ClusterMember], guesses: [String]) -> [String] {
         let moved = (movedMembers?.urls(of: member.name) ?? []).map(\.description)
         var seen: Set<String> = []
-        return (member.peerURLs + moved + listed.filter { $0.id == member.id }.flatMap(\.peerURLs) + left)
+        return (member.peerURLs + moved + listed.filter { $0.id == member.id }.flatMap(\.peerURLs) + guesses)
             .filter { seen.insert($0).inserted }
+    }
+
+    /// Where a router may have put the other members. A member that has moved tries its old URLs, and one whose host has
+    /// received another member's address tries those of all members. The key tells who answers there.
+    func guessedPeerURLs(own id: MemberID, among members: [ClusterMember]) -> [String] {
+        guard pki != nil, let own = members.first(where: { $0.id == id }) else { return [] }
+        let isHere: (String) -> Bool = { (try? ServerURL($0))?.isForeign == false }
+        let recorded: [String] = members.flatMap(\.peerURLs)
+        if !own.peerURLs.contains(where: isHere), recorded.contains(where: isHere) {
+            return recorded.filter { !isHere($0) }
+        }
+        return hasGivenPeerURLs ? own.peerURLs.filter { !AddressChange.isAmong(givenPeerURLs, $0) } : []
     }
 
     /// The peer URLs that the operator has given, in the form in which the cluster records them; empty for the default.

@@ -17,13 +17,16 @@ extension AccessReport {
         dialledURLs = peers.statuses().filter { $0.isConnected && $0.urls.contains($0.url) }.map(\.url)
         borrowers = peers.borrowers().map(\.description)
         let advertised = configuration.initialAdvertisePeerURLs + configuration.advertiseClientURLs
-        foreignURLs = advertised.filter(Self.hostLacksAddress).map(\.description)
+        foreignURLs = advertised.filter(\.isForeign).map(\.description)
     }
+}
 
-    /// Tries to bind a socket to the URL's address, because the unit forbids the netlink socket that lists addresses.
-    /// False for a name, whose lookup could take long.
-    private static func hostLacksAddress(of url: ServerURL) -> Bool {
-        guard let host = url.host, let address = try? SocketAddress(ipAddress: host, port: 0) else { return false }
+extension ServerURL {
+    /// True if this host lacks the URL's address. False for a name, whose lookup could take long.
+    ///
+    /// It tries to bind a socket, because the unit forbids the netlink socket that lists addresses.
+    var isForeign: Bool {
+        guard let host, let address = try? SocketAddress(ipAddress: host, port: 0) else { return false }
         let descriptor = socket(address.protocol.rawValue, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }

@@ -107,8 +107,14 @@ final class PeerSide: PeerDelegate {
             }
             later = Array(members[known...])
             network.setKeys(of: members)
-            let own: ClusterMember? = members.first { $0.id == identity.memberID }
-            network.setMembers(members.map { ($0.id, configuration.peerURLs(of: $0, listed: listed, own: own)) })
+            let guesses: [String] = configuration.guessedPeerURLs(own: identity.memberID, among: members)
+            network.setMembers(
+                members.map { member in
+                    let isOwn: Bool = member.id == identity.memberID
+                    return (
+                        member.id, configuration.peerURLs(of: member, listed: listed, guesses: isOwn ? [] : guesses)
+                    )
+                })
         }
         if isRemoved(identity.memberID) { endLife(.removed) }
     }
