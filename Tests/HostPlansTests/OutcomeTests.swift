@@ -48,7 +48,7 @@ import Testing
             let offer = try #require(#expect(throws: Refusal.self) { try setup(host) }?.offer)
             #expect(offer.startsAfresh == startsAfresh)
             #expect(
-                offer.question.contains(host.found.titleOfSQLite) && offer.question.contains(host.found.titleOfStore))
+                offer.question.contains(host.found.titleOfK3sData) && offer.question.contains(host.found.titleOfStore))
             _ = try setup(host) { $0.startsAfresh = offer.startsAfresh }
         }
     }

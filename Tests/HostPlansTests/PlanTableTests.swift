@@ -379,10 +379,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
             Situation("PostgreSQL", k3s("x.yaml", "datastore-endpoint", "postgres://u:pw@db"), .setup()),
             "#from-postgresql"
         ),
-        (
-            Situation("embedded etcd", .onSQLite.changed { $0.found.k3s.hasEmbeddedEtcd = true }, .setup()),
-            "#from-embedded"
-        ),
+        (Situation("a server without etcd", k3s("x.yaml", "disable-etcd", "true"), .setup()), "sets disable-etcd"),
         (
             Situation(
                 "a unit with another name",

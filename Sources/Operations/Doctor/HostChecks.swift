@@ -64,7 +64,14 @@ struct HostChecks {
     }
 
     private var datastore: Finding? {
-        guard let host, let k3s, !host.serves(k3s.endpoints) else { return nil }
+        guard let host, let k3s else { return nil }
+        if k3s.etcd != nil {
+            return Finding(
+                severity, "k3s-elsewhere", "The k3s of this host has an embedded etcd, which it prefers to this store.",
+                why: "The two need the same ports, and that etcd is not in this store's backups.",
+                remedy: "This shows both clusters, and lets you choose one:", command: "martletctl setup")
+        }
+        guard !host.serves(k3s.endpoints) else { return nil }
         let members = cluster.members.flatMap(\.clientURLs).compactMap { ServerURL(endpoint: $0) }
         let named = k3s.endpoints.compactMap { ServerURL(endpoint: $0) }
         guard !named.contains(where: { url in members.contains { $0.isSameServer(as: url) } }) else { return nil }

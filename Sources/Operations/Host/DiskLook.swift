@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import HostPlans
 import IOInterfaces
+import SystemIO
 
 /// Finds the disks on which the store and k3s have their data.
 enum DiskLook {
@@ -46,6 +47,9 @@ enum DiskLook {
         // Of two at one point, the later hides the earlier.
         return mounts.reversed().max { $0[1].count < $1[1].count }.map { (String($0[1]), String($0[2])) }
     }
+
+    /// The room on the disk that has the path, or would get it.
+    static func freeBytes(at path: String) -> UInt64 { (try? SystemFileSystem().freeBytes(nearest(path))) ?? .max }
 
     private static func nearest(_ path: String) -> String {
         HostFiles.exists(path) || path == "/" ? path : nearest(parentDirectory(of: path))

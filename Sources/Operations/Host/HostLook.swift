@@ -28,6 +28,7 @@ package enum HostLook {
         }
         try addK3s(to: &host, serves: active.contains(.k3s))
         host.disks = DiskLook.findings(host.layout)
+        if host.k3s.etcd != nil { await EtcdLook.add(to: &host) }
         if !host.disks.isStoreTargetMissing {
             host.store = try await StoreLook.findings(
                 host.layout, isRunning: active.contains(.martlet), k3sTokens: host.k3sTokens + (key?.k3sTokens ?? []),
@@ -40,7 +41,9 @@ package enum HostLook {
             try addFiles(of: record, to: &host)
         }
         if !host.running.contains(.martlet) {
-            host.takenPorts = [2379, 2380].filter { HostNetwork.listens("127.0.0.1", port: $0) }
+            // k3s' etcd gives them up.
+            let ports = host.k3s.etcd != nil && host.running.contains(.k3s) ? [] : [2379, 2380]
+            host.takenPorts = ports.filter { HostNetwork.listens("127.0.0.1", port: $0) }
             let layout = host.layout
             if readsStoppedStore { host.store?.cluster = StoreLook.clusterInFiles(layout) }
         }
@@ -132,6 +135,9 @@ package enum HostLook {
             host.k3s.version = String(try K3sLook.release(of: program).dropFirst().prefix { $0.isNumber || $0 == "." })
         }
         if serves { host.k3s.hasRun = true }
+        host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
+            HostNetwork.addresses(of: $0.value).first
+        }
         guard host.k3s.hasSQLite, !host.isK3sAttached || host.unfinished != nil else { return }
         // k3s may write the file meanwhile.
         for _ in 0..<3 where host.k3s.cluster == nil {

@@ -16,7 +16,10 @@ package enum HostNetwork {
     }
 
     /// Those of the default route's interface come first, and IPv4 before IPv6.
-    package static var addresses: [String] {
+    package static var addresses: [String] { addresses(of: nil) }
+
+    /// - Parameter interface: Nil for all that other hosts can reach.
+    static func addresses(of interface: String?) -> [String] {
         let routes = ((try? HostFiles.read("/proc/net/route")) ?? "").split(separator: "\n")
         let outer = routes.map { $0.split(separator: "\t") }.first { $0.count > 1 && $0[1] == "00000000" }?.first
         var list: UnsafeMutablePointer<ifaddrs>?
@@ -26,7 +29,7 @@ package enum HostNetwork {
         for entry in sequence(first: first, next: { $0.pointee.ifa_next }) {
             let name = String(cString: entry.pointee.ifa_name)
             guard let address = entry.pointee.ifa_addr,
-                name[...] == outer || !innerPrefixes.contains(where: name.hasPrefix)
+                interface.map({ $0 == name }) ?? (name[...] == outer || !innerPrefixes.contains(where: name.hasPrefix))
             else { continue }
             let isIPv4 = Int32(address.pointee.sa_family) == AF_INET
             let size = isIPv4 ? MemoryLayout<sockaddr_in>.size : MemoryLayout<sockaddr_in6>.size

@@ -39,8 +39,10 @@ package enum K3sLook {
         let token = try HostFiles.read(layout.k3sServer + "/token").map(HostRecord.secret(ofK3sToken:))
         k3s.token = token?.isEmpty == false ? token : nil
         k3s.isSQLiteBlocked = KineBlock.isBlock(layout.sqlite)
-        k3s.hasSQLite = HostFiles.exists(layout.sqlite) && !k3s.isSQLiteBlocked
-        k3s.hasEmbeddedEtcd = HostFiles.exists(layout.k3sServer + "/db/etcd/member")
+        k3s.etcd = HostFiles.exists(layout.etcd + "/member/wal") ? EtcdFindings() : nil
+        k3s.hasSQLite = HostFiles.exists(layout.sqlite) && !k3s.isSQLiteBlocked && k3s.etcd == nil
+        k3s.isEtcdBlocked = EtcdBlock.exists(on: layout)
+        k3s.hadEtcd = HostFiles.exists(layout.etcdSnapshot)
         k3s.manifests = ServerLook.manifests(in: layout.manifests)
         k3s.hasRun = HostFiles.exists(root + HostPath.k3sKubeconfig)
         k3s.renamedUnit = HostFiles.names(in: root + "/etc/systemd/system").first {
@@ -72,7 +74,7 @@ package enum K3sLook {
         }
     }
 
-    private static func flagSettings(_ words: ArraySlice<String>) -> [K3sFindings.Setting] {
+    static func flagSettings(_ words: ArraySlice<String>) -> [K3sFindings.Setting] {
         var settings: [K3sFindings.Setting] = []
         var rest = words
         while let word = rest.popFirst() {

@@ -24,14 +24,18 @@ extension Store {
     package func cluster() throws -> ClusterFindings {
         var namespace: [UInt8]?
         try forEach(prefix: HostKey.systemNamespace) { if $0 == HostKey.systemNamespace { namespace = $1 } }
-        return ClusterFindings(namespace: namespace, keyCount: Int64(count(prefix: "") - count(prefix: "/martlet/")))
+        var origin: [UInt8]?
+        try forEach(prefix: HostKey.etcdOrigin) { if $0 == HostKey.etcdOrigin { origin = $1 } }
+        let keyCount = Int64(count(prefix: "") - count(prefix: "/martlet/"))
+        return ClusterFindings(namespace: namespace, keyCount: keyCount, origin: origin)
     }
 }
 
 extension ClusterFindings {
     /// - Parameter namespace: The stored object `kube-system`, which may be encrypted.
-    init(namespace: [UInt8]?, keyCount: Int64) {
+    init(namespace: [UInt8]?, keyCount: Int64, origin: [UInt8]? = nil) {
         let header = namespace.flatMap { ObjectHeader($0) }
         self.init(uid: header?.uid, createdSeconds: header?.creationSeconds, keyCount: keyCount)
+        etcdOrigin = origin.flatMap { EtcdOrigin(rawValue: String(decoding: $0, as: UTF8.self)) }
     }
 }

@@ -114,9 +114,9 @@ package enum StoreAccess {
 
     /// - Parameter endpoints: Nil for this host's member. Until that has a CA, its socket is used.
     package static func withClient<Value>(
-        _ endpoints: [String]? = nil, seconds: Int64 = 10, _ body: (EtcdClient) async throws -> Value
+        _ endpoints: [String]? = nil, seconds: Int64 = 10, keys record: HostRecord = HostRecord(),
+        _ body: (EtcdClient) async throws -> Value
     ) async throws -> Value {
-        let record = HostRecord()
         let texts = endpoints ?? [HostFiles.exists(record.certificateFile) ? record.endpoint : HostPath.socket]
         var configuration = EtcdClient.Configuration(endpoints: texts.compactMap { Endpoint($0) })
         if texts != [HostPath.socket] {
@@ -143,7 +143,9 @@ extension EtcdClient {
     package func cluster() async throws -> ClusterFindings {
         let keyCount = try await count(prefix: "", isLocal: true) - count(prefix: "/martlet/", isLocal: true)
         let namespace = try await entry(HostKey.systemNamespace, isLocal: true)
-        return ClusterFindings(namespace: namespace.map { Array($0.value) }, keyCount: keyCount)
+        let origin = try await entry(HostKey.etcdOrigin, isLocal: true)
+        return ClusterFindings(
+            namespace: namespace.map { Array($0.value) }, keyCount: keyCount, origin: origin.map { Array($0.value) })
     }
 
     package func count(prefix: String, isLocal: Bool = false) async throws -> Int64 {

@@ -29,10 +29,16 @@ extension HostFindings {
     }
 
     /// Throws if k3s would not use its SQLite without the commands' files.
-    func checkWayToSQLite() throws(Refusal) {
-        let other = ["datastore-endpoint", "cluster-init", "server"].compactMap(k3s.handMade).first(where: \.isOn)
-        guard let other else { return }
-        throw Refusal("\(other.origin) sets \(other.name), which would keep k3s from using SQLite: remove it first")
+    ///
+    /// - Parameter isChosen: True if the user has asked for SQLite. `HostFile.k3sSQLite` then overrides those settings.
+    func checkWayToSQLite(isChosen: Bool) throws(Refusal) {
+        let others = ["datastore-endpoint", "cluster-init", "server"].compactMap(k3s.handMade).filter(\.isOn)
+        guard
+            let other = others.first(where: { !isChosen || k3s.overrides($0, .k3sSQLite) && $0.name.hasPrefix("data") })
+        else { return }
+        let choice = isChosen ? "" : ", or choose with --to sqlite or --to etcd"
+        throw Refusal(
+            "\(other.origin) sets \(other.name), which would keep k3s from using SQLite: remove it first\(choice)")
     }
 
     /// Throws if the store's folder is a link that leads nowhere.
@@ -79,7 +85,9 @@ extension HostFindings {
     }
 
     private var k3sContradictions: [String] {
-        if k3s.hasEmbeddedEtcd { return ["k3s uses its embedded etcd: see \(HostPath.moves)#from-embedded-etcd"] }
+        if let role = k3s.partialRoles.first {
+            return ["\(role.origin) sets \(role.name), which needs embedded etcd: remove it, and restart k3s"]
+        }
         if installed.contains(.k3sAgent), !installed.contains(.k3s) {
             return ["this host is an agent of k3s, which needs no store. To make it a server, uninstall the agent"]
         }

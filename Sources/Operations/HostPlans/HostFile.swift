@@ -23,6 +23,10 @@ package enum HostFile: String, CaseIterable, Sendable {
     case k3sDropIn = "/usr/local/lib/systemd/system/k3s.service.d/martlet.conf"
     /// The settings that this server has got from another. It stays after `leave`, because the data may need it.
     case k3sShared = "/etc/rancher/k3s/config.yaml.d/martlet-shared.yaml"
+    /// After `leave`, it keeps `cluster-init` from converting SQLite, which would lower every revision.
+    case k3sSQLite = "/etc/rancher/k3s/config.yaml.d/martlet-sqlite.yaml"
+    /// It exists while a server leaves k3s' etcd.
+    case k3sNoRestart = "/run/systemd/system/k3s.service.d/zz-martlet-leave.conf"
     /// The manual has these two for a set-up by hand.
     case k3sSocket = "/etc/rancher/k3s/config.yaml.d/martlet-socket.yaml"
     case k3sCluster = "/etc/rancher/k3s/config.yaml.d/martlet-cluster.yaml"
@@ -34,10 +38,13 @@ package enum HostFile: String, CaseIterable, Sendable {
         .map { "\($0)#\(HostPath.volatileSocket)" }.joined(separator: ",")
 
     package var isSecret: Bool {
-        ![.dropIn, .unfinished, .k3sDropIn, .k3sTLS, .k3sOneServer, .k3sVolatile, .k3sShared].contains(self)
+        ![
+            .dropIn, .unfinished, .k3sDropIn, .k3sTLS, .k3sOneServer, .k3sVolatile, .k3sShared, .k3sSQLite,
+            .k3sNoRestart,
+        ].contains(self)
     }
 
-    package var isDropIn: Bool { self == .dropIn || self == .k3sDropIn }
+    package var isDropIn: Bool { self == .dropIn || self == .k3sDropIn || self == .k3sNoRestart }
 
     /// The content of a file that is the same on all hosts. Those for k3s have the lines of
     /// `manifests/deploy/k3s`, which the tarball lacks.
@@ -97,6 +104,19 @@ package enum HostFile: String, CaseIterable, Sendable {
               - etcd-servers-overrides=\(Self.overrides)
 
             """
+        case .k3sSQLite:
+            """
+            # Written by martletctl: k3s stays on SQLite, also with cluster-init. `martletctl setup` removes this file.
+            datastore-endpoint: sqlite://
+
+            """
+        case .k3sNoRestart:
+            """
+            # Written by martletctl: this server leaves etcd, and k3s must not start again after that.
+            [Service]
+            Restart=no
+
+            """
         default: ""
         }
     }
@@ -135,6 +155,8 @@ package struct HostLayout: Equatable, Sendable {
     package var k3sServer: String { k3sData + "/server" }
     package var manifests: String { k3sServer + "/manifests" }
     package var sqlite: String { k3sServer + "/db/state.db" }
+    package var etcd: String { k3sServer + "/db/etcd" }
+    package var etcdSnapshot: String { k3sServer + "/etcd-before-leave.snapshot" }
 
     package func path(_ file: HostFile) -> String {
         guard file.rawValue.hasPrefix(HostPath.k3sSettings + ".d/") else { return file.rawValue }
@@ -149,6 +171,8 @@ package enum HostKey {
     /// A member's ID in hexadecimal follows.
     package static let servers = "/martlet/servers/"
     package static let volatileMark = "/martlet/volatile-store"
+    /// Its value is an `EtcdOrigin`.
+    package static let etcdOrigin = "/martlet/k3s-etcd"
     /// The backups' public key, in a cluster that had several members before its first `setup`.
     package static let recipient = "/martlet/backup-recipient"
 }

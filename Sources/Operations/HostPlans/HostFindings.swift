@@ -95,13 +95,16 @@ package struct HostFindings: Sendable {
 
     package var isK3sAttached: Bool { HostFile.k3sConnections.contains { files[$0] != nil } }
 
-    /// True if k3s has a cluster of its own in SQLite.
-    var isK3sOnSQLite: Bool { k3s.hasSQLite && !isK3sAttached }
+    /// True if k3s has a cluster of its own in SQLite or in its etcd.
+    var hasK3sOwnData: Bool { k3s.etcd != nil || k3s.hasSQLite && !isK3sAttached }
+    var k3sDatastoreName: String { k3s.etcd == nil ? "SQLite" : "etcd" }
 
     /// False if k3s is absent, or is stopped and disabled.
     var isK3sWanted: Bool { installed.contains(.k3s) && (enabled.contains(.k3s) || running.contains(.k3s)) }
 
-    var titleOfSQLite: String { k3s.cluster?.title(now: now) ?? "the cluster in \(layout.sqlite)" }
+    var titleOfK3sData: String {
+        k3s.cluster?.title(now: now) ?? "the cluster in \(k3s.etcd == nil ? layout.sqlite : layout.etcd)"
+    }
     var titleOfStore: String { store?.cluster?.title(now: now) ?? "the data in \(HostPath.data)" }
 
     /// True if the URL leads to this host.
@@ -170,6 +173,8 @@ package struct ClusterFindings: Equatable, Sendable {
     /// The creation of that namespace, in seconds since 1970.
     package var createdSeconds: Int64?
     package var keyCount: Int64 = 0
+    /// Nil unless the data come from k3s' embedded etcd.
+    package var etcdOrigin: EtcdOrigin?
 
     package init(uid: String? = nil, createdSeconds: Int64? = nil, keyCount: Int64 = 0) {
         self.uid = uid

@@ -37,7 +37,12 @@ struct HostGoal {
             throw Refusal(
                 "this member is of a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
         }
-        var member = try MemberSettings(request, isShared: request.isGrowing || hasOthers, on: host)
+        // The servers that have left etcd are about to join, so the Leases stay on disk.
+        let hasShrunk =
+            situation == .onEtcd && host.k3s.cluster?.etcdOrigin == .shrunk
+            || host.unfinished == .importingEtcd(isShared: true)
+        let awaitsOthers = hasShrunk && request.address.map(MemberURL.isLoopback) != true
+        var member = try MemberSettings(request, isShared: request.isGrowing || hasOthers || awaitsOthers, on: host)
         member.claim(inherited?.settings ?? Settings())
         let location =
             request.backupLocation ?? inherited?.settings[Settings.location] ?? host.settings[Settings.location]
@@ -91,7 +96,12 @@ struct HostGoal {
         if isNewLocation { try host.checkLocation(location) }
         try host.checkPorts()
         if situation == .onSQLite { try host.checkSQLiteLibrary() }
-        if situation.keepsStore, host.isK3sOnSQLite, recovery.k3sToken.isEmpty,
+        if situation == .onEtcd {
+            let settings = member.effective
+            let trial: Step = settings.hasBucket ? .checkBucket(settings.shared, mayFail: false) : .tryFolder(location)
+            try host.checkImportOfEtcd(request, location: newAttachments.isEmpty ? trial : nil)
+        }
+        if situation.keepsStore, host.hasK3sOwnData, recovery.k3sToken.isEmpty,
             host.store?.contents?.hasK3sData != false
         {
             throw Refusal("k3s needs the token of the store's cluster: give the recovery file with --key FILE")
@@ -100,6 +110,10 @@ struct HostGoal {
 
     var servesK3s: Bool { if case .nothing = service { false } else { true } }
     var keepsLeasesInMemory: Bool { if case .single(true) = service { true } else { false } }
+    /// True until the store has noted that its data come from k3s' etcd.
+    var takesEtcd: Bool {
+        situation == .onEtcd || situation == .interrupted && host.unfinished?.isImportingEtcd == true
+    }
     var isNewLocation: Bool { location != host.record?.backupLocation || request.backupLocation != nil }
 
     var leasesLeaveMemory: Bool {
@@ -141,7 +155,7 @@ struct HostGoal {
 
     /// The changes that need the running stores.
     var k3sAdditions: [Step] {
-        k3sOptions.flatMap { host.writing($0, $0.fixedText) } + host.removing([.k3sSocket, .k3sCluster])
+        k3sOptions.flatMap { host.writing($0, $0.fixedText) } + host.removing([.k3sSocket, .k3sCluster, .k3sSQLite])
     }
 
     private var k3sOptions: [HostFile] {

@@ -48,6 +48,8 @@ package struct Refusal: Error, Equatable, CustomStringConvertible {
     package var offer: Offer?
     /// The plan in words, if the user should see it before mending the cause.
     package var summary: [Line] = []
+    /// Steps that change nothing, and must pass before the user may follow the remedy.
+    package var checks: [Step] = []
 
     package struct Offer: Equatable, Sendable {
         package let question: String

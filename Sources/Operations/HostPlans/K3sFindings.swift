@@ -52,12 +52,20 @@ package struct K3sFindings: Sendable {
     package var settings: [Setting] = []
     /// The secret of the token in the server's folder.
     package var token: String?
+    /// False beside an embedded etcd, which k3s prefers.
     package var hasSQLite = false
-    /// What SQLite has; nil if it cannot be read now.
+    /// What SQLite or the embedded etcd has; nil if it cannot be read now.
     package var cluster: ClusterFindings?
     /// True if a file in the place of SQLite keeps k3s from starting without Martlet.
     package var isSQLiteBlocked = false
-    package var hasEmbeddedEtcd = false
+    /// Nil unless k3s has the data of an embedded etcd. It then runs that etcd, whatever its settings say.
+    package var etcd: EtcdFindings?
+    /// True if a folder in the place of a file keeps k3s from founding an etcd.
+    package var isEtcdBlocked = false
+    /// True if `leave` has taken this server out of an etcd.
+    package var hadEtcd = false
+    /// The address of the interface that `flannel-iface` names.
+    package var interfaceAddress: String?
     /// The user's own files in k3s' folder `manifests`, by their paths from there.
     package var manifests: [String] = []
     /// True if k3s serves, or has left its kubeconfig.
@@ -79,6 +87,9 @@ package struct K3sFindings: Sendable {
     package func list(_ name: String) -> [String] {
         settings.filter { $0.name == name }.reduce([]) { ($1.appends ? $0 : []) + $1.values }
     }
+
+    /// The settings by which a server runs only etcd, or only the rest.
+    package var partialRoles: [Setting] { ["disable-etcd", "disable-apiserver"].compactMap(setting).filter(\.isOn) }
 
     package var dataFolder: String {
         guard let path = setting("data-dir")?.value, !path.isEmpty else { return HostPath.k3sData }

@@ -79,6 +79,7 @@ extension HostPlan {
     ) throws(Refusal) -> HostPlan {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
+        try host.checkNoMemberOfEtcd()
         var plan = HostPlan()
         var request = request
         request.clusterUID = invitation.cluster?.uid
@@ -128,12 +129,13 @@ extension HostPlan {
             let placing = member.placeNewStore(in: &plan)
             plan.steps += placing + [.mark(.joining(invitation: invitation.id))]
         }
-        if host.isK3sOnSQLite { plan.tell("k3s", "stop it, and set \(host.titleOfSQLite) aside. Its pods end") }
-        if host.isK3sOnSQLite || host.running.contains(.k3s) || host.store != nil && !isResumed {
+        if host.hasK3sOwnData { plan.tell("k3s", "stop it, and set \(host.titleOfK3sData) aside. Its pods end") }
+        if host.hasK3sOwnData || host.running.contains(.k3s) || host.store != nil && !isResumed {
             plan.question = host.running.contains(.k3s) ? "Stop k3s and go on?" : "Go on?"
         }
         // A k3s of the old data must not come back at a boot before it has the new token.
-        if host.isK3sAttached { plan.steps += host.disabling([.k3s]) }
+        // An embedded etcd also has the member's ports.
+        if host.isK3sAttached || host.k3s.etcd != nil { plan.steps += host.disabling([.k3s]) }
         // A member that votes and does not start at boot would take the majority from a cluster of two.
         plan.steps += member.steps + [.enable(.martlet), .startMember(.join(token: invitation.token)), .noWayBack]
         plan.steps.append(.awaitVote)

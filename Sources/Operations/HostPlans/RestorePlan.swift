@@ -65,6 +65,7 @@ extension HostPlan {
     ) throws(Refusal) -> HostPlan {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
+        try host.checkNoMemberOfEtcd()
         let listed = backup.members + (host.store?.others ?? [])
         let others = host.otherMembers(besides: backup)
         var rest = SetupRequest()
@@ -100,6 +101,7 @@ extension HostPlan {
         // The marks of other commands say what their data are, and hold until the restore has replaced those.
         let keepsMark =
             [.importing, .emptying, .founding, .left].contains(host.unfinished) || host.unfinished?.isJoining == true
+            || host.unfinished?.isImportingEtcd == true
         // An earlier command's mark must not meet this one's secrets.
         plan.steps = host.unfinished?.hasInheritance == true ? [.mark(.changing)] : []
         for (path, text) in inheritance.namedAttachments.sorted(by: { $0.key < $1.key })
@@ -198,7 +200,7 @@ extension HostPlan {
         file.attachments.merge(host.attachments) { $1 }
         let tokens = [
             backup.hasK3sData ? backup.k3sToken : host.k3s.handMadeSecret ?? backup.k3sToken, file.k3sToken,
-            host.isK3sOnSQLite ? nil : host.k3s.token, host.record?.k3sToken,
+            host.hasK3sOwnData ? nil : host.k3s.token, host.record?.k3sToken,
         ]
         file.k3sToken = tokens.compactMap { $0 }.first { !$0.isEmpty } ?? (backup.hasK3sData ? "" : host.freshToken)
         file.settings = file.settings.overridden(by: host.settings.shared)
@@ -227,7 +229,9 @@ extension HostPlan {
                 "all writes after that moment" + (host.store == nil ? "" : ". The present data are set aside"))
         }
         if let uid = host.store?.cluster?.uid, uid != backup.cluster.uid { tell("given up", host.titleOfStore) }
-        if host.isK3sOnSQLite { tell("given up", "\(host.titleOfSQLite) in k3s' SQLite, which is set aside") }
+        if host.hasK3sOwnData {
+            tell("given up", "\(host.titleOfK3sData) in k3s' \(host.k3sDatastoreName), which is set aside")
+        }
         if backup.hasK3sData {
             tell("", "Pods that the backup lacks end. Leases that were in memory are dropped, and made again.")
         }

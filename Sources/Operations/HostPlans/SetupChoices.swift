@@ -62,7 +62,7 @@ struct Secrets {
         let recorded = host.record?.k3sToken
         let candidates: [String?]
         switch situation {
-        case .onSQLite: candidates = [host.k3s.token, handMade]
+        case .onSQLite, .onEtcd: candidates = [host.k3s.token, handMade]
         case .empty: candidates = [handMade, host.freshToken]
         case .joined, .restored:
             // Until the store has k3s' data, the user's own token wins.
@@ -76,7 +76,7 @@ struct Secrets {
             // After a rotation on another server, the token in k3s' folder no longer fits.
             candidates = [
                 host.store?.contents?.fittingK3sTokens.first, mayHaveData ? nil : handMade,
-                host.isK3sOnSQLite ? nil : host.k3s.token, recorded, inherited?.k3sToken,
+                host.hasK3sOwnData ? nil : host.k3s.token, recorded, inherited?.k3sToken,
                 handMade, host.store?.contents == nil ? host.k3s.token : nil, mayHaveData ? nil : host.freshToken,
             ]
         }

@@ -42,6 +42,7 @@ struct SetupPlanner {
             switch goal.situation {
             case .empty: beginEmpty()
             case .onSQLite: importSQLite()
+            case .onEtcd: importEtcd()
             case .settled: changeWhatDiffers()
             case .interrupted: restartAll()
             case .reinstalled: replaceClusterOfK3s()
@@ -69,6 +70,16 @@ struct SetupPlanner {
             mark: .importing, newStore: clearStore() + [.importSQLite, succession], cluster: host.k3s.cluster)
     }
 
+    private mutating func importEtcd() -> Course {
+        let version = host.k3s.version.isEmpty ? "" : host.k3s.version + " "
+        plan.tell("k3s", "\(version)on embedded etcd: stop it, import its data, and set them aside. Pods keep running")
+        plan.tell("k3s", "its own snapshots end, also those to S3. Its settings for etcd may stay, and have no effect")
+        // The member must not start at boot while k3s still has its etcd.
+        let steps = host.disabling([.volatileStore, .martlet]) + clearStore() + [.importEtcd, succession]
+        return Course(
+            mark: .importingEtcd(isShared: goal.member.address != nil), newStore: steps, cluster: host.k3s.cluster)
+    }
+
     private mutating func changeWhatDiffers() -> Course {
         var course = keepStore(mark: .changing)
         course.restartsMember = memberNeedsStart
@@ -77,7 +88,7 @@ struct SetupPlanner {
     }
 
     private mutating func restartAll() -> Course {
-        keepStore(mark: host.unfinished == .founding ? .founding : .changing)
+        keepStore(mark: host.unfinished.flatMap { $0 == .founding || goal.takesEtcd ? $0 : nil } ?? .changing)
     }
 
     private mutating func replaceClusterOfK3s() -> Course {
@@ -107,11 +118,12 @@ struct SetupPlanner {
     /// k3s gets the store's data. Its folder goes if it belongs to others.
     private mutating func keepStore(mark: Unfinished) -> Course {
         // A plain `setup` must finish the work without asking for the choice again.
-        let isChosen = goal.request.startsAfresh == false && !host.isK3sAttached || host.unfinished == .adopting
+        let isDetached = !host.isK3sAttached || host.hasK3sOwnData
+        let isChosen = goal.request.startsAfresh == false && isDetached || host.unfinished == .adopting
         var course = Course(mark: mark == .changing && isChosen ? .adopting : mark, cluster: host.store?.cluster)
         let token = goal.recovery.k3sToken
-        if host.isK3sOnSQLite {
-            plan.tell("k3s", "set \(host.titleOfSQLite) aside. Pods that the store's data lack end")
+        if host.hasK3sOwnData {
+            plan.tell("k3s", "set \(host.titleOfK3sData) aside. Pods that the store's data lack end")
             course.k3sFolder = .setAsideK3s
         } else if let own = host.k3s.token, !token.isEmpty, own != token {
             plan.tell("k3s", "set its token and its keys aside, and give it those of the store's data")
@@ -159,6 +171,8 @@ struct SetupPlanner {
         steps += goal.recoverySteps + course.newStore + goal.recordSteps + (course.k3sFolder.map { [$0] } ?? [])
         steps += goal.transfer?.steps ?? []
         steps += goal.tokenSteps(keepingFolder: course.k3sFolder != .setAsideK3s) + goal.k3sConnection
+        // Without Martlet's settings and without that folder, k3s would found an empty cluster.
+        if goal.situation == .onEtcd { return steps + [.setAsideEtcd] }
         return steps + (course.newStore.isEmpty ? [] : [.mark(.founding)])
     }
 
@@ -173,10 +187,13 @@ struct SetupPlanner {
             if isKept, hasMoved, host.store?.others.isEmpty == false { steps.append(.noWayBack) }
             steps.append(.startMember(isKept && host.store?.isEnrolled == true ? nil : .clusterInit))
         }
+        if goal.takesEtcd {
+            steps += [.put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.founding)]
+        }
         if goal.keepsLeasesInMemory {
             steps += host.enabling(.volatileStore)
             if course.restartsK3s || !host.running.contains(.volatileStore) { steps.append(.startVolatileStore) }
-        } else if host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore {
+        } else if goal.takesEtcd || host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore {
             steps.append(.delete(key: HostKey.volatileMark))
         }
         if goal.makesKeyOfCluster { steps.append(.put(key: HostKey.recipient, value: host.freshKey.recipient)) }
@@ -192,11 +209,17 @@ struct SetupPlanner {
         // Before k3s is installed, its folder may yet become a link. `record-server` blocks SQLite then.
         let isBlocked = host.k3s.isSQLiteBlocked && course.k3sFolder == nil
         if goal.servesK3s, host.installed.contains(.k3s), !isBlocked { steps += [.noWayBack, .blockSQLite] }
+        let isEtcdBlocked = host.k3s.isEtcdBlocked && course.k3sFolder == nil
+        if goal.servesK3s, host.installed.contains(.k3s), !isEtcdBlocked, isFromEtcd(course) || host.k3s.foundsEtcd {
+            steps += [.noWayBack, .blockEtcd]
+        }
         return steps + (runsK3s && course.restartsK3s ? host.enabling(.k3s) + [.noWayBack, .start(.k3s)] : [])
     }
 
+    private func isFromEtcd(_ course: Course) -> Bool { goal.takesEtcd || course.cluster?.etcdOrigin != nil }
+
     private func checks(_ course: Course, hasChanges: Bool) -> [Step] {
-        let isImport = goal.situation == .onSQLite
+        let isImport = goal.situation.isImport
         let leases = goal.keepsLeasesInMemory ? "; Leases in memory" : ""
         let store = "\(isImport ? "imported" : "serves"); closed to other users; starts at boot\(leases)"
         var steps: [Step] = [.checkClosed, .report(Line("store", store))]
@@ -206,11 +229,14 @@ struct SetupPlanner {
             let undo = isImport ? ". To undo: martletctl leave" : ""
             steps += isStopped ? [.start(.k3s)] : []
             steps.append(.checkK3s(uid: goal.request.clusterUID ?? course.cluster?.uid))
+            if isFromEtcd(course) { steps.append(.releaseFinalizers) }
             steps.append(.report(Line("k3s", "\(state), and its writes arrive here\(undo)")))
         } else if goal.servesK3s {
             let off = "is disabled, and stays off. To start it on this store: systemctl enable --now k3s"
             steps.append(
                 .report(Line("k3s", host.installed.contains(.k3s) ? off : "uses this store once you install it")))
+            let later = "once it runs, repeat `martletctl setup`, which removes etcd's finalizers from the Nodes"
+            if goal.takesEtcd { steps.append(.report(Line("k3s", later))) }
         }
         if goal.servesK3s, host.installed.contains(.k3s) { steps.append(.recordServer) }
         steps += goal.transfer?.advice.map { .report($0) } ?? []
@@ -238,7 +264,9 @@ struct SetupPlanner {
         let growth =
             "This member is alone now. For each other host: run `martletctl invite` here, and its command there. Until "
             + "then, keep k3s and martlet stopped there."
+        let rejoin = "For each server that has left etcd: run `martletctl invite` here now, and its command there."
         return recoveryAdvice + goal.adviceForOtherHosts
+            + (goal.takesEtcd && goal.member.address != nil ? [rejoin] : [])
             + (goal.situation == .restored && goal.request.isGrowing ? [growth] : [])
     }
 
@@ -256,7 +284,7 @@ struct SetupPlanner {
 
     private mutating func describe(_ course: Course) {
         let stopsK3s = course.restartsK3s && host.running.contains(.k3s)
-        let keepsPods = goal.situation.keepsStore && !host.isK3sOnSQLite && goal.situation != .restored
+        let keepsPods = goal.situation.keepsStore && !host.hasK3sOwnData && goal.situation != .restored
         if let cluster = course.cluster, cluster.uid != nil, goal.servesK3s {
             plan.summary.insert(Line("data", "k3s gets \(cluster.title(now: host.now))"), at: 0)
         }

@@ -17,6 +17,8 @@ package enum Step: Equatable, Sendable {
     case enable(Unit)
     /// Also stops the unit.
     case disable(Unit)
+    /// Disables the unit, and lets it run.
+    case keepFromBoot(Unit)
     case stop(Unit)
     /// Returns at once.
     case start(Unit)
@@ -46,6 +48,21 @@ package enum Step: Equatable, Sendable {
     case blockSQLite
     case unblockSQLite
     case exportSQLite
+    /// Reads the store and the log of k3s' etcd, and changes neither.
+    case importEtcd
+    case setAsideEtcd
+    /// Keeps k3s from founding an empty etcd.
+    case blockEtcd
+    case unblockEtcd
+    /// Makes the store's data those of k3s' etcd, with this one member.
+    case exportEtcd(name: String, peerURL: String)
+    case saveEtcd(through: [String])
+    /// Moves the leadership away first.
+    case removeFromEtcd(UInt64, through: [String])
+    /// Removes the finalizers of the controllers of k3s' etcd.
+    case releaseFinalizers
+    /// As `prepareFolder`, but leaves no new folder.
+    case tryFolder(String)
     /// Fails if a member or another restore answers at one of these peer URLs, and lets other restores see this one.
     case claimRestore(against: [String])
     case restore(RestoreOrder)
@@ -104,6 +121,16 @@ extension Step {
         case .recordServer: "check that the store has k3s' settings and files, for the backups"
         case .importSQLite: "import \(layout.sqlite)"
         case .exportSQLite: "export the store to \(layout.sqlite)"
+        case .keepFromBoot(let unit): "disable \(unit.rawValue)"
+        case .importEtcd: "import \(layout.etcd)"
+        case .setAsideEtcd: "set \(layout.etcd) aside"
+        case .blockEtcd: "keep k3s from founding an empty etcd"
+        case .unblockEtcd: "let k3s found an etcd again"
+        case .exportEtcd: "export the store to \(layout.etcd)"
+        case .saveEtcd: "save a snapshot of etcd as \(layout.etcdSnapshot)"
+        case .removeFromEtcd: "remove this server from etcd"
+        case .releaseFinalizers: "remove etcd's finalizers from the Nodes and the records of snapshots"
+        case .tryFolder(let path): "check that the service can write to \(path)"
         case .claimRestore: "make sure that only this host is restored"
         case .restore: "restore the backup into \(HostPath.data)"
         case .prepareFolder(let path, _): "let the service write to \(path)"

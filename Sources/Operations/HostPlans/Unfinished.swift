@@ -2,6 +2,12 @@
 package enum Unfinished: Equatable, Sendable {
     /// SQLite has the data, and the store may be anything.
     case importing
+    /// While k3s has the folder of its etcd, that has the data. Afterwards the store has them.
+    case importingEtcd(isShared: Bool)
+    /// This member of k3s' etcd is being removed from it.
+    case leavingEtcd(member: UInt64)
+    /// As `leaving`, where embedded etcd is the origin or the goal. Once k3s has its folder, that has the data.
+    case returning(K3sDatastore)
     /// The store is to be given up for an empty one.
     case emptying
     /// The store is new, and may not exist yet.
@@ -31,6 +37,8 @@ package enum Unfinished: Equatable, Sendable {
         let all: [Unfinished] = [
             .importing, .emptying, .founding, .trying, .joining(invitation: detail), .joined(invitation: detail),
             .restoring(command: detail), .restored, .leaving, .left, .adopting,
+            .importingEtcd(isShared: detail == "shared"), .leavingEtcd(member: UInt64(detail) ?? 0),
+            .returning(K3sDatastore(rawValue: detail) ?? .etcd),
         ]
         self = all.first { $0.name == lines.first } ?? .changing
     }
@@ -38,6 +46,9 @@ package enum Unfinished: Equatable, Sendable {
     package var text: String {
         switch self {
         case .joining(let detail), .joined(let detail), .restoring(let detail): "\(name)\n\(detail)\n"
+        case .importingEtcd(isShared: true): "\(name)\nshared\n"
+        case .leavingEtcd(let member): "\(name)\n\(member)\n"
+        case .returning(let datastore): "\(name)\n\(datastore.rawValue)\n"
         default: name + "\n"
         }
     }
@@ -45,6 +56,9 @@ package enum Unfinished: Equatable, Sendable {
     private var name: String {
         switch self {
         case .importing: "importing"
+        case .importingEtcd: "importing-etcd"
+        case .leavingEtcd: "leaving-etcd"
+        case .returning: "returning"
         case .emptying: "emptying"
         case .founding: "founding"
         case .changing: "changing"
@@ -62,12 +76,12 @@ package enum Unfinished: Equatable, Sendable {
     /// What has not ended, in words.
     package var title: String {
         switch self {
-        case .importing, .emptying, .founding, .adopting: "The setup of this host"
+        case .importing, .importingEtcd, .emptying, .founding, .adopting: "The setup of this host"
         case .changing: "A change of this host's settings"
         case .trying: "The trial of this host's backups"
         case .joining, .joined: "The join of this host"
         case .restoring, .restored: "A restore on this host"
-        case .leaving, .left: "The leave of this host"
+        case .leaving, .left, .leavingEtcd, .returning: "The leave of this host"
         }
     }
 
@@ -75,7 +89,7 @@ package enum Unfinished: Equatable, Sendable {
     package var finishingCommand: String {
         switch self {
         case .restoring(let command): command
-        case .leaving, .left: "martletctl leave"
+        case .leaving, .left, .leavingEtcd, .returning: "martletctl leave"
         default: "martletctl setup"
         }
     }
@@ -87,5 +101,7 @@ package enum Unfinished: Equatable, Sendable {
         }
     }
 
+    var isImportingEtcd: Bool { if case .importingEtcd = self { true } else { false } }
+    var isLeavingEtcd: Bool { if case .leavingEtcd = self { true } else { false } }
     var isJoining: Bool { if case .joining = self { true } else { false } }
 }

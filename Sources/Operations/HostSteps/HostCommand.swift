@@ -49,6 +49,7 @@ package struct HostCommand {
         }
         var request = request
         do throws(Refusal) { _ = try HostPlan.setup(request, on: host) } catch {
+            if !isDryRun { try await StepRunner(on: host).run(error.checks) }
             guard let offer = error.offer, !isAgreed, !isDryRun, let isTaken = Self.ask(offer.question) else {
                 throw error
             }
@@ -115,11 +116,11 @@ package struct HostCommand {
         Line("", "The rehearsal passed. Nothing was changed.").print()
     }
 
-    package func leave() async throws {
+    package func leave(to datastore: K3sDatastore?) async throws {
         try lock()
         var host = try await HostLook.findings(readsStoppedStore: true)
         host.answering = HostNetwork.answering(host.store?.others.map(\.peerURL) ?? [])
-        try await carryOut(try HostPlan.leave(on: host), on: host)
+        try await carryOut(try HostPlan.leave(to: datastore, on: host), on: host)
     }
 
     private static var hasSystemd: Bool { HostFiles.exists("/run/systemd/system") }

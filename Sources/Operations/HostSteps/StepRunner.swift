@@ -51,7 +51,8 @@ final class StepRunner {
         case .mark: try wayBack?.keep(file: HostFile.unfinished.rawValue)
         case .write(let file, _), .remove(let file): try wayBack?.keep(file: layout.path(file))
         case .takeOver(_, let path), .writeAttachment(let path, _), .install(let path, _): try wayBack?.keep(file: path)
-        case .enable(let unit), .disable(let unit), .stop(let unit), .start(let unit): try wayBack?.keep(unit)
+        case .enable(let unit), .disable(let unit), .keepFromBoot(let unit), .stop(let unit), .start(let unit):
+            try wayBack?.keep(unit)
         case .startMember: try wayBack?.keep(.martlet)
         case .startVolatileStore: try wayBack?.keep(.volatileStore)
         default: break
@@ -98,6 +99,16 @@ final class StepRunner {
         case .exportSQLite: try exportSQLite()
         case .blockSQLite: _ = try KineBlock.place(at: layout.sqlite)
         case .unblockSQLite: try KineBlock.lift(at: layout.sqlite)
+        case .keepFromBoot(let unit): try Units.setStartAtBoot(unit, false)
+        case .importEtcd: try importEtcd()
+        case .setAsideEtcd: try setAside(layout.k3sServer + "/db", names: ["etcd"], topic: "etcd")
+        case .blockEtcd: try EtcdBlock.place(on: layout)
+        case .unblockEtcd: try EtcdBlock.lift(on: layout)
+        case .exportEtcd(let name, let peerURL): try exportEtcd(name: name, peerURL: peerURL)
+        case .saveEtcd(let endpoints): try await saveEtcd(through: endpoints)
+        case .removeFromEtcd(let id, let endpoints): try await removeFromEtcd(id, through: endpoints)
+        case .releaseFinalizers: try await releaseFinalizers()
+        case .tryFolder(let path): try tryFolder(path)
         case .claimRestore(let peerURLs): try claimRestore(against: peerURLs)
         case .restore(let order): try restore(order)
         case .prepareFolder(let path, let mayFail):

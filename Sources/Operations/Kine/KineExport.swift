@@ -43,7 +43,7 @@ package struct KineExport {
     private static let volatileRevisionsMax: Int64 = 100_000_000_000
     /// These keys describe the store that is left. The API server makes its marker anew, in the form of its kine.
     private static let leftOutKeys: [Bytes] = [
-        KineRecord.markerKey, Bytes(utf8: VolatileUse.key), "/martlet/volatile-socket",
+        KineRecord.markerKey, Bytes(utf8: VolatileUse.key), "/martlet/volatile-socket", "/martlet/k3s-etcd",
     ]
     /// The records of the servers are for the store's backups.
     private static let leftOutPrefix: String = "/martlet/servers/"
@@ -168,7 +168,7 @@ package struct KineExport {
     }
 
     /// A revision above all that a volatile store beside this one has served; 0 without such a store.
-    private static func volatileRevision(of store: Store) throws -> Int64 {
+    package static func volatileRevision(of store: Store) throws -> Int64 {
         var revision: Int64 = 0
         try forEachKey(of: store, from: Bytes(utf8: VolatileUse.key), to: Bytes()) { pair, _ in
             guard let first = Int64(String(decoding: pair.value, as: UTF8.self)), first <= revisionMax else {

@@ -6,6 +6,7 @@
 package import Backups
 package import DataTransfer
 import Glibc
+import Host
 import HostPlans
 import IOInterfaces
 import MemberCore
@@ -137,7 +138,10 @@ package struct SnapshotRestore {
             }
             return try failingCommand {
                 try AgeReader.withContent(of: path, identities: identities, in: scratch) {
-                    let saved = try SavedSnapshot(path: $0, checksHash: checksHash, progress: progress)
+                    var saved = try SavedSnapshot(path: $0, checksHash: checksHash, progress: progress)
+                    if saved.hasEtcdFormat, !checksHash {
+                        saved = Self.addingLog(to: saved, at: path, scratch: scratch, progress, warn)
+                    }
                     if let reason = saved.reasonForGap {
                         warn(
                             "the store \(path) ends at revision \(saved.image.currentRevision), and may lack up to a "
@@ -173,6 +177,29 @@ package struct SnapshotRestore {
                     memberID: plan.memberID, result: try saved.restore(plan),
                     report: "Restored \(moment) from \(title)\n", isNewestOfLocation: target == .newest)
             }
+        }
+    }
+
+    /// Adds the writes that are only in the log of a stopped etcd. A snapshot stays as it is.
+    private static func addingLog(
+        to store: SavedSnapshot, at path: String, scratch: String?, _ progress: @escaping TransferProgress, _ warn: Warn
+    ) -> SavedSnapshot {
+        guard path.split(separator: "/").last == "db" else { return store }
+        let gap = "the store \(path) may lack etcd's last writes: "
+        let (whole, end) = (HostFiles.resolved(path), "/member/snap/db")
+        do {
+            guard whole.hasSuffix(end) else { throw CommandError.failure("its log is not beside it") }
+            guard let etcd = try StoppedEtcd(String(whole.dropLast(end.count))) else {
+                throw CommandError.failure("etcd runs on it")
+            }
+            let copy = try etcd.copy(in: scratch, progress: progress)
+            if copy.undecidedCount > 0 {
+                warn(gap + "only the cluster can tell whether the last \(copy.undecidedCount) entries of its log count")
+            }
+            return copy.snapshot
+        } catch {
+            warn(gap + "\(error)")
+            return store
         }
     }
 

@@ -52,8 +52,8 @@ struct SetupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "setup", abstract: "Set up this host: the store, its backups, its messages, and k3s on it",
         discussion: """
-            It works before k3s is installed, after it, and without it, and imports k3s' SQLite. Run again, it changes \
-            only what is asked for or has changed, such as the host's address, and it finishes an interrupted \
+            It works before k3s is installed, after it, and without it, and imports k3s' SQLite or embedded etcd. Run \
+            again, it changes only what is asked for or has changed, such as the host's address, and it finishes an interrupted \
             `join` or `restore`. `--address localhost` makes the last \
             member of a cluster a single server again.
             """)
@@ -230,12 +230,24 @@ struct RestoreCommand: AsyncParsableCommand {
 
 struct LeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "leave", abstract: "Take this host out of its cluster; the last one gives k3s its SQLite back",
-        discussion: "SQLite gets all writes. The store's data are set aside, and the backups and their key stay.")
+        commandName: "leave", abstract: "Take this host out of its cluster; the last one gives k3s its data back",
+        discussion: """
+            The datastore from which k3s came, SQLite or embedded etcd, gets all writes. The store's data are set aside, \
+            and the backups and their key stay. On a server of k3s' embedded etcd, it takes the server out of that etcd.
+            """)
+
+    @Option(
+        help: ArgumentHelp("Where the last member puts the data: sqlite or etcd.", valueName: "datastore"),
+        completion: .list(K3sDatastore.allCases.map(\.rawValue)))
+    var to: String?
 
     @OptionGroup var consent: ConsentOptions
 
-    func run() async throws { try await consent.run { try await $0.leave() } }
+    func run() async throws {
+        let datastore = to.flatMap { K3sDatastore(rawValue: $0) }
+        guard to == nil || datastore != nil else { throw CommandError.badArguments("--to takes sqlite or etcd") }
+        try await consent.run { try await $0.leave(to: datastore) }
+    }
 }
 
 struct RecordServerCommand: AsyncParsableCommand {

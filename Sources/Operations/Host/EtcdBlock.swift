@@ -1,0 +1,31 @@
+package import HostPlans
+
+/// A folder in the place of the file to which k3s writes its etcd's settings before each start of it.
+///
+/// A k3s with `cluster-init` that has neither data nor a datastore's endpoint would found an empty cluster, and end
+/// every pod. With this folder it ends instead. A k3s with an endpoint does not look at it.
+package enum EtcdBlock {
+    private static let note = """
+        This folder keeps k3s from founding an empty etcd. `martletctl doctor` says what this host needs.
+        To let k3s found or join an etcd all the same, remove the folder.
+
+        """
+
+    private static func folder(_ layout: HostLayout) -> String { layout.etcd + "/config" }
+
+    static func exists(on layout: HostLayout) -> Bool { HostFiles.exists(folder(layout) + "/README") }
+
+    /// Leaves an etcd with data alone.
+    package static func place(on layout: HostLayout) throws {
+        guard !exists(on: layout), !HostFiles.exists(layout.etcd + "/member/wal") else { return }
+        if !HostFiles.exists(folder(layout) + "/.") { try HostFiles.remove(folder(layout)) }
+        try Program.run(["mkdir", "-p", "-m", "0700", layout.etcd, folder(layout)])
+        try HostFiles.write(note, to: folder(layout) + "/README", isSecret: false)
+        try Program.run(["sync", "--file-system", layout.etcd])
+    }
+
+    package static func lift(on layout: HostLayout) throws {
+        guard HostFiles.exists(folder(layout) + "/.") else { return }
+        try Program.run(["rm", "-r", "--one-file-system", folder(layout)])
+    }
+}

@@ -1,0 +1,100 @@
+package import Client
+import DataTransfer
+import EtcdAPI
+import FoundationEssentials
+package import HostPlans
+import IOInterfaces
+import Primitives
+import RemoteStore
+import StateMachine
+import SystemIO
+import ToolSupport
+
+/// Collects the findings about k3s' embedded etcd: from its member, or else from its files and the other members.
+package enum EtcdLook {
+    package static let ownEndpoint = "https://127.0.0.1:2379"
+    private static let nodes = "/registry/minions/"
+
+    /// Connects with the certificate of k3s' API server.
+    package static func withClient<Value>(
+        _ endpoints: [String], of layout: HostLayout, seconds: Int64 = 5, _ body: (EtcdClient) async throws -> Value
+    ) async throws -> Value {
+        var keys = HostRecord()
+        let folder = layout.k3sServer + "/tls/etcd/"
+        keys.caFile = folder + "server-ca.crt"
+        keys.certificateFile = folder + "client.crt"
+        keys.keyFile = folder + "client.key"
+        return try await StoreAccess.withClient(endpoints, seconds: seconds, keys: keys, body)
+    }
+
+    static func add(to host: inout HostFindings) async {
+        let layout = host.layout
+        var etcd = EtcdFindings()
+        if host.running.contains(.k3s), HostNetwork.listens("127.0.0.1", port: 2379),
+            let list = try? await withClient(
+                [ownEndpoint], of: layout, { try await $0.memberList(isLinearizable: false) })
+        {
+            etcd.ownID = list.header.memberID
+            etcd.list(list.members.map(StoreFindings.Member.init))
+        } else {
+            do { host.k3s.cluster = try readFiles(layout, into: &etcd) } catch { etcd.problem = "\(error)" }
+        }
+        let endpoints = (host.running.contains(.k3s) ? [ownEndpoint] : []) + etcd.others.map(\.clientURL)
+        var served: [String] = []
+        for endpoint in endpoints where HostNetwork.answering([endpoint]).contains(endpoint) {
+            // This read needs a majority.
+            let count = try? await withClient([endpoint], of: layout) { try await $0.count(prefix: nodes) }
+            if count != nil { served.append(endpoint) }
+        }
+        if etcd.problem == nil, let endpoint = served.first {
+            do {
+                host.k3s.cluster = try await withClient([endpoint], of: layout, seconds: 20) {
+                    try await ask($0, &etcd)
+                }
+            } catch { etcd.problem = "\(error)" }
+        }
+        etcd.silent = etcd.others.filter { !served.contains($0.clientURL) }.map(\.id)
+        // k3s writes this file when its member learns of the removal.
+        if HostFiles.exists(layout.etcd + "/tombstone") { etcd.isRemoved = true }
+        etcd.sizeBytes = UInt64((try? SystemFileSystem().size(layout.etcd + "/member/snap/db")) ?? 0)
+        etcd.freeBytes = DiskLook.freeBytes(at: layout.k3sServer)
+        etcd.freeBytesForStore = DiskLook.freeBytes(at: host.disks.folderBesideK3s ?? HostPath.data)
+        host.k3s.etcd = etcd
+    }
+
+    private static func readFiles(_ layout: HostLayout, into etcd: inout EtcdFindings) throws -> ClusterFindings? {
+        guard let stopped = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("it does not answer") }
+        etcd.ownID = stopped.ownID.rawValue
+        etcd.list(stopped.members.map(StoreFindings.Member.init))
+        let scratch = parentDirectory(of: HostFiles.resolved(layout.etcd))
+        guard let copy = try? stopped.copy(in: scratch) else { return nil }
+        etcd.list(copy.members.map(StoreFindings.Member.init))
+        return try? copy.snapshot.withStore(in: scratch) { try $0.cluster() }
+    }
+
+    private static func ask(_ client: EtcdClient, _ etcd: inout EtcdFindings) async throws -> ClusterFindings {
+        etcd.list(try await client.memberList().members.map(StoreFindings.Member.init))
+        etcd.hasQuorum = true
+        let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
+        etcd.alarms = Set(alarms.map { "\($0.alarm)".uppercased() }).sorted()
+        var request = Etcdserverpb_RangeRequest()
+        request.key = Data(nodes.utf8)
+        request.rangeEnd = Data(KeyRange.prefixEnd(Array(nodes.utf8)))
+        for node in try await client.range(request).kvs.compactMap({ ObjectHeader(Array($0.value)) }) {
+            // k3s notes its flags and the settings of its files there.
+            let text = node.annotations["k3s.io/node-args"] ?? ""
+            let words = (try? JSONValue(parsing: Array(text.utf8)))?.array?.compactMap(\.string) ?? []
+            var k3s = K3sFindings()
+            k3s.settings = K3sLook.flagSettings(words[...])
+            etcd.partialServers += k3s.partialRoles.map { (node.name, $0.name) }
+        }
+        return try await client.cluster()
+    }
+}
+
+extension EtcdFindings {
+    fileprivate mutating func list(_ members: [StoreFindings.Member]) {
+        isRemoved = !members.contains { $0.id == ownID }
+        others = members.filter { $0.id != ownID }
+    }
+}

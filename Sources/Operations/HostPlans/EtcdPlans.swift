@@ -1,0 +1,93 @@
+/// The plans of `leave` that concern k3s' embedded etcd: a server leaves it, or the last member returns the data to it.
+extension HostPlan {
+    // MARK: A server leaves etcd
+
+    /// Nil if the host has neither a member of k3s' etcd beside others, nor has begun to remove it.
+    static func leaveEtcd(on host: HostFindings) throws(Refusal) -> HostPlan? {
+        var leaving: UInt64?
+        if case .leavingEtcd(let id) = host.unfinished { leaving = id }
+        guard leaving != nil || host.record == nil && host.unfinished == nil && host.k3s.etcd != nil else { return nil }
+        var plan = HostPlan()
+        if let etcd = host.k3s.etcd {
+            if !etcd.isRemoved { try host.checkEtcdIsKnown(etcd) }
+            // With another ID, k3s was started after the removal, and has made an empty etcd.
+            let isOut = etcd.isRemoved || etcd.others.isEmpty && leaving != nil && leaving != etcd.ownID
+            if isOut {
+                plan.tell("etcd", "has removed this server. Stop and disable k3s, and set \(host.layout.etcd) aside")
+                plan.question = "Go on?"
+                plan.steps = [.mark(.leavingEtcd(member: leaving ?? etcd.ownID)), .noWayBack]
+            } else if etcd.others.isEmpty {
+                return stay(on: host)
+            } else {
+                try plan.removeFromEtcd(etcd, isResumed: leaving != nil, on: host)
+            }
+        } else {
+            plan.tell("etcd", "finish an interrupted `martletctl leave`")
+        }
+        plan.steps += [.disable(.k3s), .setAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
+        let next =
+            "stopped and disabled. When one server is left, run `martletctl setup` and `martletctl invite` there, and "
+            + "its command here"
+        plan.steps += [.remove(.k3sNoRestart), .mark(nil), .report(Line("k3s", next))]
+        return plan
+    }
+
+    private mutating func removeFromEtcd(_ etcd: EtcdFindings, isResumed: Bool, on host: HostFindings) throws(Refusal) {
+        // After a reboot, the other of two members needs this one for the majority that removes it.
+        let needsStart = isResumed && !etcd.hasQuorum
+        if !needsStart {
+            let room = HostFindings.lackOfRoom(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
+            try HostFindings.check(host.obstacles(in: etcd) + room)
+        }
+        let names = etcd.others.map(\.nodeName).joined(separator: ", ")
+        tell("etcd", "save a snapshot, leave \(names), and set \(host.layout.etcd) aside")
+        tell(
+            "k3s", "stop and disable it. Its pods keep running, but are evicted unless it joins within about 5 minutes")
+        tell("to undo", "before `martletctl setup` has run: " + host.wayIntoEtcd(through: etcd.others[0]))
+        if etcd.others.count == 2 { tell("", "Two members stop when either fails. Let the next one leave soon.") }
+        question = "Go on?"
+        let endpoints = etcd.others.filter { !$0.isLearner }.map(\.clientURL)
+        steps = isResumed ? [] : [.saveEtcd(through: endpoints)]
+        // A k3s that starts after its removal joins again, or founds an empty cluster. It runs until then, for its vote.
+        steps += [.mark(.leavingEtcd(member: etcd.ownID)), .write(.k3sNoRestart, HostFile.k3sNoRestart.fixedText)]
+        steps += [.keepFromBoot(.k3s)] + (needsStart ? [.noWayBack, .start(.k3s)] : [])
+        steps += [.removeFromEtcd(etcd.ownID, through: endpoints), .noWayBack]
+    }
+
+    /// The only member has the cluster, also if it had begun to leave before the others did.
+    private static func stay(on host: HostFindings) -> HostPlan {
+        var plan = HostPlan()
+        if host.unfinished != nil {
+            plan.steps = [.noWayBack, .remove(.k3sNoRestart), .enable(.k3s), .start(.k3s)]
+            plan.steps += [.checkK3s(uid: host.k3s.cluster?.uid), .mark(nil)]
+        }
+        let text = "this is its only server, so it stays. `martletctl setup` moves its data to Martlet"
+        plan.steps.append(.report(Line("etcd", text)))
+        return plan
+    }
+
+    // MARK: The last member returns the data
+
+    /// The folder `db/etcd` appears at once, and the member is off by then. So that folder says who has the data.
+    mutating func giveDataToEtcd(on host: HostFindings) throws(Refusal) {
+        guard let address = host.etcdAddress else {
+            throw Refusal("k3s' etcd needs a network address: connect this host, or give --to sqlite")
+        }
+        tell("k3s", "stop it, and give it \(host.titleOfStore) in its embedded etcd, at \(address). Pods keep running")
+        tell("backups", "Martlet's end, and k3s' own snapshots begin again")
+        let name = "\(host.nodeName)-\(host.freshToken.prefix(8))"
+        steps += [.disable(.volatileStore), .disable(.martlet)]
+        steps += [.exportEtcd(name: name, peerURL: MemberURL.make(address, port: 2380)), .noWayBack]
+    }
+}
+
+extension HostFindings {
+    /// The commands with which this server, once it has no data, joins the embedded etcd of another.
+    func wayIntoEtcd(through member: StoreFindings.Member?) -> String {
+        let start = "systemctl enable --now k3s"
+        guard !k3s.joinsEtcd else { return start }
+        let url = MemberURL.make(member.flatMap { MemberURL.host(of: $0.peerURL) } ?? "ADDRESS", port: 6443)
+        return "give k3s `server: \(url)` and that server's token in \(k3s.settingsFile), then: rm -rf \(layout.etcd); "
+            + start
+    }
+}

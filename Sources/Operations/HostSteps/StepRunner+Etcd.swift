@@ -1,0 +1,153 @@
+import Client
+import DataTransfer
+import EtcdAPI
+import FoundationEssentials
+import Host
+import HostPlans
+import IOInterfaces
+import Kine
+import Primitives
+import Restore
+import SystemIO
+import ToolSupport
+
+/// The steps that concern k3s' embedded etcd.
+extension StepRunner {
+    /// k3s may have to start first, and its etcd needs several seconds for an election.
+    private static let removalSeconds = 120
+    private static let patchSeconds = 30
+    private static let finalizerPrefix = "wrangler.cattle.io/managed-etcd"
+    private static let snapshotRecords = "/registry/k3s.cattle.io/etcdsnapshotfiles/"
+
+    func importEtcd() throws {
+        guard let etcd = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("an etcd still runs on it") }
+        try Program.run(["install", "-d", "-m", "0700", HostFiles.resolved(HostPath.data)])
+        let copy = try etcd.copy(in: HostFiles.resolved(HostPath.data))
+        guard copy.members.count == 1, copy.undecidedCount == 0 else {
+            throw CommandError.failure("it has \(copy.members.count) members: run `martletctl leave` on the others")
+        }
+        var plan = try KineImport.plan(
+            dataDirectory: HostPath.data, name: SnapshotRestore.defaultName, peerURLs: SnapshotRestore.defaultPeerURL)
+        plan.walDirectory = layout.log
+        plan.marksCompacted = false
+        let result = try copy.snapshot.restore(plan)
+        Line("store", "\(HostPath.data) has etcd's store and log, at revision \(result.currentRevision).").print()
+    }
+
+    func exportEtcd(name: String, peerURL: String) throws {
+        let (files, store) = (SystemFileSystem(), HostPath.data + "/member/snap/db")
+        let saved = try SavedSnapshot(path: store, checksHash: false, logDirectory: layout.log)
+        if let reason = saved.reasonForGap {
+            throw CommandError.failure("\(store) may lack the last writes: \(reason)")
+        }
+        try Program.run(["mkdir", "-p", "-m", "0700", layout.k3sServer, layout.k3sServer + "/db", layout.etcd])
+        // k3s takes its etcd as soon as that has a log, so the folder `member` comes last, and whole.
+        let (folder, part) = (layout.etcd, layout.etcd + "/martlet.part")
+        try Program.run(["rm", "-rf", "--one-file-system", part])
+        defer { _ = try? Program.run(["rm", "-rf", "--one-file-system", part]) }
+        var plan = try KineImport.plan(dataDirectory: part, name: name, peerURLs: peerURL)
+        // Clients have seen the higher revisions of the Leases in memory.
+        let volatile = try saved.withStore(in: folder, KineExport.volatileRevision)
+        plan.revisionBump = max(0, volatile - saved.image.currentRevision)
+        plan.marksCompacted = plan.revisionBump > 0
+        let result = try saved.restore(plan)
+        _ = try EtcdExport.run(directory: part, logDirectory: "")
+        try HostFiles.write(name, to: folder + "/name", isSecret: true)
+        try HostFiles.remove(folder + "/tombstone")
+        try EtcdBlock.lift(on: layout)
+        wayBack?.add { [layout] in try EtcdBlock.place(on: layout) }
+        try setAside(folder, names: ["member"], topic: "k3s")
+        try Program.run(["sync", "--file-system", part])
+        try files.rename(part + "/member", to: folder + "/member")
+        try files.syncDirectory(folder)
+        Line("k3s", "\(folder) has the store's data, at revision \(result.currentRevision).").print()
+    }
+
+    func saveEtcd(through endpoints: [String]) async throws {
+        let path = layout.etcdSnapshot
+        try await EtcdLook.withClient(endpoints, of: layout, seconds: 600) { client in
+            let file = try SnapshotFile(partOf: path)
+            for try await part in try await client.snapshot() { try part.blob.withUnsafeBytes { try file.append($0) } }
+            try file.finish()
+        }
+        Line("etcd", "its snapshot is \(path)").print()
+    }
+
+    func removeFromEtcd(_ id: UInt64, through endpoints: [String]) async throws {
+        var reason = ""
+        // The leader refuses while a member's connection is only a few seconds old.
+        let isRemoved: Bool? = try await poll(forSeconds: Self.removalSeconds) {
+            do {
+                try await EtcdLook.withClient(endpoints, of: layout, seconds: 10) { client in
+                    guard try await client.memberList().members.contains(where: { $0.id == id }) else { return }
+                    try await client.set(HostKey.etcdOrigin, to: Array(EtcdOrigin.shrunk.rawValue.utf8))
+                    let status = try await client.status()
+                    if status.leader == id {
+                        // That spares the others an election. The removal works without it too.
+                        _ = try? await EtcdLook.withClient([EtcdLook.ownEndpoint], of: layout, seconds: 10) {
+                            try await $0.moveLeader(to: status.header.memberID)
+                        }
+                    }
+                    // A removal may take effect although its answer is lost.
+                    wayBack = nil
+                    _ = try await client.memberRemove(id: id)
+                }
+                return true
+            } catch { reason = "\(error)" }
+            return nil
+        }
+        guard isRemoved == true else { throw CommandError.failure(reason) }
+        Line("etcd", "this server has left it").print()
+    }
+
+    /// The controllers of k3s' etcd no longer run, so an object with their finalizer could never be deleted.
+    func releaseFinalizers() async throws {
+        let k3s = try HostLook.files().k3s
+        let hasRecords = try await StoreAccess.withClient { try await $0.count(prefix: Self.snapshotRecords) } > 0
+        for kind in ["nodes"] + (hasRecords ? ["etcdsnapshotfiles.k3s.cattle.io"] : []) {
+            var problem = ""
+            let isDone: Bool? = try await poll(forSeconds: Self.patchSeconds) {
+                do {
+                    try Self.releaseFinalizers(of: kind, through: k3s)
+                    return true
+                } catch { problem = "\(error)" }
+                return nil
+            }
+            // A policy or a webhook may deny the change, and the cluster serves all the same.
+            guard isDone == nil else { continue }
+            let text = "some \(kind) keep etcd's finalizer, and cannot be deleted. `martletctl setup` tries again: "
+            Line("warning", text + problem).print()
+        }
+    }
+
+    private static func releaseFinalizers(of kind: String, through k3s: K3sFindings) throws {
+        @discardableResult func kubectl(_ words: [String]) throws -> String {
+            let (status, output) = try K3sLook.kubectl(words, of: k3s)
+            guard status == 0 else { throw CommandError.failure(output) }
+            return output
+        }
+        let form = #"--output=jsonpath={range .items[*]}{.metadata.name} {.metadata.finalizers[*]}{"\n"}{end}"#
+        for line in try kubectl(["get", kind, form]).split(separator: "\n") {
+            let words = line.split(separator: " ")
+            // The test fails the patch if the list has changed meanwhile.
+            let operations = words.dropFirst().enumerated().reversed().filter { $1.hasPrefix(finalizerPrefix) }.map {
+                let path = #""path":"/metadata/finalizers/\#($0)""#
+                return #"{"op":"test",\#(path),"value":"\#($1)"},{"op":"remove",\#(path)}"#
+            }
+            guard !operations.isEmpty else { continue }
+            try kubectl([
+                "patch", kind, String(words[0]), "--type=json", "--patch=[\(operations.joined(separator: ","))]",
+            ])
+        }
+    }
+
+    /// Checks that the service could write to a folder, and leaves no new one behind.
+    func tryFolder(_ path: String) throws {
+        var missing = [path].filter { !HostFiles.exists($0) }
+        while let last = missing.last, !HostFiles.exists(parentDirectory(of: last)) {
+            missing.append(parentDirectory(of: last))
+        }
+        defer { if !missing.isEmpty { _ = try? Program.attempt(["rmdir"] + missing) } }
+        _ = try BackupFolders.prepare(path)
+    }
+}
