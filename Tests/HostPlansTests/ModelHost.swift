@@ -12,6 +12,8 @@ struct ModelHost: Sendable {
     /// The names of the data in the store, in SQLite, and in the folders that were set aside.
     var stored: String?
     var sqlite: String?
+    /// The name of the data in k3s' embedded etcd.
+    var etcd: String?
     var aside: [String] = []
     /// The steps that were carried out, those of nested plans too.
     var done: [Step] = []
@@ -34,6 +36,8 @@ struct ModelHost: Sendable {
     }
 
     static var onSQLite: ModelHost { bare.changed { $0.installK3s(token: "own") } }
+
+    static var onEtcd: ModelHost { bare.changed { $0.installK3sOnEtcd(token: "own") } }
 
     /// After `setup` on a k3s with SQLite.
     static var single: ModelHost { onSQLite.after { try HostPlan.setup(SetupRequest(), on: $0) } }
@@ -75,7 +79,12 @@ struct ModelHost: Sendable {
     }
 
     /// The data that k3s would serve if it started now.
-    var served: String? { found.isK3sAttached ? stored : sqlite }
+    var served: String? {
+        if let etcd { return etcd }
+        if found.isK3sAttached { return stored }
+        let founds = found.k3s.foundsEtcd && !found.k3s.joinsEtcd && found.files[.k3sSQLite] == nil
+        return founds ? (found.k3s.isEtcdBlocked ? nil : "a new etcd") : sqlite
+    }
 
     func changed(_ change: (inout ModelHost) -> Void) -> ModelHost {
         var host = self
@@ -105,6 +114,23 @@ struct ModelHost: Sendable {
         found.k3s.hasRun = true
     }
 
+    mutating func installK3sOnEtcd(token: String) {
+        installK3s(token: token)
+        set("cluster-init", "true")
+        found.k3s.hasSQLite = false
+        giveEtcd(sqlite.take())
+    }
+
+    private mutating func giveEtcd(_ data: String?) {
+        aside += [etcd].compactMap { $0 }
+        etcd = data
+        found.k3s.etcd = data.map { _ in EtcdFindings() }
+        found.k3s.etcd?.ownID = 1
+        found.k3s.etcd?.hasQuorum = true
+        found.k3s.cluster = Self.cluster(data)
+        found.k3s.isEtcdBlocked = false
+    }
+
     /// Gives k3s a hand-made setting.
     mutating func set(_ name: String, _ value: String, in origin: String = HostPath.k3sSettings) {
         var setting = K3sFindings.Setting(origin: origin, name: name, value: value)
@@ -120,6 +146,7 @@ struct ModelHost: Sendable {
         found.running.remove(.k3s)
         found.k3s = K3sFindings()
         sqlite = nil
+        etcd = nil
     }
 
     /// Carries out steps until `limit` are done.
@@ -158,6 +185,15 @@ struct ModelHost: Sendable {
             for index in found.handMade.indices where found.handMade[index].file == file {
                 for name in names { found.handMade[index].settings[name] = nil }
             }
+        case .importEtcd: replaceStore(by: etcd)
+        case .setAsideEtcd: giveEtcd(nil)
+        case .exportEtcd: giveEtcd(stored)
+        case .blockEtcd: found.k3s.isEtcdBlocked = etcd == nil
+        case .unblockEtcd: found.k3s.isEtcdBlocked = false
+        case .saveEtcd: found.k3s.hadEtcd = true
+        case .removeFromEtcd: found.k3s.etcd?.isRemoved = true
+        case .put(HostKey.etcdOrigin, let value): found.store?.cluster?.etcdOrigin = EtcdOrigin(rawValue: value)
+        case .keepFromBoot(let unit): found.enabled.remove(unit)
         case .enable(let unit): found.enabled.insert(unit)
         case .disable(let unit):
             found.enabled.remove(unit)
@@ -174,6 +210,7 @@ struct ModelHost: Sendable {
         case .setAsideStore: replaceStore(by: nil)
         case .setAsideK3s, .setAsideK3sKeys:
             aside += [sqlite.take()].compactMap { $0 }
+            giveEtcd(nil)
             if step == .setAsideK3s { found.k3s.token = nil }
             found.k3s.hasSQLite = false
             found.k3s.isSQLiteBlocked = false
@@ -242,7 +279,9 @@ struct ModelHost: Sendable {
         contents.keyCount = stored == "empty" ? 0 : 612
         contents.hasK3sData = stored != "empty" && stored != "kubeadm"
         store.contents = contents
+        let origin = store.cluster?.etcdOrigin
         store.cluster = Self.cluster(stored)
+        store.cluster?.etcdOrigin = origin
         store.own = StoreFindings.Member(id: 1, name: found.hostName, peerURL: found.settings[Settings.peerURL] ?? "")
         store.isEnrolled = store.isEnrolled || flag != nil
         store.hasQuorum = true

@@ -10,6 +10,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         case join
         case restore(@Sendable (inout BackupFindings) -> Void = { _ in })
         case leave
+        case leaveTo(K3sDatastore)
     }
 
     let testDescription: String
@@ -42,6 +43,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
             change(&backup)
             return try .restore(request, from: backup, on: found)
         case .leave: return try .leave(on: found)
+        case .leaveTo(let datastore): return try .leave(to: datastore, on: found)
         }
     }
 }
@@ -219,15 +221,15 @@ struct Situation: Sendable, CustomTestStringConvertible {
             #expect(found.enabled.contains(.k3s) == (end.served != nil), note)
             if let token = end.token { #expect(found.k3s.token == token, note) }
         }
-        let kept = [host.stored, host.sqlite] + host.aside
-        #expect([start.stored, start.sqlite].allSatisfy { $0 == nil || kept.contains($0) }, note)
+        let kept = [host.stored, host.sqlite, host.etcd] + host.aside
+        #expect([start.stored, start.sqlite, start.etcd].allSatisfy { $0 == nil || kept.contains($0) }, note)
         #expect(
             (start.found.recoveryFile(.identity)?.keys ?? []).allSatisfy {
                 found.keys[.identity]?.contains($0) == true
             }, note)
     }
 
-    @Test("a command reaches its end", arguments: table)
+    @Test("a command reaches its end", arguments: table + EtcdTests.table)
     func wholeRun(_ situation: Situation, _ end: End) throws {
         let plan = try situation.plan(on: situation.host.found)
         var host = situation.host
@@ -238,7 +240,9 @@ struct Situation: Sendable, CustomTestStringConvertible {
         #expect(!plan.needsPerson)
     }
 
-    @Test("a command that was killed after any step reaches the same end when it is repeated", arguments: table)
+    @Test(
+        "a command that was killed after any step reaches the same end when it is repeated",
+        arguments: table + EtcdTests.table)
     func repetition(_ situation: Situation, _ end: End) throws {
         let steps = try situation.plan(on: situation.host.found).steps
         var whole = situation.host
@@ -252,7 +256,9 @@ struct Situation: Sendable, CustomTestStringConvertible {
         }
     }
 
-    @Test("after a kill at any step, the command that the doctor names reaches the same end", arguments: table)
+    @Test(
+        "after a kill at any step, the command that the doctor names reaches the same end",
+        arguments: table + EtcdTests.table)
     func finishingCommand(_ situation: Situation, _ end: End) throws {
         let steps = try situation.plan(on: situation.host.found).steps
         var whole = situation.host
@@ -278,7 +284,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         }
     }
 
-    @Test("nothing is undone once k3s or another member can have seen the new data", arguments: table)
+    @Test("nothing is undone once k3s or another member can have seen the new data", arguments: table + EtcdTests.table)
     func noWayBack(_ situation: Situation, _ end: End) throws {
         var host = situation.host
         try host.run(try situation.plan(on: host.found).steps)
@@ -438,7 +444,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         ),
     ]
 
-    @Test("a refusal names the cause or the remedy", arguments: refusals)
+    @Test("a refusal names the cause or the remedy", arguments: refusals + EtcdTests.refusals)
     func refusal(_ situation: Situation, _ words: String) {
         let refusal = #expect(throws: Refusal.self) { try situation.plan(on: situation.host.found) }
         #expect(refusal?.description.contains(words) == true)

@@ -59,6 +59,18 @@ MARTLET_FILES = ("/etc/martlet /var/lib/martlet* /etc/systemd/system/martlet.ser
                  "/root/martlet-recovery.key")
 
 
+def make_etcd_keys(folder: Path) -> None:
+    """One certificate serves the stand-in's etcd on every host, at all addresses that the tests give out."""
+    addresses = ["127.0.0.1", *(f"10.0.{net}.{number}" for net in (0, 1) for number in range(10, 50))]
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30"
+    run(f"""
+        mkdir {folder}; cd {folder}
+        {request} -subj /CN=etcd-ca -keyout server-ca.key -out server-ca.crt
+        {request} -subj /CN=etcd -keyout client.key -out client.crt -CA server-ca.crt -CAkey server-ca.key \\
+            -addext basicConstraints=CA:FALSE -addext subjectAltName={",".join("IP:" + each for each in addresses)}
+    """)
+
+
 class K3sHost(Host):
     """A machine with the package, and with the folder `nas` at /mnt/nas."""
 
@@ -67,10 +79,15 @@ class K3sHost(Host):
         self.case = case
         self.profile = "export HOME=/root"
         sqlite = shutil.which("sqlite3")
+        keys = case.folder / "etcd-keys"
+        if not keys.exists():
+            make_etcd_keys(keys)
         run(f"""
             ip -n {name} route add default via 10.0.0.5
             cp {sqlite} {self.root}/usr/bin
             install -D /usr/bin/etcdctl {self.root}/usr/lib/k3s-stand-in/etcdctl
+            cp {ROOT}/.build/reference/etcd {self.root}/usr/lib/k3s-stand-in
+            cp -r {keys} {self.root}/usr/lib/k3s-stand-in/tls
             cp $(ldd {sqlite} | grep -oE '/[^ ]*lib(sqlite3|readline)[^ ]*') {self.root}/usr/lib
         """)
         self.copy_k3s()

@@ -118,7 +118,7 @@ class K3s(Case):
         self.assertIn("postgres://old", host.run(f"{find_flags}rm {overriding}; systemctl daemon-reload"))
 
     def remove_finalizer(self) -> None:
-        _, remove = blocks(MOVES, "From embedded etcd")
+        _, remove = blocks(MOVES, "From embedded etcd by hand")
         self.create("v1", "Node", name="server", finalizers=[FINALIZER, "example.com/other"])
         self.host.run(remove)
         self.assertEqual(self.host.run("k3s kubectl get node server -o 'jsonpath={.metadata.finalizers[*]}'"),

@@ -165,7 +165,12 @@ struct HostGoal {
 
     /// Once k3s has the token in its folder, the token's file would only undo a rotation.
     func tokenSteps(keepingFolder: Bool) -> [Step] {
-        let dropIn = servesK3s ? host.writing(.k3sDropIn, HostFile.k3sDropIn.fixedText) : []
+        // Such a k3s does not get as far as SQLite, whose block has the remedy in its error.
+        let remedy =
+            "ExecStartPre=-/bin/sh -c '[ -e \"\(host.layout.path(.k3sTLS))\" ] || echo k3s has lost its settings for "
+            + "Martlet, which has its data. Run: martletctl setup'\n"
+        let unit = HostFile.k3sDropIn.fixedText + (host.k3s.asksForEtcd ? remedy : "")
+        let dropIn = servesK3s ? host.writing(.k3sDropIn, unit) : []
         let isNeeded = servesK3s && (host.k3s.token == nil || !keepingFolder) && !recovery.k3sToken.isEmpty
         let text = Settings(["K3S_TOKEN": recovery.k3sToken]).text
         return dropIn + (isNeeded ? host.writing(.k3sToken, text) : host.removing([.k3sToken]))
