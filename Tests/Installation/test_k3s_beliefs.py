@@ -24,7 +24,8 @@ class Beliefs(Case):
         (self.folder / "nas").mkdir()
         self.host = K3sHost(self, NAMES[0], self.folder / "nas")
         for belief in [self.order_of_settings, self.place_of_settings, self.order_of_tokens, self.truth_values,
-                       self.repeated_settings, self.needed_files, self.cluster_in_sqlite, self.cluster_in_store]:
+                       self.repeated_settings, self.needed_files, self.cluster_in_sqlite, self.choice_of_etcd,
+                       self.cluster_in_store]:
             with self.subTest(belief.__name__):
                 self.host.run(f"systemctl stop k3s || true; rm -rf /etc/rancher {FOLDER} /srv/*")
                 belief()
@@ -139,6 +140,20 @@ class Beliefs(Case):
         self.assertEqual(eventually(run, UID), uid)
         self.assertIn("Error from server", run(f"! {SECRETS} 2>&1"))
         run(f"systemctl stop k3s; ! {UID}")
+
+    def choice_of_etcd(self) -> None:
+        run, database = self.host.run, f"{FOLDER}/server/db"
+        run(f"mkdir -p {database}/etcd/config")
+        self.start_k3s({CONFIG: "cluster-init: true\n"})
+        self.expect_end("etcd/config: is a directory")
+        self.start_k3s({CONFIG: "cluster-init: true\ndatastore-endpoint: sqlite://\n"})
+        eventually(run, UID)
+        run(f"systemctl stop k3s; test ! -e {database}/etcd/member; rm -r {database}/state.db* {database}/etcd")
+        self.start_k3s({CONFIG: "cluster-init: true\n"})
+        uid = eventually(run, UID)
+        # The folder counts for more than any setting.
+        self.start_k3s({CONFIG: "datastore-endpoint: sqlite://\n"})
+        self.assertEqual(eventually(run, UID), uid)
 
     def cluster_in_store(self) -> None:
         run = self.host.run
