@@ -21,7 +21,7 @@ extension StepRunner {
 
     func importEtcd() throws {
         guard let etcd = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("an etcd still runs on it") }
-        try Program.run(["install", "-d", "-m", "0700", HostFiles.resolved(HostPath.data)])
+        try Program.run(["mkdir", "-p", "-m", "0700", HostPath.data])
         let copy = try etcd.copy(in: HostFiles.resolved(HostPath.data))
         guard copy.members.count == 1, copy.undecidedCount == 0 else {
             throw CommandError.failure("it has \(copy.members.count) members: run `martletctl leave` on the others")
@@ -31,6 +31,8 @@ extension StepRunner {
         plan.walDirectory = layout.log
         plan.marksCompacted = false
         let result = try copy.snapshot.restore(plan)
+        // systemd leaves the files alone in a folder that the service owns already.
+        try SystemFileSystem().giveContentsToOwner(of: HostPath.data)
         Line("store", "\(HostPath.data) has etcd's store and log, at revision \(result.currentRevision).").print()
     }
 
