@@ -56,6 +56,11 @@ def has_room(world: World) -> bool:
     return len(world.servers) < 3
 
 
+def leaves_ports_free(world: World) -> bool:
+    """Whether k3s can run on its own datastore beside a member."""
+    return "embedded-etcd" not in world.traits
+
+
 def has_nas(world: World) -> bool:
     return "backups-on-card" not in world.traits
 
@@ -101,7 +106,7 @@ def setup(world: World, user: User, machine: Machine) -> None:
         raise Violation("setup has moved the cluster's data from the SSD to the card, and has not said so")
 
 
-@event(on_sqlite, lambda world: not world.has_other_backups, weight=2)
+@event(on_sqlite, leaves_ports_free, lambda world: not world.has_other_backups, weight=2)
 def setup_after_trial(world: World, user: User, machine: Machine) -> None:
     """The user has tried the service with one write. The store and SQLite then both have data."""
     # The member refuses a setting for backups while it has no location for them.
@@ -135,7 +140,7 @@ def setup_again(world: World, user: User, machine: Machine) -> None:
     user.perform(machine, "martletctl setup")
 
 
-@event(on_store, weight=3, has_manner=True)
+@event(on_store, leaves_ports_free, weight=3, has_manner=True)
 def reinstall_k3s(world: World, user: User, machine: Machine) -> None:
     """The uninstaller takes Martlet's settings with it, so the new k3s makes a cluster of its own."""
     world.stop_writing(machine)
@@ -212,7 +217,11 @@ def shrink(world: World, user: User, machine: Machine) -> None:
 
 @event(on_store, alone, weight=2, has_manner=True)
 def go_back(world: World, user: User, machine: Machine) -> None:
-    user.perform(machine, "martletctl leave")
+    # A k3s that was installed after `setup` has come from nowhere.
+    needs_choice = "embedded-etcd" in world.traits and not machine.run("martletctl get /martlet/k3s-etcd")
+    user.perform(machine, "martletctl leave" + " --to etcd" * needs_choice)
+    if "embedded-etcd" in world.traits:
+        machine.run(f"test -d {traits.k3s_folder(world.traits)}/server/db/etcd/member/wal")
     world.has_store = False
     world.has_other_backups = True
 

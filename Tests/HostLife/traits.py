@@ -23,6 +23,8 @@ GROUPS: list[list[str]] = [
     ["plain-installs"],
     # Without one of these, the backups go to a plain folder that all hosts share.
     ["backups-on-card", *(kind for kind, options in SHARES.items() if options)],
+    # Every host has `cluster-init`.
+    ["embedded-etcd"],
 ]
 TRAITS = [trait for group in GROUPS for trait in group]
 TOKEN = "the-users-own-token"
@@ -94,7 +96,9 @@ def install_k3s(machine: Machine, traits: set[str], is_plain: bool = False) -> N
               "config-flag": (DEFAULT_CONFIG, f"--config {DEFAULT_CONFIG}"),
               "config-elsewhere": (OTHER_CONFIG, f"-c {OTHER_CONFIG}"), "config-variable": (OTHER_CONFIG, "")}
     file, flags = next((place for trait, place in places.items() if trait in traits), ("", ""))
-    if "spelled-false" in traits:
+    if "embedded-etcd" in traits:
+        settings.append(("cluster-init", "true"))
+    elif "spelled-false" in traits:
         settings.append(("cluster-init", "no" if file else "0"))
     if "config-variable" in traits:
         variables.append(f"K3S_CONFIG_FILE={OTHER_CONFIG}")

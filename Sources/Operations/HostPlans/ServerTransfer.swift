@@ -47,7 +47,11 @@ struct ServerTransfer {
 
     /// What the user must know afterwards.
     var advice: [Line] {
-        let names = record.machineSettings.keys.sorted().joined(separator: ", ")
+        // Beside a datastore's endpoint, k3s ignores those for its embedded etcd.
+        let effective = record.machineSettings.keys.filter {
+            !["cluster-init", "server"].contains($0) && !$0.hasPrefix("etcd-")
+        }
+        let names = effective.sorted().joined(separator: ", ")
         let own = "has not got these settings of \(record.name): \(names). They are in \(folder)/config.yaml"
         return (names.isEmpty ? [] : [Line("k3s", own)]) + (versionAdvice.map { [Line("k3s", $0)] } ?? [])
     }
