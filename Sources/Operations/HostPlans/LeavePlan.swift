@@ -2,7 +2,7 @@
 extension HostPlan {
     /// - Parameter choice: Where the last member puts the data; nil for where they came from.
     package static func leave(to choice: K3sDatastore? = nil, on host: HostFindings) throws(Refusal) -> HostPlan {
-        if host.store == nil || host.unfinished != nil, let plan = try leaveEtcd(on: host) { return plan }
+        if let plan = try leaveEtcd(on: host) { return plan }
         var plan = HostPlan()
         guard host.record != nil || host.unfinished != nil else {
             guard host.store == nil else { throw Refusal("`martletctl setup` has not made this host: run it first") }

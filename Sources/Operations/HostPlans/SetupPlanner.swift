@@ -179,7 +179,7 @@ struct SetupPlanner {
     private func memberSteps(_ course: Course) -> [Step] {
         var steps: [Step] = goal.newAttachments.sorted { $0.key < $1.key }.map { .writeAttachment(path: $0, text: $1) }
         steps += host.disabling([.backupTimer] + (goal.keepsLeasesInMemory ? [] : [.volatileStore]))
-        steps += goal.member.steps + host.enabling(.martlet)
+        steps += goal.member.steps + enabling(.martlet)
         if course.restartsMember {
             let isKept = goal.situation.keepsStore
             // The other members record a new address as soon as this one tells it.
@@ -191,7 +191,7 @@ struct SetupPlanner {
             steps += [.put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.founding)]
         }
         if goal.keepsLeasesInMemory {
-            steps += host.enabling(.volatileStore)
+            steps += enabling(.volatileStore)
             if course.restartsK3s || !host.running.contains(.volatileStore) { steps.append(.startVolatileStore) }
         } else if goal.takesEtcd || host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore {
             steps.append(.delete(key: HostKey.volatileMark))
@@ -202,6 +202,11 @@ struct SetupPlanner {
             steps.append(.start(.doctorTimer))
         }
         return steps
+    }
+
+    /// The import of etcd has disabled the stores.
+    private func enabling(_ store: Unit) -> [Step] {
+        goal.situation == .onEtcd ? [.enable(store)] : host.enabling(store)
     }
 
     private func k3sSteps(_ course: Course) -> [Step] {
