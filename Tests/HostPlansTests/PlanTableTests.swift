@@ -401,6 +401,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         ),
         (Situation("an open port", service("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379"), .setup()), "open to all"),
         (Situation("an unknown key", service(Settings.recipients, "age1old"), .setup()), "--key FILE"),
+        (Situation("k3s' folder", .bare, .setup { $0.backupLocation = "/var/lib/rancher/k3s/b" }), "uninstaller"),
         (Situation("a hidden folder", .bare, .setup { $0.backupLocation = "/home/pi/b" }), "below /home"),
         (Situation("a bad URL", .bare, .setup { $0.notifyURL = "ntfy.example" }), "--notify takes a URL"),
         (Situation("a foreign address", .bare, .setup { $0.address = "10.0.0.9" }), "one of 10.0.0.1"),

@@ -79,6 +79,26 @@ import Testing
         #expect(visit.obstacle?.problem.contains("k3s cannot read") == true)
     }
 
+    @Test func theCommandsFollowABackupLocationThatWasEdited() throws {
+        try root.install()
+        try root.write(HostRecord.path, "BACKUP_TO=/mnt/nas/old\n")
+        try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/old\n")
+        #expect(HostVisit.editedBackups(of: try HostLook.files(root: root.path)) == nil)
+        try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/new\n")
+        let host = try HostLook.files(root: root.path)
+        #expect(host.backupLocation == "/mnt/nas/new" && OwnHost(root: root.path).backupLocation == "/mnt/nas/new")
+        #expect(HostVisit.editedBackups(of: host)?.command == "martletctl setup")
+    }
+
+    @Test func theDoctorReportsBackupsThatNoKeyOfTheHostOpens() {
+        var host = HostFindings()
+        host.keys[.identity] = [RecoveryFile.Key(secret: "secret", recipient: "age1own")]
+        host.files[.settings] = "ETCD_BACKUP_RECIPIENT=age1other,age1own\n"
+        #expect(HostVisit.editedBackups(of: host) == nil)
+        host.handMade = [("/etc/default/martlet", Settings(text: "ETCD_BACKUP_RECIPIENT=age1other\n"))]
+        #expect(HostVisit.editedBackups(of: host)?.command == "martletctl setup --key FILE")
+    }
+
     @Test func anUnfinishedCommandIsTheOneFindingAndHoldsTheHeartbeatBack() throws {
         try root.write(HostFile.unfinished.rawValue, Unfinished.leaving.text)
         var verdict = Verdict(findings: [Finding(.critical, "unreachable", "", why: "", remedy: "", command: "other")])

@@ -191,20 +191,24 @@ package struct ClusterVisit {
         global.explainFailures(before: error)
         var examination = Examination(ClusterReport())
         OwnCertificate(global)?.check(&examination)
-        if host?.isUnused == true {
+        if let host, host.isUnused {
+            // `leave` has set the data of such a k3s aside, so a plain `setup` would refuse.
+            let hasLeft: Bool = host.k3s.map { $0.hasRun && !$0.hasSQLite && !$0.hasEmbeddedEtcd } == true
             examination.add(
                 .critical, "unreachable", "This host has no store, and does not start one at boot.",
                 why: "Martlet was not set up here, or the host has left its cluster. A k3s here does not use Martlet.",
-                remedy: "To examine another host's store, give --endpoints. This sets one up:",
-                command: "martletctl setup")
+                remedy:
+                    "To examine another host's store, give --endpoints. To join a cluster, run martletctl invite on "
+                    + "a member. " + (hasLeft ? "martletctl setup --afresh begins an empty one." : "This sets one up:"),
+                command: hasLeft ? "" : "martletctl setup")
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
         }
         if host != nil {
             examination.add(
                 .critical, "unreachable", "The member of this host does not answer: \(error).",
                 why: "It is stopped, has lost its files, or waits for a majority of its cluster.",
-                remedy: "If it is stopped, run systemctl start martlet. Start the other members too. Its log names "
-                    + "the cause:",
+                remedy: "If it is stopped, run systemctl start martlet. Start the other members too. After a restore "
+                    + "on another host, run martletctl invite there instead. Its log names the cause:",
                 command: "journalctl -u martlet -n 30")
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
         }

@@ -12,7 +12,8 @@ package struct HostVisit {
         // While a command runs, the host is as its plan has said.
         guard !HostLock.isTaken else {
             return verdict.skip(
-                ["unfinished", "k3s-down", "restore-blocked", "address-lost"], "this host, which a command is changing")
+                ["unfinished", "k3s-down", "restore-blocked", "address-lost", "backup-edited"],
+                "this host, which a command is changing")
         }
         if let unfinished = own.unfinished {
             // These follow from it, and their remedies would lead elsewhere.
@@ -22,9 +23,9 @@ package struct HostVisit {
             return verdict.findings.insert(Self.finding(unfinished), at: 0)
         }
         guard own.record != nil else { return }
-        if let finding = (try? HostLook.files(root: own.root)).flatMap({
-            Self.lostAddress(of: $0, isServing: verdict.coverage.isWhole)
-        }) {
+        let host: HostFindings? = try? HostLook.files(root: own.root)
+        if let finding = host.flatMap(Self.editedBackups) { verdict.add([finding]) }
+        if let finding = host.flatMap({ Self.lostAddress(of: $0, isServing: verdict.coverage.isWhole) }) {
             // It is the cause of the others, whose remedies would lead elsewhere.
             verdict.findings.insert(
                 finding, at: verdict.coverage.isWhole ? verdict.findings.count { $0.severity == .critical } : 0)
@@ -58,6 +59,26 @@ package struct HostVisit {
                 "The other members look for it at the old address. A card that was copied from another host looks the same.",
             remedy: "The command below gives the member the new address." + (isServing ? "" : ofAll),
             command: "martletctl setup")
+    }
+
+    /// Nil while the recovery file leads to the backups that the member makes.
+    static func editedBackups(of host: HostFindings) -> Finding? {
+        guard host.canReadOwnBackups else {
+            return Finding(
+                .warning, "backup-edited", "The member's settings encrypt the backups for a key that this host lacks.",
+                why: "Neither this host nor its recovery file can restore them.",
+                remedy: "Take your change of \(Settings.recipients) back, or give the file of that key:",
+                command: "martletctl setup --key FILE")
+        }
+        guard let location = host.backupLocation, let recorded = host.record?.backupLocation, location != recorded
+        else {
+            return nil
+        }
+        return Finding(
+            .warning, "backup-edited",
+            "The member's settings send the backups to \(location), and the recovery file names \(recorded).",
+            why: "On a new machine, that file leads to old backups.",
+            remedy: "This tries the new location, and writes a new recovery file:", command: "martletctl setup")
     }
 
     private static var k3sDown: Finding {

@@ -87,6 +87,7 @@ package enum BackupFolders {
                 change(path) { chmod(path, before.st_mode & 0o7777) }
             }
         }
+        if problem != nil, isFull(path) { throw CommandError.failure("the disk of \(path) is full: make room there") }
         if let problem { throw failure("the user \(user) cannot write to \(path): \(problem)", at: path) }
         shareFiles(in: path)
         return notice
@@ -138,6 +139,11 @@ package enum BackupFolders {
         let asUser = ["setpriv", "--reuid", user, "--regid", user, "--init-groups"]
         let (status, output) = try Program.attempt(["timeout", "60"] + asUser + ["sh", "-c", script, "sh", path])
         return status == 0 ? nil : output.isEmpty ? "it does not answer" : output
+    }
+
+    private static func isFull(_ path: String) -> Bool {
+        var disk = statvfs()
+        return statvfs(path, &disk) == 0 && disk.f_blocks > 0 && disk.f_bavail == 0
     }
 
     /// Adds the remedy for the kind of file system.

@@ -38,6 +38,12 @@ package struct OwnHost {
             "martlet.service", root: root, defaultFiles: ["/etc/martlet/martlet.env", "/etc/default/martlet"])
     }
 
+    /// The location to which the service sends its backups. It is the recorded one, unless its settings were edited.
+    package var backupLocation: String {
+        let given: String = service.setting("backup-to")
+        return given.isEmpty ? record?.backupLocation ?? "" : given
+    }
+
     /// True before `setup` and after `leave`.
     package var isUnused: Bool {
         let service = self.service

@@ -11,6 +11,9 @@ extension HostFindings {
         if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
             throw Refusal("the service keeps no backups below /\(top): choose a folder below /mnt or /srv")
         }
+        if parts.starts(with: k3s.dataFolder.split(separator: "/")) {
+            throw Refusal("k3s' uninstaller erases \(k3s.dataFolder): choose a folder outside of it")
+        }
         if let problem = folders[location]?.problem { throw Refusal(problem) }
     }
 

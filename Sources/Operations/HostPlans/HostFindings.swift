@@ -87,6 +87,17 @@ package struct HostFindings: Sendable {
 
     package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
+    /// The location to which the member sends its backups; nil unless a command has made this host.
+    package var backupLocation: String? {
+        record.map { record in settings[Settings.location].flatMap { $0.isEmpty ? nil : $0 } ?? record.backupLocation }
+    }
+
+    /// False if the member encrypts its backups only for keys that this host lacks.
+    package var canReadOwnBackups: Bool {
+        let recipients: [String] = Settings.recipients(in: settings[Settings.recipients])
+        return recipients.isEmpty || allKeys.isEmpty || allKeys.contains { recipients.contains($0.recipient) }
+    }
+
     var ownSettings: Settings {
         let backups = Settings(
             unitSettings.values.filter { $0.key.hasPrefix("ETCD_BACKUP_") || $0.key.hasPrefix("AWS_") })

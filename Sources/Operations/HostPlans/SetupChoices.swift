@@ -37,7 +37,7 @@ struct Secrets {
         let named =
             inherited?.settings[Settings.recipients] ?? host.settings[Settings.recipients]
             ?? host.store?.contents?.recipient
-        recipients = (named ?? "").split { $0 == "," || $0.isWhitespace }.map { $0.lowercased() }
+        recipients = Settings.recipients(in: named)
         file.keys = keys.isEmpty ? [host.freshKey] : keys
         if recipients.isEmpty { recipients = [file.keys[0].recipient] }
         guard file.keys.map(\.recipient).contains(where: recipients.contains) else {
@@ -81,5 +81,12 @@ struct Secrets {
             ]
         }
         return candidates.compactMap { $0 }.first { !$0.isEmpty } ?? ""
+    }
+}
+
+extension Settings {
+    /// The public keys in a value of the setting `recipients`.
+    static func recipients(in value: String?) -> [String] {
+        (value ?? "").split { $0 == "," || $0.isWhitespace }.map { $0.lowercased() }
     }
 }

@@ -31,7 +31,9 @@ package struct HostCommand {
         guard !path.uppercased().hasPrefix("AGE-SECRET-KEY") else {
             throw CommandError.badArguments("--key takes the name of a file, not the private key")
         }
-        guard let text = try HostFiles.read(path) else { throw CommandError.failure("\(path) does not exist") }
+        guard let saved = try HostFiles.read(path) else { throw CommandError.failure("\(path) does not exist") }
+        // Some editors put a byte order mark first.
+        let text = String(saved.unicodeScalars.drop { $0 == "\u{FEFF}" })
         let file = RecoveryFile(text: text, keys: try HostLook.keys(in: text, of: path))
         guard !file.keys.isEmpty else {
             throw CommandError.failure("\(path) has no private key: it is not a recovery file, or it is cut off")

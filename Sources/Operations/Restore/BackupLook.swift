@@ -81,7 +81,7 @@ package struct BackupLook {
         var backup = BackupFindings()
         backup.settings = files.reversed().reduce(Settings()) { $0.overridden(by: $1.settings) }
             .overridden(by: host.settings.shared)
-        let present = host.files[.record].map { HostRecord(text: $0).backupLocation }
+        let present: String? = host.backupLocation
         guard let location = request.location ?? present ?? backup.settings[Settings.location] else {
             throw CommandError.badArguments(
                 "this host knows no backups. As root, give their location and the recovery file: martletctl restore "

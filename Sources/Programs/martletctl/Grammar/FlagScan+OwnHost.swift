@@ -20,7 +20,7 @@ extension FlagScan {
         }
         guard let record = host.record else { return [:] }
         if access(host.root + record.identityFile, R_OK) == 0 { addDefault("--identity", record.identityFile, flags) }
-        let location = record.backupLocation
+        let location = host.backupLocation
         guard !location.isEmpty else { return [:] }
         if Self.takersOfLocation.contains(command), words.isEmpty, tail.count < 2 { words = [location] }
         // Only backups know times.

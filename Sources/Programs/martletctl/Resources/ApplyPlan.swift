@@ -125,7 +125,9 @@ struct ApplyPlan: Sendable {
         }
         if let version, version.rawValue != live.modRevision {
             refusals.append(
-                manifest.problem("metadata.resourceVersion", "the stored object has version \(live.modRevision)"))
+                manifest.problem(
+                    "metadata.resourceVersion",
+                    "the stored object has version \(live.modRevision): get it again, and repeat your change"))
             return
         }
         merge(manifest, wanted, annotated, stored, resource, key, live, options)

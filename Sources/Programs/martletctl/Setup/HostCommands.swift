@@ -40,6 +40,9 @@ struct K3sSettingsOption: ParsableArguments {
 private func backupLocation(_ text: String) throws(CommandError) -> String {
     guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
     if text.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://") { return text }
+    guard !text.drop(while: { $0 != "/" && $0 != ":" }).hasPrefix(":/") else {
+        throw .badArguments("\(text) is a share: mount it, and name a folder below its mount point")
+    }
     let path = text.hasPrefix("/") ? text : FileManager.default.currentDirectoryPath + "/" + text
     var parts: [Substring] = []
     for part in path.split(separator: "/") where part != "." {
