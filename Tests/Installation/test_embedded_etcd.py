@@ -8,7 +8,7 @@ from hosts import NAMES, address
 from k3s_hosts import REAL_K3S, UID, K3sHost
 from support import blocks
 from test_outcomes import BREAK_SERVICE, DOCTOR
-from test_walk import BACKUPS, K3S_SETTINGS, HostCase, marked
+from test_walk import BACKUPS, K3S_SETTINGS, STORE, HostCase, marked
 from waiting import eventually
 
 MOVES = "docs/getting-started/k3s-migration.md"
@@ -101,17 +101,18 @@ class EmbeddedEtcd(HostCase):
 
     def import_by_hand(self, host: K3sHost) -> None:
         """After a kill, etcd's last writes are only in its log."""
-        last = int(json.loads(host.run(f"""
+        host.run(f"""
             systemctl stop writer
-            mkdir /run/systemd/system/k3s.service.d -p
-            printf '[Service]\\nRestart=no\\n' >/run/systemd/system/k3s.service.d/test.conf; systemctl daemon-reload
-            {ETCD} put /last write -w json; kill -KILL $(cat /sys/fs/cgroup/{{,*/}}system.slice/k3s.service/cgroup.procs 2>/dev/null)
-        """))["header"]["revision"])
+            install -D <(printf '[Service]\\nRestart=no\\n') /run/systemd/system/k3s.service.d/test.conf
+            systemctl daemon-reload
+            processes=$(cat /sys/fs/cgroup/{{,*/}}system.slice/k3s.service/cgroup.procs 2>/dev/null || true)
+            {ETCD} put /last write; kill -KILL $processes
+        """)
         eventually(host.run, STOPPED)
         restore, _ = blocks(MOVES, "From embedded etcd by hand")
         self.assertNotIn("may lack", self.command(host, restore))
         host.run("sed -i /^ETCD_BACKUP/d /etc/default/martlet; systemctl start martlet")
-        self.assertGreaterEqual(self.revision(host), last)
+        self.assertEqual(host.run(f"{STORE} get /last --print-value-only"), "write")
 
     @is_long
     def test_one_server_with_kills(self) -> None:
