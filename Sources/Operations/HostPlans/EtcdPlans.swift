@@ -40,7 +40,8 @@ extension HostPlan {
             try HostFindings.check(host.obstacles(in: etcd) + room)
         }
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")
-        tell("etcd", "save a snapshot, leave \(names), and set \(host.layout.etcd) aside")
+        let saving = isResumed ? "" : "save a snapshot, "
+        tell("etcd", "\(saving)leave \(names), and set \(host.layout.etcd) aside")
         tell(
             "k3s", "stop and disable it. Its pods keep running, but are evicted unless it joins within about 5 minutes")
         tell("to undo", "before `martletctl setup` has run: " + host.wayIntoEtcd(through: etcd.others[0]))
