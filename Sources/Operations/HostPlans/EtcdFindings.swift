@@ -73,8 +73,9 @@ extension HostFindings {
         commands.append("\(nodeName)# " + setup.map(Settings.shellWord).joined(separator: " "))
         commands += names.map { "\(nodeName)# martletctl invite    # and its command on \($0)" }
         var refusal = Refusal(
-            "k3s' etcd has \(names.count + 1) members, and nothing was changed. It is ready for the move. Install Martlet "
-                + "on every server, and run these commands without a break:" + commands.map { "\n  " + $0 }.joined())
+            "k3s' etcd has \(names.count + 1) members, and nothing was changed. It is ready for the move. "
+                + "Install Martlet on every server, and run these commands without a break:"
+                + commands.map { "\n  " + $0 }.joined())
         refusal.checks = location.map { [$0] } ?? []
         throw refusal
     }
@@ -86,9 +87,10 @@ extension HostFindings {
         // Files that cannot be read are only set aside.
         if running.contains(.k3s) { try checkEtcdIsKnown(etcd) }
         guard !etcd.others.isEmpty else { return }
+        let names = etcd.others.map(\.nodeName).joined(separator: ", ")
         throw Refusal(
-            "this server is in k3s' etcd beside \(etcd.others.map(\.nodeName).joined(separator: ", ")): run `martletctl "
-                + "leave` first. If that etcd is lost, stop k3s, and move \(layout.etcd) away")
+            "this server is in k3s' etcd beside \(names): run `martletctl leave` first. "
+                + "If that etcd is lost, stop k3s, and move \(layout.etcd) away")
     }
 
     static let refusalOfInterruptedLeave = Refusal("`martletctl leave` was interrupted: repeat it first")
@@ -103,8 +105,8 @@ extension HostFindings {
     func obstacles(in etcd: EtcdFindings) -> [String] {
         if !etcd.others.isEmpty, !etcd.hasQuorum { return ["k3s' etcd has no majority: start k3s on all servers"] }
         var found = etcd.others.filter { $0.isLearner || etcd.silent.contains($0.id) }.map {
-            "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not answer in etcd"). Wait for its k3s, "
-                + "or take it out: k3s kubectl delete node \($0.nodeName)"
+            "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not answer in etcd"). "
+                + "Wait for its k3s, or take it out: k3s kubectl delete node \($0.nodeName)"
         }
         found += etcd.alarms.map { "etcd has the alarm \($0). Mend its cause, and restart k3s" }
         return found

@@ -49,7 +49,7 @@ extension HostPlan {
         question = "Go on?"
         let endpoints = etcd.others.filter { !$0.isLearner }.map(\.clientURL)
         steps = isResumed ? [] : [.saveEtcd(through: endpoints)]
-        // A k3s that starts after its removal joins again, or founds an empty cluster. It runs until then, for its vote.
+        // A k3s that starts after its removal joins again, or founds an empty cluster. Until then, it must vote.
         steps += [.mark(.leavingEtcd(member: etcd.ownID)), .write(.k3sNoRestart, HostFile.k3sNoRestart.fixedText)]
         steps += [.keepFromBoot(.k3s)] + (needsStart ? [.noWayBack, .start(.k3s)] : [])
         steps += [.removeFromEtcd(etcd.ownID, through: endpoints), .noWayBack]

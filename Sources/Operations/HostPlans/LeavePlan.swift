@@ -74,7 +74,8 @@ extension HostPlan {
             let way = host.wayIntoEtcd(through: voters.first)
             tell(
                 "k3s",
-                "once the last member has left, this server can join its etcd. Within about 5 minutes, that needs no drain"
+                "once the last member has left, this server can join its etcd. Within about 5 minutes, "
+                    + "that needs no drain"
             )
             tell("to join", way)
         }

@@ -56,8 +56,8 @@ struct SetupCommand: AsyncParsableCommand {
         commandName: "setup", abstract: "Set up this host: the store, its backups, its messages, and k3s on it",
         discussion: """
             It works before k3s is installed, after it, and without it, and imports k3s' SQLite or embedded etcd. Run \
-            again, it changes only what is asked for or has changed, such as the host's address, and it finishes an interrupted \
-            `join` or `restore`. `--address localhost` makes the last \
+            again, it changes only what is asked for or has changed, such as the host's address, and it finishes an \
+            interrupted `join` or `restore`. `--address localhost` makes the last \
             member of a cluster a single server again.
             """)
 
