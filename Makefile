@@ -210,11 +210,12 @@ test-operation:
 
 # The tests that use the stand-in for k3s, with a real program in its place.
 .PHONY: test-k3s
-test-k3s: package
+test-k3s: package reference
 	@test -x "$(K3S)" || { echo "name a k3s program: make test-k3s K3S=PATH"; exit 2; }
 	@./scripts/dependencies $(TEST_PACKAGES) $(SYSTEM_PACKAGES)
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_beliefs
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk -k test_whole_server
+	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_one_server_in_and_out -k test_three_servers_in_and_out
 
 # Swift's thread pool, linked like the programs, outlives a moment without file descriptors.
 .PHONY: test-link
@@ -336,6 +337,7 @@ soak: server-downloads downloads build bench-program sanitize
 	./scripts/damage $(RELEASE)/martlet 100
 	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
 	@$(MAKE) --no-print-directory package
+	./scripts/test-installation -k test_embedded_etcd
 	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
 	./scripts/test-console -k test_troubled_cluster
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete
