@@ -193,7 +193,7 @@ package struct ClusterVisit {
         OwnCertificate(global)?.check(&examination)
         if let host, host.isUnused {
             // `leave` has set the data of such a k3s aside, so a plain `setup` would refuse.
-            let hasLeft: Bool = host.k3s.map { $0.hasRun && !$0.hasSQLite && !$0.hasEmbeddedEtcd } == true
+            let hasLeft: Bool = host.k3s.map { $0.hasRun && !$0.hasSQLite && $0.etcd == nil } == true
             examination.add(
                 .critical, "unreachable", "This host has no store, and does not start one at boot.",
                 why: "Martlet was not set up here, or the host has left its cluster. A k3s here does not use Martlet.",
