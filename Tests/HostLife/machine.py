@@ -128,7 +128,9 @@ class Machine:
 
     def set_address(self, new: str) -> None:
         self.address = new
+        # The namespace of a dead machine would still answer for its last address.
         run(f"""
+            ip -all netns exec ip address flush to {new}/32
             ip -n {self.name} address flush dev eth0
             ip -n {self.name} address add {new}/24 dev eth0
             ip -n {self.name} address add {self.second_address}/24 dev eth0
