@@ -22,7 +22,12 @@ extension HostPlan {
         var after = host
         var forcing: [Step] = []
         if !store.hasQuorum, !store.others.isEmpty {
-            guard store.others.allSatisfy({ lost.contains($0) && !host.answering.contains($0.peerURL) }) else {
+            if let old = lost.first(where: { host.answering.contains($0.peerURL) }) {
+                throw Refusal(
+                    "the cluster has no majority, and something listens at \(old.peerURL). If that is \(old.title), "
+                        + "`martletctl doctor` says what keeps it. If it is a new host's k3s, stop that")
+            }
+            guard store.others.allSatisfy(lost.contains) else {
                 throw Refusal(
                     "the cluster has no majority. Start its members; `martletctl doctor` says what keeps them. If all "
                         + "others are lost for good, give --replace \(store.others.map(\.title).joined(separator: ","))"
