@@ -448,9 +448,8 @@ def swap_addresses(world: World, user: User, machine: Machine) -> None:
     if len(world.servers) == 2:
         user.mend_addresses(machine, [other])
         return
-    # If one of the two leads, the other serves only after its command.
-    promise.await_k3s(next(each for each in others(world, machine) if each is not other))
     for each in (machine, other):
+        promise.await_k3s(each)
         user.order(each, "martletctl setup")
 
 

@@ -10,9 +10,11 @@ final class MemberKeys: Sendable {
 
     func set(_ new: [MemberID: [UInt8]]) { keys.withLockedValue { $0 = new } }
 
+    func key(of member: MemberID) -> [UInt8]? { keys.withLockedValue { $0[member] } }
+
     /// Throws unless the certificate has the key of `member`.
     func check(_ certificate: PeerCertificate?, of member: MemberID) throws(RPCStatus) {
-        guard let key = keys.withLockedValue({ $0[member] }) else {
+        guard let key = key(of: member) else {
             throw RPCStatus(.unavailable, "no key of member \(member) is known yet")
         }
         guard certificate?.keyDigest == key else {

@@ -73,7 +73,7 @@ final class PeerDialer: Sendable {
         let pipeline =
             !url.isSecure
             ? nil
-            : security.dialling(host: url.host) { error in
+            : security.dialling(host: url.host, key: keys?.key(of: member)) { error in
                 failure.withLockedValue { if $0 == nil { $0 = error } }
             }
         let server = NIOLockedValueBox<PeerCertificate?>(nil)

@@ -70,12 +70,16 @@ final class PeerSecurity: Sendable {
     /// Returns the TLS handlers for dialling `host`, which is nil for a unix socket. `failed` is called on the
     /// connection's event loop with each error, even after the handshake: only then does the server refuse a client's
     /// certificate (RFC 8446, section 4.4.2).
-    func dialling(host: String?, failed: @escaping @Sendable (TLSError) -> Void) -> PipelineSecurity {
-        client.withLock { client in
+    ///
+    /// If members are admitted by their keys, `key` stands in for the host's name: the certificate of a member that has
+    /// moved is still for its old address.
+    func dialling(host: String?, key: [UInt8]?, failed: @escaping @Sendable (TLSError) -> Void) -> PipelineSecurity {
+        let knownKey: [UInt8]? = tls.admitsByKey ? key : nil
+        return client.withLock { client in
             do {
                 let source = try client ?? TLSContextSource(tls.client)
                 client = source
-                return .client(source, serverName: tls.serverName ?? host, failed: failed)
+                return .client(source, serverName: tls.serverName ?? host, knownKey: knownKey, failed: failed)
             } catch {
                 return PipelineSecurity(install: { _ in throw error }, inspect: { _ in nil })
             }

@@ -5,6 +5,8 @@ import COpenSSL
 struct PeerPolicy: Sendable {
     /// For clients: the host name or address of the server.
     var expectedHost: String?
+    /// For clients: the digest of a key that proves the server's identity in place of `expectedHost`.
+    var knownKey: [UInt8]?
     var allowedHostnames: [String] = []
     var allowedCommonNames: [String] = []
     /// Revoked serial numbers, big-endian without leading zeros. As in etcd, the issuer is not compared.
@@ -26,7 +28,7 @@ struct PeerPolicy: Sendable {
         } catch {
             return (X509_V_ERR_UNSPECIFIED, error.message)
         }
-        if let expectedHost, !leaf.isValid(for: expectedHost) {
+        if let expectedHost, !leaf.isValid(for: expectedHost), leaf.keyDigest != knownKey {
             let names = (leaf.dnsNames + leaf.addresses).joined(separator: ", ")
             return (
                 X509_V_ERR_HOSTNAME_MISMATCH,

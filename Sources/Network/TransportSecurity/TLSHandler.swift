@@ -31,6 +31,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     let source: TLSContextSource
     let serverName: String?
+    let knownKey: [UInt8]?
     let limits: TLSLimits
     let allowsHalfClosure: Bool
     /// True to serve a client that uses plaintext (`TLSDeclined`) instead of refusing it. Set this before the first
@@ -61,13 +62,15 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     ///
     /// - Parameters:
     ///   - serverName: For clients: the host, for SNI and verification. Nil for the configuration's name.
+    ///   - knownKey: For clients: the digest of a key whose certificate need not be valid for that host.
     ///   - allowsHalfClosure: Whether the connection stays open for writing after the peer's close_notify.
     package init(
-        source: TLSContextSource, serverName: String? = nil, limits: TLSLimits = TLSLimits(),
-        allowsHalfClosure: Bool = false
+        source: TLSContextSource, serverName: String? = nil, knownKey: [UInt8]? = nil,
+        limits: TLSLimits = TLSLimits(), allowsHalfClosure: Bool = false
     ) {
         self.source = source
         self.serverName = serverName
+        self.knownKey = knownKey
         self.limits = limits
         self.allowsHalfClosure = allowsHalfClosure
     }
@@ -95,7 +98,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
         var output = ByteBuffer()
         do throws(TLSError) {
-            session = try TLSSession(context: source.current(), serverName: serverName)
+            session = try TLSSession(context: source.current(), serverName: serverName, knownKey: knownKey)
             if case .failed(let error)? = session?.start(into: &output) { throw error }
         } catch {
             return fail(context, error)

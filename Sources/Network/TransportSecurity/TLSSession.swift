@@ -45,10 +45,11 @@ struct TLSSession: ~Copyable {
 
     /// Starts a connection. `serverName` (for clients) replaces that of the configuration. Throws `library`, or
     /// `configuration` for a client that must verify the server but has no name for it.
-    init(context: TLSContext, serverName: String? = nil) throws(TLSError) {
+    init(context: TLSContext, serverName: String? = nil, knownKey: [UInt8]? = nil) throws(TLSError) {
         let role = context.configuration.role
         var policy = context.policy
         policy.expectedHost = role == .server ? nil : serverName ?? policy.expectedHost
+        policy.knownKey = knownKey
         if role == .client, context.configuration.verifiesPeer, policy.expectedHost == nil {
             throw TLSError(.configuration, "a TLS client needs the server's name to verify its certificate")
         }
