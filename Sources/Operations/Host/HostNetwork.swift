@@ -5,7 +5,7 @@ import HostPlans
 package enum HostNetwork {
     /// The interfaces of pods and containers, whose addresses other hosts cannot reach.
     private static let innerPrefixes = ["lo", "cni", "flannel", "docker", "veth", "kube", "cilium", "cali", "br-"]
-    private static let dialSeconds = 3
+    static let dialSeconds = 3
 
     package static var hostName: String { String(fullHostName.lowercased().prefix { $0 != "." }) }
 

@@ -24,8 +24,8 @@ extension HostPlan {
         if !store.hasQuorum, !store.others.isEmpty {
             if let old = lost.first(where: { host.answering.contains($0.peerURL) }) {
                 throw Refusal(
-                    "the cluster has no majority, and something listens at \(old.peerURL). If that is \(old.title), "
-                        + "`martletctl doctor` says what keeps it. If it is a new host's k3s, stop that")
+                    "the cluster has no majority, although \(old.title) answers: `martletctl doctor` says what keeps it"
+                )
             }
             guard store.others.allSatisfy(lost.contains) else {
                 throw Refusal(

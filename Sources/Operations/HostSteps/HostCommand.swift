@@ -64,7 +64,7 @@ package struct HostCommand {
     package func invite(replacing name: String?, address: String?, seconds: Int64) async throws {
         try lock()
         var host = try await HostLook.findings()
-        host.answering = HostNetwork.answering(host.store?.others.map(\.peerURL) ?? [])
+        host.answering = await HostNetwork.answeringMembers(host.store?.others.map(\.peerURL) ?? [])
         try await carryOut(try HostPlan.invite(replacing: name, address: address, seconds: seconds, on: host), on: host)
     }
 
@@ -121,7 +121,7 @@ package struct HostCommand {
     package func leave(to datastore: K3sDatastore?) async throws {
         try lock()
         var host = try await HostLook.findings(readsStoppedStore: true)
-        host.answering = HostNetwork.answering(host.store?.others.map(\.peerURL) ?? [])
+        host.answering = await HostNetwork.answeringMembers(host.store?.others.map(\.peerURL) ?? [])
         try await carryOut(try HostPlan.leave(to: datastore, on: host), on: host)
     }
 
