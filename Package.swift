@@ -329,7 +329,7 @@ let package = Package(
             "PeersTests",
             [
                 "LMDBStore", "SystemIO", "TestSupport", "ServerProcesses", "Peers", "Primitives", "IOInterfaces",
-                "Wire", "RaftCore", "MVCC",
+                "Wire", "RaftCore", "MVCC", "Host",
                 "Snapshots",
                 "Transport", "TransportSecurity", nio, posix, logging,
             ]),

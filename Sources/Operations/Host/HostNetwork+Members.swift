@@ -7,9 +7,11 @@ import TransportSecurity
 extension HostNetwork {
     /// The peer URLs at which a member of this host's cluster may listen. Only a certificate of another CA proves that
     /// the listener is none, such as the embedded etcd of a new host that has a dead member's address.
-    package static func answeringMembers(_ urls: [String]) async -> Set<String> {
+    package static func answeringMembers(
+        _ urls: [String], rootFile: String = StoreAccess.keyFolder + "peer-ca.crt"
+    ) async -> Set<String> {
         var found: Set<String> = answering(urls)
-        guard let root = try? PeerCertificate(file: StoreAccess.keyFolder + "peer-ca.crt") else { return found }
+        guard let root = try? PeerCertificate(file: rootFile) else { return found }
         for url in found where await certificate(at: url)?.isSigned(by: root) == false { found.remove(url) }
         return found
     }
