@@ -1,4 +1,5 @@
 import Host
+import Peers
 import Testing
 import TransportSecurity
 
