@@ -104,10 +104,17 @@ def salvage(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[Non
     harm(host, host.folder / "snap/db", chance, cuts=chance.random() < 0.3)
     yield
     directory = str(host.disk.path)
-    result = cluster.run([], "snapshot", "restore", "--salvage", directory, "--data-dir", directory, "--replace")
-    if result.returncode:
-        raise Violation(f"the salvage fails: {result.stderr}")
-    said = result.stdout + result.stderr
+
+    def restore(*flags: str) -> str:
+        result = cluster.run(
+            [], "snapshot", "restore", "--salvage", directory, "--data-dir", directory, "--replace", *flags)
+        if result.returncode:
+            raise Violation(f"the salvage fails: {result.stderr}")
+        return result.stdout + result.stderr
+
+    said = restore()
+    if "restore again with a --bump-revision above its last revision" in said:
+        said += restore("--bump-revision", str(cluster.ledger.revision_at(time.monotonic()) + 1))
     cluster.ledger.allow_loss_of(re.findall(r"^(?:lost|older|uncertain)\t(.*)$", said, re.MULTILINE))
     if re.search("^Warning", said, re.MULTILINE):
         cluster.ledger.allow_loss(0)
