@@ -87,6 +87,45 @@ import Testing
         }
     }
 
+    /// Hands the leader a question of member `id`, and returns whether it answers without a round.
+    private func isAnsweredAtOnce(
+        _ cluster: TestCluster, from id: UInt64, alter: (inout Message) -> Void = { _ in }
+    ) throws -> Bool {
+        try cluster[id].raft.readIndex(context: 7)
+        cluster[id].run()
+        var question = try #require(cluster[id].outgoing.popLast()).message
+        alter(&question)
+        cluster[1].outgoing = []
+        try cluster[1].step(Envelope(message: question))
+        cluster[1].run()
+        let isAnswered = cluster[1].outgoing.contains { $0.message.type == .readIndexResponse }
+        #expect(!isAnswered || heartbeats(cluster[1]) == 0)
+        return isAnswered
+    }
+
+    @Test("A follower's question needs no round if it makes a quorum with the leader", arguments: [2, 3, 4, 5])
+    func aQuestionConfirms(voters: Int) throws {
+        let cluster = TestCluster(voters: voters, learners: 1)
+        cluster.elect(1)
+        #expect(try isAnsweredAtOnce(cluster, from: 2) == (voters <= 3))
+        #expect(try !isAnsweredAtOnce(cluster, from: UInt64(voters + 1)))
+    }
+
+    @Test func aQuestionOfAnotherTermOrOfARecoveryConfirmsNothing() throws {
+        let cluster = TestCluster(voters: 3)
+        cluster.elect(1)
+        #expect(try !isAnsweredAtOnce(cluster, from: 2) { $0.logTerm = .zero })
+        #expect(try !isAnsweredAtOnce(cluster, from: 2) { $0.logTerm = Term(2) })
+        #expect(try !isAnsweredAtOnce(cluster, from: 2) { $0.recovery = 5 })
+    }
+
+    @Test func aQuestionWaitsForAnEntryOfTheOwnTerm() throws {
+        let cluster = TestCluster(voters: 3)
+        cluster.filter = { $0.type != .appendResponse }
+        cluster.elect(1)
+        #expect(try !isAnsweredAtOnce(cluster, from: 2))
+    }
+
     @Test func learnersDoNotConfirm() throws {
         let cluster = TestCluster(voters: 3, learners: 2)
         cluster.elect(1)

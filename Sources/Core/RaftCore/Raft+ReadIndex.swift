@@ -14,13 +14,21 @@ extension Raft {
         }
         if leader == .none { throw .noLeader }
         let question = Entry(term: .zero, index: .zero, payload: ReadQueue.encode(context))
-        send(Message(type: .readIndex, to: leader, entries: [question]))
+        send(Message(type: .readIndex, to: leader, logTerm: term, entries: [question]))
     }
 
     /// A read of a follower. Dropped when this member does not lead or has too many; the follower asks again.
     mutating func handleForwardedRead(_ message: Message) {
         guard role == .leader, message.entries.count == 1, reads.count < configuration.pendingReadsMax else { return }
-        reads.add(.remote(message.from, message.entries[0].payload))
+        let origin: ReadQueue.Origin = .remote(message.from, message.entries[0].payload)
+        if confirmsLeadership(message) { answer(origin, index: log.commit) } else { reads.add(origin) }
+    }
+
+    /// A follower asks after its reads have begun, so a question that names this term proves as much as the answer to a
+    /// round. Among three voters it completes the quorum. Releases before 0.6.0 name no term.
+    private func confirmsLeadership(_ question: Message) -> Bool {
+        question.logTerm == term && question.recovery == 0 && hasCommittedInTerm
+            && tracker.isQuorum(id, question.from, commit: log.commit)
     }
 
     mutating func handleReadIndexResponse(_ message: Message) throws(RaftError) {
@@ -30,11 +38,10 @@ extension Raft {
         readStates.append(ReadState(context: context, index: message.index))
     }
 
-    /// A round may start once an entry of this term is committed. Before that, an earlier leader may have acknowledged
-    /// entries after the commit index.
-    var canStartReadRound: Bool {
-        role == .leader && reads.canStartRound && log.matches(EntryID(term: term, index: log.commit))
-    }
+    /// Until an entry of this term is committed, an earlier leader may have acknowledged entries after the commit index.
+    private var hasCommittedInTerm: Bool { log.matches(EntryID(term: term, index: log.commit)) }
+
+    var canStartReadRound: Bool { role == .leader && reads.canStartRound && hasCommittedInTerm }
 
     /// Starts one round for all waiting reads, and sends heartbeats to confirm it.
     mutating func startReadRound() {
@@ -61,12 +68,16 @@ extension Raft {
     mutating func confirmReads() {
         if !reads.hasRounds { return }
         for (origin, index) in reads.confirm(through: tracker.confirmedReadRound(commit: log.commit)) {
-            switch origin {
-            case .local(let context): readStates.append(ReadState(context: context, index: index))
-            case .remote(let member, let context):
-                let answer = Entry(term: .zero, index: .zero, payload: context)
-                send(Message(type: .readIndexResponse, to: member, index: index, entries: [answer]))
-            }
+            answer(origin, index: index)
+        }
+    }
+
+    private mutating func answer(_ origin: ReadQueue.Origin, index: LogIndex) {
+        switch origin {
+        case .local(let context): readStates.append(ReadState(context: context, index: index))
+        case .remote(let member, let context):
+            let answer = Entry(term: .zero, index: .zero, payload: context)
+            send(Message(type: .readIndexResponse, to: member, index: index, entries: [answer]))
         }
     }
 }

@@ -40,6 +40,7 @@ package struct Message: Sendable, Hashable {
     package var term: Term
     /// `append`: the term at `index`. `vote`, `preVote`: the term of the candidate's last entry. A rejecting
     /// `appendResponse`: the term at `rejectHint`. `voteResponse`, `preVoteResponse`: the term at `commit`.
+    /// `readIndex`: the sender's term.
     package var logTerm: Term
     /// `append`: the entry before the first of `entries`. `appendResponse`: the last entry known to match, or the
     /// rejected `index`. `vote`, `preVote`: the candidate's last entry. `readIndexResponse`: the read index.

@@ -61,6 +61,11 @@ package struct ProgressTracker: Sendable {
         configuration.voters.result { counted($0, commit)?.recentlyActive ?? false } == .won
     }
 
+    /// True if these two members are a quorum without any other.
+    func isQuorum(_ one: MemberID, _ other: MemberID, commit: LogIndex) -> Bool {
+        configuration.voters.result { ($0 == one || $0 == other) && counted($0, commit) != nil } == .won
+    }
+
     mutating func resetVotes() { votes.removeAll(keepingCapacity: true) }
 
     /// Records the first answer of `member`; later ones are ignored.
