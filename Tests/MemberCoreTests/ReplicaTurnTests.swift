@@ -79,6 +79,17 @@ import Testing
         #expect(leader.driver?.raft.servesReadsLocally == false)
     }
 
+    @Test("A replica waits for each applied entry only until it has taken up a leader's work")
+    func awaitsApplied() throws {
+        let world = try ClusterWorld(seed: 1, count: 3)
+        world.tamper = { message, _ in if message.type == .appendResponse { message.index = .zero } }
+        try world.wait("a member leads") { world.nodes.contains { $0.driver?.isLeader == true } }
+        for node in world.nodes { #expect(node.driver?.raft.awaitsApplied == node.driver?.isLeader) }
+        world.tamper = { _, _ in }
+        try world.tick(5)
+        #expect(world.nodes.allSatisfy { $0.driver?.raft.awaitsApplied == false })
+    }
+
     @Test("Elections without a result do not restart the time without a leader", arguments: 0..<5 as Range<UInt64>)
     func leaderlessSince(seed: UInt64) throws {
         let world = try ClusterWorld(seed: seed, count: 5) { $0.preVote = false }

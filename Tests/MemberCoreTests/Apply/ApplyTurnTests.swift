@@ -19,7 +19,6 @@ import Testing
     init() throws {
         fixture = try TurnFixture()
         turn = ApplyTurn(stateMachine: fixture.stateMachine, quota: SpaceQuota(bytes: -1))
-        view.servesReadsLocally = true
     }
 
     private mutating func step(_ items: ApplyItem...) throws {
@@ -100,10 +99,7 @@ import Testing
         #expect(actions.wakesReplica)
         try step(.entries([fixture.put()]))
         #expect(!actions.wakesReplica)
-        view.isRevokingLeases = true
-        try step(.entries([fixture.put()]))
-        #expect(actions.wakesReplica)
-        (view.isRevokingLeases, view.servesReadsLocally) = (false, false)
+        view.isAwaited = true
         try step(.entries([fixture.put()]))
         #expect(actions.wakesReplica)
     }

@@ -6,10 +6,8 @@ import Synchronization
 
 /// State of other threads that `ApplyTurn` needs, read once per turn.
 package struct ApplyView: Sendable {
-    /// The member serves linearizable reads without the replica (`RaftStatus.servesReadsLocally`).
-    package var servesReadsLocally = false
-    /// The replica is revoking expired leases in batches. It proposes the next batch when the previous one is applied.
-    package var isRevokingLeases = false
+    /// See `RaftView.awaitsApplied`.
+    package var isAwaited = false
     /// This member does not lead. It may be far behind the others without knowing it.
     package var isFollower = false
     /// The disk of the log or of the store is full.

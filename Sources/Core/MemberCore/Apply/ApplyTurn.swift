@@ -93,7 +93,7 @@ package struct ApplyTurn {
     }
 
     /// Publishes the new state and reports the applied index to the replica. The replica needs the index only to free
-    /// memory and revoke leases, so it is not woken for every batch.
+    /// memory and to take up a leader's work, so it is not woken for every batch.
     private mutating func report(_ view: ApplyView, into actions: inout ApplyActions) {
         published = AppliedView(stateMachine)
         actions.published = published
@@ -104,9 +104,7 @@ package struct ApplyTurn {
             actions.wakesReplica = true
         }
         actions.replicaEvents.append(.applied(through: published.appliedIndex))
-        if silentBytes >= Self.silentBytesMax || !view.servesReadsLocally || view.isRevokingLeases {
-            actions.wakesReplica = true
-        }
+        if silentBytes >= Self.silentBytesMax || view.isAwaited { actions.wakesReplica = true }
         if actions.wakesReplica { silentBytes = 0 }
     }
 

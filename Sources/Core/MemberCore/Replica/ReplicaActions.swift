@@ -38,6 +38,9 @@ package struct RaftView: Equatable, Sendable {
     /// True while leases are revoked in batches. The next batch follows when the last is applied, without waiting
     /// for a tick.
     package var isRevokingLeases = false
+    /// The replica must hear of each applied entry at once: it revokes leases, or it leads and has yet to apply the
+    /// entries from before its term.
+    package var awaitsApplied = false
     /// The member's data contradicts the leader's. Clients are refused as under an alarm CORRUPT.
     package var refusesClients = false
     /// See `Replica.isRecovering` and `Replica.isEmpty`.

@@ -172,6 +172,7 @@ package struct ReplicaTurn {
         published.isLeader = replica.isLeader
         // Local reads are unsafe beside a learner, which may apply and serve an entry before this leader does.
         published.servesReadsLocally = replica.isSoleVoterLeader && !replica.hasPeers && replica.isReadyLeader
+        published.awaitsApplied = published.isRevokingLeases || replica.isLeader && !replica.isReadyLeader
         actions.published = published
     }
 

@@ -87,8 +87,7 @@ final class ApplyThread {
 
     private var view: ApplyView {
         var view = ApplyView()
-        view.servesReadsLocally = status.raft.servesReadsLocally.load(ordering: .relaxed)
-        view.isRevokingLeases = status.raft.isRevokingLeases.load(ordering: .relaxed)
+        view.isAwaited = status.raft.awaitsApplied.load(ordering: .relaxed)
         view.isFollower = status.raft.leader.load(ordering: .relaxed) != stateMachine.identity.memberID.rawValue
         view.isDiskFull = status.disks.isFull
         view.refusedGrowth = status.writes.refusedGrowth.load(ordering: .relaxed)

@@ -53,9 +53,8 @@ final class LogOwner {
     /// Makes the calling thread the owner.
     func adopt() { writer.adoptByCurrentThread() }
 
-    /// The number of entries that the replica thread applies itself, as a guest. More are left to the apply thread,
-    /// which then works during the next sync. Under a real API server, guests and rests saved 15 % of the CPU time.
-    var guestEntriesMax: Int { thread == nil ? 8 : 0 }
+    /// True from the member's first peer on. Any thread may then run the replica's turn.
+    var hasThread: Bool { thread != nil }
 
     /// The time that the replica thread may sleep without an event; nil if the log has its own thread.
     var patienceNanoseconds: UInt64? { thread == nil ? turn.patienceNanoseconds : nil }

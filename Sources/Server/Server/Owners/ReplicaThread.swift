@@ -12,6 +12,9 @@ import SystemIO
 /// for a client; waits for the log's disk only while there are no peers (see `LogOwner`). With peers a turn does no
 /// I/O, so the senders of events may run it as guests (`Mailbox`).
 final class ReplicaThread {
+    /// The number of entries that a guest applies. More are left to the apply thread, which then works during the next sync.
+    private static let guestEntriesMax = 8
+
     private let member: MemberID
     private let log: LogOwner
     private let inboxes: Inboxes
@@ -88,11 +91,13 @@ final class ReplicaThread {
         endLife(.lostLog(reason: "\(reason)"))
     }
 
-    /// Applying an entry can take long, and would delay heartbeats or an event loop. So this thread applies entries only
-    /// while there are no peers. Releasing a read never takes long.
+    /// Applying an entry can take long, and would delay heartbeats or an event loop. So with peers a guest applies only
+    /// entries that are brief. Releasing a read never takes long.
     private func handToStateMachine() {
         let apply = inboxes.apply
-        let isGuest = actions.committed.count <= log.guestEntriesMax
+        let isGuest =
+            actions.committed.count <= Self.guestEntriesMax
+            && (!log.hasThread || actions.committed.allSatisfy(\.isBrief))
         if !actions.committed.isEmpty { inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !isGuest) }
         for read in actions.reads {
             inboxes.hand(.read(context: read.context, index: read.index), to: apply, wakesOwner: !isGuest)

@@ -23,8 +23,7 @@ extension MemberDriver {
 
     private var applyView: ApplyView {
         var view = ApplyView()
-        view.servesReadsLocally = raft.servesReadsLocally
-        view.isRevokingLeases = raft.isRevokingLeases
+        view.isAwaited = raft.awaitsApplied
         view.isFollower = !raft.isLeader
         view.isDiskFull = isDiskFull
         view.refusedGrowth = refusedGrowth

@@ -14,9 +14,8 @@ package final class RaftStatus: Sendable {
     /// Set when this member is the only voter, leads, and has applied all entries from before its term. It then answers
     /// linearizable reads from the published state, without a ReadIndex round.
     package let servesReadsLocally = Atomic<Bool>(false)
-    /// Set while expired leases wait to be revoked. Each applied revocation then makes the replica propose the next
-    /// ones at once, instead of with the next tick.
-    package let isRevokingLeases = Atomic<Bool>(false)
+    /// See `RaftView.awaitsApplied`.
+    let awaitsApplied = Atomic<Bool>(false)
     /// The last committed entry, which an offered snapshot is compared with.
     let committed = Mutex(EntryID.zero)
     /// See `RaftView.hasConfirmedLeader`.
@@ -55,7 +54,7 @@ package final class RaftStatus: Sendable {
         isCommitStalled.store(view.isCommitStalled, ordering: .relaxed)
         leaderlessSince.store(view.leaderlessSince, ordering: .relaxed)
         let before = leader.exchange(view.leader.rawValue, ordering: .relaxed)
-        isRevokingLeases.store(view.isRevokingLeases, ordering: .relaxed)
+        awaitsApplied.store(view.awaitsApplied, ordering: .relaxed)
         servesReadsLocally.store(view.servesReadsLocally, ordering: .releasing)
         return view.leader != .none && view.leader.rawValue != before
     }

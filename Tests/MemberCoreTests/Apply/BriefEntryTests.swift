@@ -1,0 +1,38 @@
+import MemberCore
+import Primitives
+import RaftCore
+import Simulator
+import Testing
+
+/// An event loop applies only brief entries, so no other may pass for one.
+@Suite struct BriefEntryTests {
+    private let fixture: TurnFixture
+    private let put = BranchOperation.put(PutOperation(key: "a"))
+
+    init() throws { fixture = try TurnFixture() }
+
+    private func isBrief(compareEnd: Bytes = "", _ success: [BranchOperation], else failure: BranchOperation...) -> Bool
+    {
+        let compare = CompareOperation(target: 2, result: 0, key: "a", end: compareEnd)
+        return fixture.entry(.txn(TxnOperation(compares: [compare], success: success, failure: failure))).isBrief
+    }
+
+    @Test func writesOfSingleKeysAreBrief() {
+        #expect(fixture.put(bytes: 10_000).isBrief)
+        #expect(fixture.entry(.delete(DeleteOperation(key: "a"))).isBrief)
+        #expect(isBrief([put], else: .range(RangeOperation(key: "a"))))
+        #expect(isBrief([.delete(DeleteOperation(key: "a"))], else: .range(RangeOperation(key: "a"))))
+    }
+
+    @Test func whatGrowsWithTheStoreOrTheRequestIsNot() {
+        #expect(!fixture.put(bytes: 1 << 20).isBrief)
+        #expect(!fixture.entry(.delete(DeleteOperation(key: "a", end: "b"))).isBrief)
+        #expect(!fixture.entry(.revoke(1)).isBrief && !fixture.entry(.compact(1)).isBrief)
+        #expect(!fixture.entry(.garbage(6, [0xff])).isBrief)
+        #expect(!isBrief(compareEnd: "b", [put]))
+        #expect(!isBrief([put], else: .range(RangeOperation(key: "a", end: "b"))))
+        #expect(!isBrief([.delete(DeleteOperation(key: "a", end: "b"))]))
+        #expect(!isBrief([.txn(TxnOperation())]))
+        #expect(!isBrief(Array(repeating: put, count: 100)))
+    }
+}
