@@ -1,5 +1,5 @@
 import Primitives
-package import RaftCore
+import RaftCore
 import Wire
 
 extension Entry {
