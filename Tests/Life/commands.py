@@ -114,7 +114,10 @@ def salvage(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[Non
 
     said = restore()
     if "restore again with a --bump-revision above its last revision" in said:
-        said += restore("--bump-revision", str(cluster.ledger.revision_at(time.monotonic()) + 1))
+        # The member's name and address are lost with the store.
+        said += restore(
+            f"--bump-revision={cluster.ledger.revision_at(time.monotonic()) + 1}", f"--name={host.name}",
+            f"--initial-cluster={host.name}={host.peer_url}", f"--initial-advertise-peer-urls={host.peer_url}")
     cluster.ledger.allow_loss_of(re.findall(r"^(?:lost|older|uncertain)\t(.*)$", said, re.MULTILINE))
     if re.search("^Warning", said, re.MULTILINE):
         cluster.ledger.allow_loss(0)
