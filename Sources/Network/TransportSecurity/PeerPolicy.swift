@@ -105,6 +105,7 @@ final class PeerVerifier {
         let reason = X509_verify_cert_error_string(Int(code)).map { String(cString: $0) } ?? "unknown reason"
         let name = certificate?.commonName ?? ""
         var error = TLSError(.peerCertificate, "the certificate of \"\(name)\" was refused: \(reason)")
+        error.isOfUnknownCA = issuerErrors.contains(code)
         guard let certificate else { return error }
         if code == X509_V_ERR_CERT_NOT_YET_VALID {
             error.message +=

@@ -43,6 +43,8 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     package var message: String
     /// Set if a trusted CA has signed the peer's certificate, but its time is over.
     package var expired: Expired?
+    /// True if no trusted CA has signed the peer's certificate.
+    package var isOfUnknownCA = false
 
     package init(_ code: Code, _ message: String) {
         self.code = code

@@ -11,30 +11,25 @@ extension HostNetwork {
         _ urls: [String], rootFile: String = StoreAccess.keyFolder + "peer-ca.crt"
     ) async -> Set<String> {
         var found: Set<String> = answering(urls)
-        guard let root = try? PeerCertificate(file: rootFile) else { return found }
-        for url in found where await certificate(at: url)?.isSigned(by: root) == false { found.remove(url) }
+        for url in found where await showsOtherCA(at: url, rootFile: rootFile) { found.remove(url) }
         return found
     }
 
-    /// The certificate that a server shows in its handshake, unverified; nil if it shows none.
-    private static func certificate(at text: String) async -> PeerCertificate? {
+    /// The check is part of the handshake, because etcd with TLS 1.2 completes none with a caller that has no certificate.
+    private static func showsOtherCA(at text: String, rootFile: String) async -> Bool {
         var tls: TLSConfiguration = .client()
-        tls.insecureSkipVerify = true
-        tls.applicationProtocols = ["h2"]
-        guard let url = try? ServerURL(text), url.isSecure, let source = try? TLSContextSource(tls) else { return nil }
-        let shown = Mutex<PeerCertificate?>(nil)
-        let client: PipelineSecurity = .client(source, serverName: url.host)
-        let observed = PipelineSecurity(install: client.install) { event in
-            if let done = event as? TLSHandshakeCompleted { shown.withLock { $0 = done.peer } }
-            return client.inspect(event)
+        tls.trustedCAFile = rootFile
+        guard let url = try? ServerURL(text), url.isSecure, let source = try? TLSContextSource(tls) else { return false }
+        let isOther = Mutex<Bool>(false)
+        let security: PipelineSecurity = .client(source, serverName: url.host) { failure in
+            if failure.isOfUnknownCA { isOther.withLock { $0 = true } }
         }
         var configuration = ClientConfiguration()
         configuration.connectTimeout = .seconds(Int64(dialSeconds))
-        // etcd ends the connection after the handshake, because this caller has no certificate.
         let channel: RPCChannel? = try? await RPCChannel.connect(
-            to: url.address, on: MultiThreadedEventLoopGroup.singleton, configuration: configuration, security: observed
+            to: url.address, on: MultiThreadedEventLoopGroup.singleton, configuration: configuration, security: security
         )
         channel?.withConnection { $0.close() }
-        return shown.withLock { $0 }
+        return isOther.withLock { $0 }
     }
 }
