@@ -104,20 +104,18 @@ def salvage(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[Non
     harm(host, host.folder / "snap/db", chance, cuts=chance.random() < 0.3)
     yield
     directory = str(host.disk.path)
-
-    def restore(*flags: str) -> str:
-        result = cluster.run(
-            [], "snapshot", "restore", "--salvage", directory, "--data-dir", directory, "--replace", *flags)
-        if result.returncode:
-            raise Violation(f"the salvage fails: {result.stderr}")
-        return result.stdout + result.stderr
-
-    said = restore()
-    if "restore again with a --bump-revision above its last revision" in said:
-        # The member's name and address are lost with the store.
-        said += restore(
-            f"--bump-revision={cluster.ledger.revision_at(time.monotonic()) + 1}", f"--name={host.name}",
-            f"--initial-cluster={host.name}={host.peer_url}", f"--initial-advertise-peer-urls={host.peer_url}")
+    result = cluster.run([], "snapshot", "restore", "--salvage", directory, "--data-dir", directory, "--replace")
+    if result.returncode:
+        raise Violation(f"the salvage fails: {result.stderr}")
+    said = result.stdout + result.stderr
+    if "Warning: the store is lost" in said and "a restore or a conversion" in said:
+        # The log alone has neither the member nor the revisions of the keys. The backups do.
+        identity = [f"--name={host.name}", f"--initial-cluster={cluster.initial_cluster}",
+                    f"--initial-advertise-peer-urls={host.peer_url}"]
+        cluster.ledger.allow_loss(cluster.promised_revision)
+        cluster.command([], *cluster.restore_command(host), *identity)
+        host.start()
+        return
     cluster.ledger.allow_loss_of(re.findall(r"^(?:lost|older|uncertain)\t(.*)$", said, re.MULTILINE))
     if re.search("^Warning", said, re.MULTILINE):
         cluster.ledger.allow_loss(0)
