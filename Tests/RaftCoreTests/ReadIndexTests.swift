@@ -93,7 +93,8 @@ import Testing
     ) throws -> Bool {
         try cluster[id].raft.readIndex(context: 7)
         cluster[id].run()
-        var question = try #require(cluster[id].outgoing.popLast()).message
+        let sent = cluster[id].outgoing.popLast()
+        var question = try #require(sent).message
         alter(&question)
         cluster[1].outgoing = []
         try cluster[1].step(Envelope(message: question))
