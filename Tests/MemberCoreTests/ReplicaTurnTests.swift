@@ -82,7 +82,8 @@ import Testing
     @Test("A replica waits for each applied entry only until it has taken up a leader's work")
     func awaitsApplied() throws {
         let world = try ClusterWorld(seed: 1, count: 3)
-        world.tamper = { message, _ in if message.type == .appendResponse { message.index = .zero } }
+        // A leader ignores answers to pre-votes, so it commits nothing.
+        world.tamper = { message, _ in if message.type == .appendResponse { message.type = .preVoteResponse } }
         try world.wait("a member leads") { world.nodes.contains { $0.driver?.isLeader == true } }
         for node in world.nodes { #expect(node.driver?.raft.awaitsApplied == node.driver?.isLeader) }
         world.tamper = { _, _ in }
