@@ -20,8 +20,9 @@ extension Entry {
 
 extension TxnRequestView {
     fileprivate var isBrief: Bool {
-        compare.count + success.count + failure.count <= 8 && compare.allSatisfy(\.rangeEnd.isEmpty)
-            && success.allSatisfy(\.isBrief) && failure.allSatisfy(\.isBrief)
+        // Key paths would be resolved at run time here.
+        compare.count + success.count + failure.count <= 8 && compare.allSatisfy { $0.rangeEnd.isEmpty }
+            && success.allSatisfy { $0.isBrief } && failure.allSatisfy { $0.isBrief }
     }
 }
 
