@@ -43,8 +43,10 @@ PORTABLE := $(addprefix -Xlinker ,-L $(LINK) $(LINK)/replacements.o $(addprefix 
 ifeq ($(ARCH),arm64)
 PORTABLE += -Xlinker --fix-cortex-a53-843419
 endif
+# Swift's run-time checks for overlapping accesses to a variable cost 5 % of a cluster's CPU time. Debug builds keep them.
+FAST := -Xswiftc -enforce-exclusivity=unchecked
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
-BUILD := $(RELEASE_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(SMALL) $(PORTABLE) --product
+BUILD := $(RELEASE_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(FAST) $(SMALL) $(PORTABLE) --product
 
 run: build
 	@./scripts/start
