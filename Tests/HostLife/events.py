@@ -109,6 +109,10 @@ def setup(world: World, user: User, machine: Machine) -> None:
 @event(on_sqlite, leaves_ports_free, lambda world: not world.has_other_backups, weight=2)
 def setup_after_trial(world: World, user: User, machine: Machine) -> None:
     """The user has tried the service with one write. The store and SQLite then both have data."""
+    if "linked-store" in world.traits:
+        # systemd refuses a link as a state directory.
+        machine.write("/etc/systemd/system/martlet.service.d/override.conf", "[Service]\nStateDirectory=\n")
+        machine.run("systemctl daemon-reload")
     # The member refuses a setting for backups while it has no location for them.
     machine.run("""
         sed -i.kept /^ETCD_BACKUP/d /etc/default/martlet
