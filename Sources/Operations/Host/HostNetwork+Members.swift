@@ -19,7 +19,9 @@ extension HostNetwork {
     private static func showsOtherCA(at text: String, rootFile: String) async -> Bool {
         var tls: TLSConfiguration = .client()
         tls.trustedCAFile = rootFile
-        guard let url = try? ServerURL(text), url.isSecure, let source = try? TLSContextSource(tls) else { return false }
+        guard let url = try? ServerURL(text), url.isSecure, let source = try? TLSContextSource(tls) else {
+            return false
+        }
         let isOther = Mutex<Bool>(false)
         let security: PipelineSecurity = .client(source, serverName: url.host) { failure in
             if failure.isOfUnknownCA { isOther.withLock { $0 = true } }
