@@ -93,5 +93,7 @@ class OwnDisks(Case):
         self.follow_warning("backup-on-card")
 
         forget = "systemctl stop martlet; rm -r /var/lib/martlet /var/lib/martlet.before.*"
-        for before, flags in [("martletctl leave --yes", ""), (forget, "--afresh")]:
+        move = ("martletctl leave --yes; rm -df /var/lib/martlet; install -d -m 0700 -o martlet -g martlet /srv/store;"
+                "ln -s /srv/store /var/lib/martlet")
+        for before, flags in [("martletctl leave --yes", ""), (forget, "--afresh"), (move, "")]:
             host.run(f"{before}; {setup} {flags}; {DOCTOR} | grep 'another history'; martletctl restore --rehearse")

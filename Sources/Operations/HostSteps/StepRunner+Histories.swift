@@ -12,13 +12,10 @@ extension StepRunner {
     ///
     /// - Parameter settings: Name a location all of whose histories are given up too.
     func giveUpHistories(alsoAt settings: Settings?) {
-        let data = HostFiles.resolved(HostPath.data)
-        let parent = parentDirectory(of: data)
-        let folders = HostFiles.names(in: parent).map { "\(parent)/\($0)" }.filter { $0.hasPrefix(data + ".before.") }
         let listed = settings.flatMap { try? BackupLook($0, keys: []).archive().histories } ?? []
         let histories =
             listed.sorted { $0.end.seconds > $1.end.seconds }.compactMap(\.id)
-            + folders.sorted(by: >).flatMap(GivenUpHistories.histories(in:))
+            + Self.setAsideStores().flatMap(GivenUpHistories.histories(in:))
         guard !histories.isEmpty else { return }
         do {
             var plan = try KineImport.plan(
@@ -30,5 +27,17 @@ extension StepRunner {
             Line("warning", "`martletctl doctor` may take the old backups for the sign of a lost disk: \(error)")
                 .print()
         }
+    }
+
+    /// The newest first. A store that has moved to another disk has left older ones beside its link.
+    private static func setAsideStores() -> [String] {
+        var found: [(time: Substring, folder: String)] = []
+        for data in Set([HostPath.data, HostFiles.resolved(HostPath.data)]) {
+            let (parent, prefix): (String, String) = (parentDirectory(of: data), data + ".before.")
+            for folder in HostFiles.names(in: parent).map({ "\(parent)/\($0)" }) where folder.hasPrefix(prefix) {
+                found.append((folder.dropFirst(prefix.count), folder))
+            }
+        }
+        return found.sorted(by: >).map(\.folder)
     }
 }
