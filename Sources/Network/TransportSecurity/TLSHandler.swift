@@ -261,7 +261,10 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         bytes.withUnsafeReadableBytes { memory in
             var rest = UnsafeRawBufferPointer(memory)
             while !rest.isEmpty {
-                if ciphertext.readableBytes >= limits.sealedBatchBytesMax { passCiphertext(context, promise: nil) }
+                if ciphertext.readableBytes >= limits.sealedBatchBytesMax {
+                    passCiphertext(context, promise: nil)
+                    ciphertext.clear()
+                }
                 let step = UnsafeRawBufferPointer(rebasing: rest.prefix(limits.sealedBatchBytesMax))
                 if let error = session?.seal(step, into: &ciphertext) { return error }
                 rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(step.count))
@@ -301,11 +304,11 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         passCiphertext(context, promise: promise)
     }
 
+    /// The channel shares the buffer until its flush, so clearing it here would allocate a new one.
     private func passCiphertext(_ context: ChannelHandlerContext, promise: EventLoopPromise<Void>?) {
         let bytes = ciphertext
         if bytes.capacity > TLSLimits.keptBufferBytesMax { ciphertext = ByteBuffer() }
         context.write(wrapOutboundOut(bytes), promise: promise)
-        if bytes.capacity <= TLSLimits.keptBufferBytesMax { ciphertext.clear() }
     }
 
     /// Returns one promise that completes the promises of all writes; nil if no write has one.
