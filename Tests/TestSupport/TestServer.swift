@@ -49,7 +49,8 @@ package final class TestServer: Sendable {
         self.clientPort = clientPort
         self.peerPort = peerPort
         self.scheme = scheme
-        self.environment = environment
+        // A small machine would get one event loop, which hides faults between loops. The system's tests have that default.
+        self.environment = environment.merging(kind == .martlet ? ["ETCD_EVENT_LOOPS": "2"] : [:]) { own, _ in own }
         self.arguments = wrapper + [kind == .martlet ? try Binaries.martlet() : try Binaries.etcd()] + arguments
     }
 

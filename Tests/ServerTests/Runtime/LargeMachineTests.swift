@@ -15,7 +15,9 @@ import Testing
         try Data("0-383\n".utf8).write(to: URL(filePath: folder.path("online")))
         let script =
             #"mount -t tmpfs none /sys/fs/cgroup && mount --bind "$0" /sys/devices/system/cpu/online && exec "$@""#
-        let server = try TestServer(.martlet, wrapper: ["unshare", "-m", "sh", "-c", script, folder.path("online")])
+        let server = try TestServer(
+            .martlet, environment: ["ETCD_EVENT_LOOPS": "0"],
+            wrapper: ["unshare", "-m", "sh", "-c", script, folder.path("online")])
         try await server.start()
         let put = try await server.gateway("kv/put", #"{"key":"YQ=="}"#)
         let snapshot = try await server.gateway("maintenance/snapshot", "{}")
@@ -23,6 +25,20 @@ import Testing
         await server.discard()
         #expect(put.status == 200 && snapshot.body.contains("blob") && !snapshot.body.contains(#""error""#))
         #expect((16...64).contains(threads))
+    }
+
+    @Test("a member runs as many event loops as it is told", .besideOthers, arguments: [1, 5])
+    func chosenLoops(count: Int) async throws {
+        let server = try TestServer(.martlet, environment: ["ETCD_EVENT_LOOPS": "\(count)"])
+        try await server.start()
+        let put = try await server.gateway("kv/put", #"{"key":"YQ=="}"#)
+        let tasks = "/proc/\(server.pid)/task"
+        let names = try FileManager.default.contentsOfDirectory(atPath: tasks).map {
+            ProcessNumbers.text(of: "\(tasks)/\($0)/comm")
+        }
+        await server.discard()
+        #expect(put.status == 200)
+        #expect(names.count { $0.hasPrefix("NIO-ELT-1-") } == count)
     }
 
     @Test("a file of the kernel is read to its end")

@@ -240,6 +240,7 @@ import Testing
         arguments: [
             ("--heartbeat-interval=0", "from 1 to 10000"), ("--heartbeat-interval=100ms", "a whole number"),
             ("--election-timeout=499", "at least as 5 times"), ("--election-timeout=50001", "less than 50000ms"),
+            ("--event-loops=17", "from 0 to 16"),
             ("--max-request-bytes=0", "from 1"), ("--max-concurrent-streams=4294967296", "to 4294967295"),
             ("--quota-backend-bytes=2GiB", "a whole number"), ("--client-cert-auth=yes", "true or false"),
             ("--watch-progress-notify-interval=5", "a duration such as"),

@@ -6,8 +6,9 @@ package enum EventLoops {
     /// numbers that a request's ID has room for. Sixteen loops bring more work than a member's other threads can do.
     package static let countMax = 16
 
-    /// One loop for each processor, up to `countMax`.
-    package static var count: Int { min(max(1, System.coreCount), countMax) }
+    /// The default: one loop for each processor that the log, the apply and the store thread leave over. A single loop
+    /// serves clients and peers, so that a call wakes no second one.
+    package static func count(processors: Int = System.coreCount) -> Int { min(max(1, processors - 3), countMax) }
 
     /// Gives SwiftNIO's shared loops and threads the same bound. Called once, before they are used.
     static func boundSingletons() {

@@ -1,5 +1,6 @@
 import Peers
 import Primitives
+import Transport
 
 /// All settings of the server. The table defines the effect of current, old and unsupported names, for the command
 /// line, the environment and the configuration file.
@@ -129,6 +130,9 @@ enum FlagTable {
             let count = try Flag.integer(text, 1...Int(UInt32.max))
             configuration.maxConcurrentStreams = UInt32(count)
         },
+        .number(
+            "event-loops", "threads that serve connections; 0 is one for each processor beyond three, and at least one",
+            0...EventLoops.countMax, \.eventLoops),
         .duration("grpc-keepalive-min-time", "fastest client pings allowed", default: "5s", \.keepaliveMinSeconds),
         .duration(
             "grpc-keepalive-interval", "time between the server's pings on an idle connection", default: "2h",

@@ -66,6 +66,8 @@ package struct ServerConfiguration: Sendable {
     package var maxRequestBytes = 1_572_864
     /// Nil: the transport's default.
     package var maxConcurrentStreams: UInt32?
+    /// 0: the number follows the processors.
+    package var eventLoops: Int = 0
     package var keepaliveMinSeconds = 5.0
     package var keepaliveIntervalSeconds = 7200.0
     package var keepaliveTimeoutSeconds = 20.0

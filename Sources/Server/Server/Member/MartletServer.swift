@@ -94,7 +94,8 @@ package final class MartletServer: Sendable {
     ) async throws -> MartletServer {
         let held = try lock ?? StoreDirectory.lock(configuration)
         let ownLock = lock == nil ? held : nil
-        let group = earlier?.ports.group ?? MultiThreadedEventLoopGroup(numberOfThreads: EventLoops.count)
+        let loops: Int = configuration.eventLoops > 0 ? configuration.eventLoops : EventLoops.count()
+        let group = earlier?.ports.group ?? MultiThreadedEventLoopGroup(numberOfThreads: loops)
         var random = PRNG(seed: WallClock.nanoseconds() ^ UInt64(getpid()) << 32)
         // What has begun, to be ended after an error.
         var (ports, running): (ClientPorts?, MemberOwners?) = (earlier?.ports, nil)

@@ -77,7 +77,7 @@ struct StoreDirectory {
             options.rereadsDisk = checksAllPages
             options.addsCatalog = true
             // Each event loop keeps two readers. The default is left for the other threads and for snapshots.
-            options.readersMax += UInt32(2 * EventLoops.count)
+            options.readersMax += UInt32(2 * EventLoops.countMax)
             let backend = try LMDBBackend.open(path: directory.layout.store, options: options)
             try fileSystem.syncDirectory(store)
             let image = try backend.makeReader()

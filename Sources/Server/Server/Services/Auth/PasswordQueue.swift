@@ -13,7 +13,7 @@ final class PasswordQueue {
     }
 
     private static let waitingMax = 1024
-    private static let threadCount = max(1, EventLoops.count / 2)
+    private static let threadCount = max(1, min(System.coreCount, EventLoops.countMax) / 2)
     /// Shared by all event loops. The threads start with the first job and never end.
     private static let threads: NIOThreadPool = {
         let threads = NIOThreadPool(numberOfThreads: threadCount)
