@@ -33,6 +33,18 @@ struct ClientMemoryTests {
         #expect(probe.call("/test.T/Echo", [1]).messages == [[1]])
     }
 
+    @Test func aSmallCallOutlivesTheIdleStreamsOfOthers() throws {
+        let server = try server()
+        let probe = Probe(server)
+        let call = probe.open("/test.T/Echo", body: unfinished(10_000), end: false)
+        server.loop.noteHeld(Self.bytesMax + 1_000_000)
+        for _ in 0..<6 { server.advance(.milliseconds(500)) }
+        probe.exchange()
+        #expect(server.loop.counters.endedForMemory == 0)
+        #expect(probe.answers[call]?.status == nil)
+        server.loop.noteHeld(-Self.bytesMax - 1_000_000)
+    }
+
     @Test func unreadStreamsShareTheMemory() throws {
         let server = try server()
         let probe = Probe(server, window: 1000)

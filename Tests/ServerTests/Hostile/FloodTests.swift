@@ -56,7 +56,8 @@ extension ServerTests {
         }
 
         private func flood(_ flood: Flood) async throws {
-            try await withServer { server in
+            // The flood and the other client share an event loop.
+            try await withServer(.martlet, ["--event-loops", "1"]) { server in
                 let client = try server.client()
                 try await client.put("a", "b")
                 let before = server.memory("RssAnon")

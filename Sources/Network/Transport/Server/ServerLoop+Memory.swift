@@ -49,12 +49,23 @@ extension ServerLoop {
         }
     }
 
+    /// Spares connections with less than half of the average memory. When another client's idle streams fill the memory,
+    /// their calls are the only holders, and ending them would free nothing.
+    private func holdersOfHeavyConnections() -> [MemoryHolder] {
+        let fairBytes: Int = memory.heldBytes / max(1, handlers.count) / 2
+        return handlers.values.flatMap { handler -> [MemoryHolder] in
+            var holders: [MemoryHolder] = []
+            handler.addHolders(to: &holders)
+            let bytes: Int = max(holders.reduce(0) { $0 + $1.bytes }, handler.http2?.reportedBytes ?? 0)
+            return bytes >= fairBytes ? holders : []
+        }
+    }
+
     /// Ends streams and connections of this loop, the slowest first, until the total is well below the limit.
     private func endSlowClients() {
         for handler in handlers.values { handler.http2?.dropIdleMemory() }
         memory.publish()
-        var holders: [MemoryHolder] = []
-        for handler in handlers.values { handler.addHolders(to: &holders) }
+        let holders: [MemoryHolder] = holdersOfHeavyConnections()
         let youngest = memory.isExhausted ? memory.age : memory.age &- min(memory.age, Self.patienceTicks)
         let chosen = MemoryHolder.choose(from: holders, bytes: memory.excessBytes, youngest: youngest)
         guard !chosen.isEmpty else { return }
