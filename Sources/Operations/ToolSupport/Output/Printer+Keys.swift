@@ -1,6 +1,5 @@
-import EtcdAPI
+package import EtcdAPI
 import Primitives
-import ToolSupport
 
 /// The parts of a record that `get` prints in the simple format.
 package enum RecordParts: Sendable {
@@ -11,7 +10,7 @@ package enum RecordParts: Sendable {
 
 extension Printer {
     /// Prints the response of `get`.
-    func range(
+    package func range(
         _ response: Etcdserverpb_RangeResponse, parts: RecordParts = .keyAndValue
     ) throws(CommandError) -> [UInt8] {
         try print(
@@ -20,21 +19,21 @@ extension Printer {
     }
 
     /// Prints the response of `put`.
-    func put(_ response: Etcdserverpb_PutResponse) throws(CommandError) -> [UInt8] {
+    package func put(_ response: Etcdserverpb_PutResponse) throws(CommandError) -> [UInt8] {
         try print(
             response, simple: { simplePut(response, into: &$0) }, json: { $0.put(response) },
             fields: { fieldsPut(response, into: &$0) })
     }
 
     /// Prints the response of `del`.
-    func delete(_ response: Etcdserverpb_DeleteRangeResponse) throws(CommandError) -> [UInt8] {
+    package func delete(_ response: Etcdserverpb_DeleteRangeResponse) throws(CommandError) -> [UInt8] {
         try print(
             response, simple: { simpleDelete(response, into: &$0) }, json: { $0.delete(response) },
             fields: { fieldsDelete(response, into: &$0) })
     }
 
     /// Prints the response of `txn`.
-    func txn(_ response: Etcdserverpb_TxnResponse) throws(CommandError) -> [UInt8] {
+    package func txn(_ response: Etcdserverpb_TxnResponse) throws(CommandError) -> [UInt8] {
         try print(
             response, simple: { simpleTxn(response, into: &$0) }, json: { $0.txn(response) },
             fields: { fieldsTxn(response, into: &$0) })
@@ -42,7 +41,7 @@ extension Printer {
 
     /// Prints one response of a watch. Each event begins with its type. The simple format prints nothing for a response
     /// without events.
-    func watch(_ response: Etcdserverpb_WatchResponse) throws(CommandError) -> [UInt8] {
+    package func watch(_ response: Etcdserverpb_WatchResponse) throws(CommandError) -> [UInt8] {
         try print(
             response,
             simple: { text in
@@ -63,7 +62,7 @@ extension Printer {
             })
     }
 
-    static func kind(_ event: Mvccpb_Event) -> String { event.type == .delete ? "DELETE" : "PUT" }
+    package static func kind(_ event: Mvccpb_Event) -> String { event.type == .delete ? "DELETE" : "PUT" }
 
     // MARK: Simple
 

@@ -1,11 +1,10 @@
-import EtcdAPI
+package import EtcdAPI
 import FoundationEssentials
-import Primitives
-import SwiftProtobuf
-import ToolSupport
+package import Primitives
+package import SwiftProtobuf
 
 /// The output formats of `-w`.
-enum OutputFormat: String, CaseIterable, Sendable {
+package enum OutputFormat: String, CaseIterable, Sendable {
     case simple
     case json
     case fields
@@ -17,23 +16,23 @@ enum OutputFormat: String, CaseIterable, Sendable {
 ///
 /// The output equals that of etcdctl 3.5.1, except where etcdctl crashes. The fields and the tables' columns that etcdctl
 /// 3.7 adds follow those of 3.5, because scripts count positions. The simple format has no additions.
-struct Printer: Sendable {
-    var format: OutputFormat
+package struct Printer: Sendable {
+    package var format: OutputFormat
     /// True to print keys and values as `\x2a` in the simple format, and member IDs in hexadecimal in JSON.
-    var isHex: Bool
+    package var isHex: Bool
 
-    init(format: OutputFormat, isHex: Bool = false) {
+    package init(format: OutputFormat, isHex: Bool = false) {
         self.format = format
         self.isHex = isHex
     }
 
     /// The error for a command that does not support the selected output format.
-    var unsupported: CommandError {
+    package var unsupported: CommandError {
         .badFeature("\(format.rawValue) not supported as output format")
     }
 
     /// Formats `message`. Commands that lack the format `fields` or `table` pass no closure for it.
-    func print(
+    package func print(
         _ message: @autoclosure () throws -> (any Message)?,
         simple: (inout Text) -> Void,
         json: (inout JSONText) -> Void,
@@ -65,41 +64,41 @@ struct Printer: Sendable {
 }
 
 /// A buffer for output, which may contain keys and values that are not UTF-8.
-struct Text {
+package struct Text {
     /// The output so far.
-    private(set) var bytes: [UInt8] = []
+    package private(set) var bytes: [UInt8] = []
 
-    init() {}
+    package init() {}
 
     /// Adds `line` and a newline.
-    mutating func line(_ line: String = "") {
+    package mutating func line(_ line: String = "") {
         bytes += Array(line.utf8)
         bytes.append(UInt8(ascii: "\n"))
     }
 
     /// Adds raw bytes and a newline.
-    mutating func line(raw: some Collection<UInt8>) {
+    package mutating func line(raw: some Collection<UInt8>) {
         bytes += raw
         bytes.append(UInt8(ascii: "\n"))
     }
 
     /// Adds the line `"Name" : value`, for `-w fields`.
-    mutating func field(_ name: String, _ value: some CustomStringConvertible) {
+    package mutating func field(_ name: String, _ value: some CustomStringConvertible) {
         line("\"\(name)\" : \(value)")
     }
 
     /// Adds `"Name" : "quoted bytes"`.
-    mutating func field(_ name: String, quoted value: some Collection<UInt8>) {
+    package mutating func field(_ name: String, quoted value: some Collection<UInt8>) {
         line("\"\(name)\" : \(GoText.quoted(value))")
     }
 
     /// Adds `"Name" : "quoted text"`.
-    mutating func field(_ name: String, quoted value: String) {
+    package mutating func field(_ name: String, quoted value: String) {
         line("\"\(name)\" : \(GoText.quoted(value))")
     }
 
     /// Adds the four fields of a response header.
-    mutating func header(_ header: Etcdserverpb_ResponseHeader) {
+    package mutating func header(_ header: Etcdserverpb_ResponseHeader) {
         field("ClusterID", header.clusterID)
         field("MemberID", header.memberID)
         field("Revision", header.revision)
@@ -107,7 +106,7 @@ struct Text {
     }
 
     /// Adds the six fields of a record. Each field name starts with `prefix`.
-    mutating func record(_ record: Mvccpb_KeyValue, prefix: String = "") {
+    package mutating func record(_ record: Mvccpb_KeyValue, prefix: String = "") {
         field(prefix + "Key", quoted: record.key)
         field(prefix + "CreateRevision", record.createRevision)
         field(prefix + "ModRevision", record.modRevision)
@@ -119,7 +118,7 @@ struct Text {
 
 extension JSONText {
     /// Writes the fields of a response header into the current object.
-    mutating func headerFields(_ header: Etcdserverpb_ResponseHeader) {
+    package mutating func headerFields(_ header: Etcdserverpb_ResponseHeader) {
         field("cluster_id", unlessZero: header.clusterID)
         field("member_id", unlessZero: header.memberID)
         field("revision", unlessZero: header.revision)
@@ -127,12 +126,12 @@ extension JSONText {
     }
 
     /// Writes the field `header`, or nothing if the response has no header.
-    mutating func header(_ header: Etcdserverpb_ResponseHeader, isPresent: Bool = true) {
+    package mutating func header(_ header: Etcdserverpb_ResponseHeader, isPresent: Bool = true) {
         if isPresent { field("header", object: { $0.headerFields(header) }) }
     }
 
     /// Writes a record as an object.
-    mutating func record(_ record: Mvccpb_KeyValue) {
+    package mutating func record(_ record: Mvccpb_KeyValue) {
         object { json in
             json.field("key", unlessEmpty: record.key)
             json.field("create_revision", unlessZero: record.createRevision)

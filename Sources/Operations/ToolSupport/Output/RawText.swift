@@ -5,11 +5,11 @@ import SystemIO
 /// Represents arbitrary bytes as a `String`: the parser takes strings, but keys and values are bytes. A byte that is
 /// not part of valid UTF-8 becomes one of the last 256 code points, which are private. If the input contains such a
 /// code point, each of its bytes is escaped too, so the conversion is reversible.
-enum RawText {
+package enum RawText {
     private static let base: UInt32 = 0x10ff00
 
     /// Converts bytes to a string. `bytes(_:)` is the inverse.
-    static func string(_ bytes: some Collection<UInt8>) -> String {
+    package static func string(_ bytes: some Collection<UInt8>) -> String {
         var text = String.UnicodeScalarView()
         var rest = Array(bytes)[...]
         while let first = rest.first {
@@ -27,7 +27,7 @@ enum RawText {
     }
 
     /// Converts a string of `string(_:)` back to bytes.
-    static func bytes(_ string: String) -> [UInt8] {
+    package static func bytes(_ string: String) -> [UInt8] {
         var bytes: [UInt8] = []
         for scalar in string.unicodeScalars {
             if scalar.value >= base {
@@ -40,10 +40,10 @@ enum RawText {
     }
 
     /// The bytes of a string of `string(_:)` for another program. The caller frees them.
-    static func cString(_ string: String) -> UnsafeMutablePointer<CChar>? {
+    package static func cString(_ string: String) -> UnsafeMutablePointer<CChar>? {
         strdup(bytes(string).map { CChar(truncatingIfNeeded: $0) } + [0])
     }
 
     /// The process's arguments without the program's name.
-    static func commandLine() -> [String] { ProcessArguments.bytes.dropFirst().map { string($0) } }
+    package static func commandLine() -> [String] { ProcessArguments.bytes.dropFirst().map { string($0) } }
 }

@@ -2,10 +2,10 @@ import Primitives
 
 /// Go's text formats in etcdctl's output: quoted strings, sizes and hexadecimal numbers. Scripts parse them, so they
 /// must match byte for byte.
-enum GoText {
+package enum GoText {
     /// Formats bytes as a double-quoted literal. Printable Unicode is unchanged; control characters become `\n` or
     /// `\x07`, other unprintable characters `\u2028`, and invalid UTF-8 `\xff`.
-    static func quoted(_ bytes: some Collection<UInt8>) -> String {
+    package static func quoted(_ bytes: some Collection<UInt8>) -> String {
         var text = "\""
         var decoder = UTF8()
         var pending = Array(bytes)[...]
@@ -25,11 +25,11 @@ enum GoText {
     }
 
     /// Formats a string as a double-quoted literal.
-    static func quoted(_ string: String) -> String { quoted(Array(string.utf8)) }
+    package static func quoted(_ string: String) -> String { quoted(Array(string.utf8)) }
 
     /// Parses the double-quoted literal at the start of `literal`. Returns nil if it is malformed. `consumed` is its
     /// length with both quotes.
-    static func unquote(_ literal: ArraySlice<UInt8>) -> (bytes: [UInt8], consumed: Int)? {
+    package static func unquote(_ literal: ArraySlice<UInt8>) -> (bytes: [UInt8], consumed: Int)? {
         guard literal.first == UInt8(ascii: "\"") else { return nil }
         var result: [UInt8] = []
         var index = literal.startIndex + 1
@@ -49,7 +49,7 @@ enum GoText {
     }
 
     /// Parses a boolean.
-    static func bool(_ text: String) -> Bool? {
+    package static func bool(_ text: String) -> Bool? {
         if ["true", "1", "t", "T", "TRUE", "True"].contains(text) { return true }
         return ["false", "0", "f", "F", "FALSE", "False"].contains(text) ? false : nil
     }
@@ -57,7 +57,7 @@ enum GoText {
     /// Parses an integer literal, which may have `0x`, `0o` or `0b` before its digits and `_` between them.
     ///
     /// - Parameter allowsOctal: a leading 0 means base 8.
-    static func integer(_ text: String, _ allowsOctal: Bool) -> Int64? {
+    package static func integer(_ text: String, _ allowsOctal: Bool) -> Int64? {
         let sign = text.hasPrefix("-") || text.hasPrefix("+") ? text.prefix(1) : ""
         var digits = text.dropFirst(sign.count).lowercased()
         var radix = allowsOctal && digits.hasPrefix("0") ? 8 : 10
@@ -70,7 +70,7 @@ enum GoText {
     }
 
     /// The error of `strconv.ParseInt`, or of `ParseUint`, for a text that is no 64-bit number.
-    static func numberError(_ text: String, radix: Int, isSigned: Bool = true) -> String {
+    package static func numberError(_ text: String, radix: Int, isSigned: Bool = true) -> String {
         let digits = isSigned && (text.hasPrefix("-") || text.hasPrefix("+")) ? text.dropFirst() : text[...]
         let isNumber = !digits.isEmpty && digits.allSatisfy { $0.isASCII && $0.hexDigitValue ?? radix < radix }
         return "strconv.Parse\(isSigned ? "Int" : "Uint"): parsing \(quoted(text)): "
@@ -78,7 +78,7 @@ enum GoText {
     }
 
     /// Formats a size in decimal units. Numbers below ten get one decimal: `25 kB`, `2.1 GB`.
-    static func humanBytes(_ count: UInt64) -> String {
+    package static func humanBytes(_ count: UInt64) -> String {
         if count < 10 { return "\(count) B" }
         let units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"]
         var unit = 0
@@ -96,14 +96,14 @@ enum GoText {
     }
 
     /// Formats every byte as `\x2a`, for `--hex`.
-    static func escapedHex(_ bytes: some Collection<UInt8>) -> String {
+    package static func escapedHex(_ bytes: some Collection<UInt8>) -> String {
         var text = ""
         for byte in bytes { text += escape(byte) }
         return text
     }
 
     /// Formats a lease ID as 16 hexadecimal digits.
-    static func leaseHex(_ lease: Int64) -> String {
+    package static func leaseHex(_ lease: Int64) -> String {
         lease < 0 ? "-" + lease.magnitude.hex(width: 15) : lease.hex(width: 16)
     }
 
