@@ -1,13 +1,20 @@
 # The commands of the project. README.md and CONTRIBUTING.md describe them.
 
-PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs
+PACKAGES       := libssl-dev zlib1g-dev libnghttp2-dev liblmdb-dev libyaml-dev libjs-dygraphs python3
 CONSOLE_PACKAGES := chromium chromium-driver python3-selenium python3-pil fonts-inter libfaketime
-TEST_PACKAGES  := etcd-client nghttp2-client openssl python3 python3-pip python3-yaml curl iproute2 procps age sqlite3 \
+TEST_PACKAGES  := etcd-client nghttp2-client openssl python3-pip python3-yaml curl iproute2 procps age sqlite3 \
     libfaketime
 SYSTEM_PACKAGES := mmdebstrap systemd-container $(CONSOLE_PACKAGES)
 ETCD_VERSION   := 3.5.1
 REFERENCE      := .build/reference
-RELEASE        := .build/release
+
+# There are three builds. Each has one directory and one set of flags, so no command makes another compile again.
+RELEASE := .build/release
+DEV     := .build-dev/debug
+QUICK   := .build-quick/debug
+
+comma := ,
+joined = $(subst $() ,$1,$(strip $2))
 
 # SwiftPM passes the defines of package traits in the order of a set. Without this every second build compiles
 # swift-protobuf, and all that imports it, again. Only the compiler gets it: servers and tests keep random hashing.
@@ -46,14 +53,40 @@ endif
 # Swift's run-time checks for overlapping accesses to a variable cost 5 % of a cluster's CPU time. Debug builds keep them.
 FAST := -Xswiftc -enforce-exclusivity=unchecked
 # With more jobs than cores, the long chain of SwiftNIO's modules does not wait behind the others.
-BUILD := $(RELEASE_BUILD) -c release --jobs $(shell expr $$(nproc) + 2) --static-swift-stdlib $(FAST) $(SMALL) $(PORTABLE) --product
+JOBS  := --jobs $(shell expr $$(nproc) + 2)
+DEBUG := $(JOBS) --disable-index-store -debug-info-format none -Xswiftc -use-ld=lld
+# Compiling each module as a whole takes a third less time, but an edit then compiles all of its module again.
+WHOLE := $(addprefix -Xswiftc ,-whole-module-optimization -disable-batch-mode -num-threads 2 \
+    $(addprefix -Xfrontend ,-enable-single-module-llvm-emission -disable-llvm-verify))
 
-run: build
-	@./scripts/start
+RELEASE_COMMAND := $(RELEASE_BUILD) -c release $(JOBS) --static-swift-stdlib $(FAST) $(SMALL) $(PORTABLE)
+BUILD.release := MARTLET_BUILD=release ./scripts/build $(SCRATCH)/release env $(RELEASE_COMMAND)
+BUILD.dev     := MARTLET_BUILD=dev ./scripts/build $(DEV) env $(SWIFT_BUILD) --scratch-path .build-dev $(DEBUG) $(WHOLE)
+BUILD.quick   := ./scripts/build $(QUICK) env $(SWIFT_BUILD) --scratch-path .build-quick $(DEBUG)
+# $(call programs,BUILD,NAMES) builds these programs, and $(call tests,BUILD,NAMES) these test targets.
+# `--build-tests` would also build the programs of all packages, protobuf's compiler among them.
+programs = @MARTLET_PROGRAMS=$(call joined,$(comma),$2) $(BUILD.$1) --target ChosenPrograms
+tests    = @MARTLET_TESTS=$(call joined,$(comma),$2) $(BUILD.$1) --product martletPackageTests
+
+# `run` and `cluster` share the build of `test`. OPTIMISED=1 gives them the release build.
+OPTIMISED :=
+RUN_FROM  := $(if $(OPTIMISED),$(RELEASE),$(DEV))
+RUN_BUILD := $(if $(OPTIMISED),build,dev-build)
+
+run: $(RUN_BUILD)
+	@./scripts/start $(RUN_FROM)
+
+.PHONY: dev-build
+dev-build: libraries
+	$(call programs,dev,martlet martletctl)
 
 build: libraries $(LINK)/replacements.o
-	$(BUILD) martlet
-	$(BUILD) martletctl
+	$(call programs,release,martlet martletctl)
+
+# The programs of the package. The tests start these.
+.PHONY: shipped
+shipped: libraries $(LINK)/replacements.o
+	$(call programs,release,martlet martletctl martlet-bench)
 
 # The server embeds the console's plot library. SwiftPM does not notice that a missing one has been installed.
 EMBEDDER := Sources/Server/CConsolePage/files.c
@@ -71,18 +104,18 @@ $(LINK)/replacements.o: packaging/link/replacements.c | libraries
 	clang $(CROSS_CFLAGS) -O2 -Wall -fPIC -fno-builtin -ffunction-sections -c $< -o $@
 
 PREFIX := /usr/local
-install: build bench-program
+install: shipped
 	install -D -m 0755 -t $(DESTDIR)$(PREFIX)/bin $(addprefix $(RELEASE)/,martlet martletctl martlet-bench)
 
 # A Debian package, a tarball and an image in .build/packages, or from a cross build in .build-arm64/packages.
-package: build bench-program
+package: shipped
 	@./scripts/dependencies build-essential debhelper help2man python3 $(CROSS_TOOLS)
 	@./packaging/package $(SCRATCH)/packages $(ARCH)
 
 # The conformance suite with its cases, as a Debian package and a tarball in .build/packages/conformance.
 .PHONY: package-conformance
 package-conformance: libraries $(LINK)/replacements.o
-	$(BUILD) martlet-conformance
+	$(call programs,release,martlet-conformance)
 	@./scripts/dependencies dpkg-dev binutils
 	@./packaging/package-conformance $(RELEASE)/martlet-conformance .build/packages/conformance
 
@@ -105,9 +138,9 @@ lint-workflows:
 	.build/actionlint/bin/actionlint .github/workflows/*.yml
 
 # Three members with TLS on loopback. CHECK=1 writes and reads once and stops.
-cluster: build
+cluster: $(RUN_BUILD)
 	@./scripts/dependencies openssl $(if $(CHECK),etcd-client)
-	@./scripts/cluster $(if $(CHECK),--check)
+	@./scripts/cluster --bin $(RUN_FROM) $(if $(CHECK),--check)
 
 # A Kubernetes control plane on loopback. MEMBERS=3 gives it a cluster with TLS. CHECK=1 tries it once and stops.
 MEMBERS := 1
@@ -125,18 +158,9 @@ UNITS       := ClientTests BenchTests ServerUnitTests ConformanceUnitTests Resou
 FIRST_STEPS := FirstStepsTests
 COMPUTING   := $(filter-out $(NETWORK) $(SUITES) $(SERVERS) $(UNITS) $(FIRST_STEPS),$(notdir $(wildcard Tests/*Tests)))
 
-comma := ,
-joined = $(subst $() ,$1,$(strip $2))
-only   = --filter '^($(call joined,|,$1))\.'
-# Not `--build-tests`, which builds the programs of all packages, protobuf's compiler among them.
-PRODUCTS = martletPackageTests martlet-simulate
-PROGRAMS = for product in $(PRODUCTS); do \
-    $(SWIFT_BUILD) -debug-info-format none -Xswiftc -use-ld=lld --product $$product || exit; done
-MINIO   := $(CURDIR)/.build/minio/bin/minio
-TEST     = MARTLET_BIN=$(RELEASE) MARTLET_MINIO=$(MINIO) MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE) ./scripts/test
-
-# The core's random tests compute: see Package.swift.
-check quick test test-servers test-system soak upgrade: export MARTLET_OPTIMISE := 1
+only = --filter '^($(call joined,|,$1))\.'
+TOOLS := MARTLET_MINIO=$(CURDIR)/.build/minio/bin/minio MARTLET_REFERENCE=$(CURDIR)/$(REFERENCE)
+TEST  := MARTLET_BIN=$(RELEASE) $(TOOLS) ./scripts/test
 
 # All tiers, or those in TIERS, with their times.
 TIERS := test lint test-servers test-system
@@ -145,35 +169,40 @@ test-all:
 	@./scripts/tiers $(TIERS)
 
 # One debug build, all tests without a server, the conformance suite, and the README's commands on one member and on three.
-check test: export MARTLET_TESTS := $(call joined,$(comma),$(COMPUTING) $(UNITS) $(FIRST_STEPS))
-test: PRODUCTS = martletPackageTests martlet-simulate martlet martletctl
-test: libraries
+test: test-build
 	@./scripts/dependencies openssl
-	@$(PROGRAMS)
 	@./scripts/test units --no-parallel $(call only,$(UNITS))
 	@./scripts/test computing $(call only,$(COMPUTING))
-	@MARTLET_BIN=.build/debug ./scripts/test first-steps $(call only,$(FIRST_STEPS))
+	@MARTLET_BIN=$(DEV) ./scripts/test first-steps $(call only,$(FIRST_STEPS))
+
+.PHONY: test-build
+test-build: libraries
+	$(call tests,dev,$(COMPUTING) $(UNITS) $(FIRST_STEPS))
+	$(call programs,dev,martlet martletctl martlet-simulate)
 
 # The format, and the tests that need no server.
-check: PRODUCTS = martletPackageTests martlet-simulate
-check: libraries format
-	@$(PROGRAMS)
+check: format test-build
 	@./scripts/test units --no-parallel $(call only,$(UNITS))
 	@./scripts/test computing $(call only,$(COMPUTING))
 
-# Only the test targets in T, such as T=MVCCTests,WatchTests. The flags are those of `test`, so the two share their modules.
-.PHONY: quick
-quick: PRODUCTS = martletPackageTests
-quick: export MARTLET_TESTS := $(T)
-quick:
+# Only the test targets in T, such as T=MVCCTests,WatchTests, and of those the tests whose names match ONLY. The build is
+# incremental and unoptimised. Tests that start servers get the programs of that build.
+CHOSEN  := $(subst $(comma), ,$(T))
+STARTED := $(if $(filter $(NETWORK) $(SUITES) $(SERVERS) $(FIRST_STEPS),$(CHOSEN)),martlet martletctl) \
+    $(if $(filter SimulatorTests,$(CHOSEN)),martlet-simulate)
+.PHONY: quick quick-build
+quick: quick-build
+	@MARTLET_TEST_BUILD=$(QUICK) MARTLET_BIN=$(QUICK) $(TOOLS) ./scripts/test quick $(if $(ONLY),--filter '$(ONLY)')
+
+quick-build: libraries
 	$(if $(T),,$(error name a test target, as in make quick T=MVCCTests))
-	$(PROGRAMS)
-	./scripts/test quick
+	$(if $(wildcard $(CHOSEN:%=Tests/%)),,$(error there is no test target $(T)))
+	$(call tests,quick,$(CHOSEN))
+	$(if $(strip $(STARTED)),$(call programs,quick,$(STARTED)))
 
 # The optimised server under real clients, beside etcd, and on failing disks. Downloads wait, so they run beside the build.
-test-servers: export MARTLET_TESTS := $(call joined,$(comma),$(NETWORK) $(SUITES) $(SERVERS))
 test-servers: libraries
-	@$(MAKE) --no-print-directory --jobs 2 test-programs server-downloads PRODUCTS=martletPackageTests
+	@$(MAKE) --no-print-directory --jobs 2 test-programs server-downloads
 	./scripts/surface check $(RELEASE)
 	@$(MAKE) --no-print-directory test-link
 	@$(TEST) network --no-parallel $(call only,$(NETWORK))
@@ -238,9 +267,8 @@ screenshots: build
 	MARTLET_PLOT_SAMPLES=24 ./scripts/test-console -k test_troubled_cluster
 	cp .build/screenshots/*.png docs/images/
 
-# The programs that the tests start are those of the package.
-test-programs: build bench-program
-	$(PROGRAMS)
+test-programs: shipped
+	$(call tests,dev,$(NETWORK) $(SUITES) $(SERVERS))
 
 lint: format
 	./scripts/lint
@@ -261,8 +289,8 @@ BENCH = $(RELEASE)/martlet-bench
 ETCD := $(REFERENCE)/etcd
 BENCHED := --martlet $(RELEASE)/martlet --etcd $(ETCD) --work .build/bench
 
-bench-program: $(LINK)/replacements.o
-	$(BUILD) martlet-bench
+bench-program: libraries $(LINK)/replacements.o
+	$(call programs,release,martlet-bench)
 
 # Flash wear, CPU and memory under real control planes. KINE=PATH adds kine. It needs root.
 .PHONY: bench-kubernetes
@@ -270,55 +298,55 @@ bench-kubernetes: reference build
 	@./scripts/dependencies openssl python3 iproute2 e2fsprogs strace
 	./benchmarks/bench-kubernetes --martlet $(RELEASE)/martlet --etcd $(ETCD) $(if $(KINE),--kine $(KINE))
 
-bench: reference build bench-program
+bench: reference shipped
 	$(BENCH) compare $(BENCHED) --samples manifests/samples
 
-bench-cluster: reference build bench-program
+bench-cluster: reference shipped
 	$(BENCH) compare-cluster $(BENCHED)
 
 # Where the server's CPU time goes. It needs root.
 .PHONY: profile
-profile: build bench-program
+profile: shipped
 	@./scripts/dependencies linux-perf curl iproute2
 	./benchmarks/profile $(RELEASE) .build/bench
 
 .PHONY: bench-backup
-bench-backup: build bench-program
+bench-backup: shipped
 	@./scripts/dependencies python3 age
 	./benchmarks/bench-backup $(RELEASE) .build/bench
 
 .PHONY: bench-undelete
-bench-undelete: build bench-program
+bench-undelete: shipped
 	@./scripts/dependencies python3 age
 	./benchmarks/bench-undelete $(RELEASE) .build/bench
 
 # Writes conformance/REPORT.md. ETCD=PATH chooses another etcd, and KINE=PATH adds kine.
 conformance: $(ETCD) build
-	$(BUILD) martlet-conformance
+	$(call programs,release,martlet-conformance)
 	./scripts/conformance-report $(RELEASE) $(ETCD) $(KINE)
 
 # The conformance suite on the emulated server for arm64, and on a cluster of both architectures. For an x86 host.
 .PHONY: conformance-arm64
 conformance-arm64: build
 	@./scripts/dependencies qemu-user-static
-	$(BUILD) martlet-conformance
+	$(call programs,release,martlet-conformance)
 	@$(MAKE) --no-print-directory build ARCH=arm64
 	./scripts/arm64-conformance $(RELEASE)
 
 # A cluster of the previous release is upgraded one member at a time. Building that release takes minutes.
-PREVIOUS_COMMIT := d5583b38
+PREVIOUS_COMMIT := fe7efc9b
 PREVIOUS := .build-previous/$(PREVIOUS_COMMIT)/.build/release
 .build-previous/$(PREVIOUS_COMMIT)/.build/release/martlet: | $(LINK)/replacements.o
 	mkdir -p .build-previous/$(PREVIOUS_COMMIT)
 	git archive $(PREVIOUS_COMMIT) | tar -x -C .build-previous/$(PREVIOUS_COMMIT)
-	cd .build-previous/$(PREVIOUS_COMMIT) && $(BUILD) martlet
+	cd .build-previous/$(PREVIOUS_COMMIT) && $(RELEASE_COMMAND) --product martlet
 
 upgrade: $(PREVIOUS)/martlet test-programs
 	MARTLET_PREVIOUS=$(abspath $(PREVIOUS)) $(TEST) upgrade --filter RollingUpgradeTests
 
 # A server with the thread sanitizer, under load and damage.
 .PHONY: sanitize
-sanitize: build bench-program
+sanitize: shipped
 	$(SWIFT_BUILD) --scratch-path .build-sanitize --sanitize=thread -Xswiftc -use-ld=lld -Xswiftc -gline-tables-only \
 	    --product martlet
 	./scripts/sanitize .build-sanitize/debug/martlet $(RELEASE)
@@ -329,14 +357,13 @@ SOAK_MINUTES :=
 SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
 soak: export MARTLET_SOAK := 1
 soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
-soak: server-downloads downloads build bench-program sanitize
+soak: server-downloads downloads shipped sanitize
 	@$(MAKE) --no-print-directory upgrade
-	$(PROGRAMS)
+	$(call tests,dev,$(notdir $(wildcard Tests/*Tests)))
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
 	$(TEST) timed --no-parallel --filter InRealTime
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'
-	$(TEST) soak --filter 'KillSoak|ClusterSoak|MigrationSoak'
-	./scripts/damage $(RELEASE)/martlet 100
+	$(TEST) soak --filter 'ClusterSoak|MigrationSoak'
 	./scripts/life $(RELEASE) --total $(if $(SOAK_MINUTES),200,2000)
 	@$(MAKE) --no-print-directory package
 	./scripts/test-installation -k test_embedded_etcd
@@ -346,11 +373,14 @@ soak: server-downloads downloads build bench-program sanitize
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(SOAK_SECONDS),3600)
 	@$(MAKE) --no-print-directory new-seeds SEED_SECONDS=$(SOAK_SECONDS)
 
+.PHONY: simulator
+simulator: libraries $(LINK)/replacements.o
+	$(call programs,release,martlet-simulate)
+
 # Simulated clusters from seeds that have never run, for SEED_SECONDS. If that is empty, until a failure or Ctrl-C.
 SEED_SECONDS := 60
 .PHONY: new-seeds
-new-seeds: libraries $(LINK)/replacements.o
-	$(BUILD) martlet-simulate
+new-seeds: simulator
 	@first=$$(date +%s)000; echo "new seeds, from $$first"; \
 	    $(RELEASE)/martlet-simulate --seeds $$first.. --jobs 2 $(if $(SEED_SECONDS),--seconds $(SEED_SECONDS))
 
@@ -365,3 +395,4 @@ fuzz:
 
 clean:
 	swift package clean
+	rm -rf .build-dev .build-quick

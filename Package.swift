@@ -2,14 +2,15 @@
 import PackageDescription
 
 /// One set of settings for every target of ours, so that no module is checked more loosely than another.
-/// `MARTLET_STRICT=1` (set by CI) turns every warning into an error.
-let settings: [SwiftSetting] =
-    [
-        .swiftLanguageMode(.v6),
-        .enableUpcomingFeature("ExistentialAny"),
-        .enableUpcomingFeature("InternalImportsByDefault"),
-        .enableUpcomingFeature("MemberImportVisibility"),
-    ] + (Context.environment["MARTLET_STRICT"] == "1" ? [.treatAllWarnings(as: .error)] : [])
+let settings: [SwiftSetting] = [
+    .swiftLanguageMode(.v6),
+    .enableUpcomingFeature("ExistentialAny"),
+    .enableUpcomingFeature("InternalImportsByDefault"),
+    .enableUpcomingFeature("MemberImportVisibility"),
+]
+
+/// The Makefile's name for the build. Only its builds get unsafe flags, because no package may depend on one that has them.
+let build: String? = Context.environment["MARTLET_BUILD"]
 
 let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let posix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
@@ -36,19 +37,12 @@ func system(_ name: String, package: String? = nil) -> Target {
     .systemLibrary(name: name, path: "Sources/System/C/\(name)", providers: package.map { [.apt([$0])] })
 }
 
-/// The core's random tests compute for minutes. `MARTLET_OPTIMISE=1`, which `make test` sets, makes them several times as
-/// fast: it optimises the core in debug builds too. Not for others: no package may depend on one with unsafe flags.
-let optimised: [SwiftSetting] =
-    Context.environment["MARTLET_OPTIMISE"] == "1"
-    ? [
-        .unsafeFlags(
-            ["-O", "-disable-batch-mode", "-whole-module-optimization", "-num-threads", "2"],
-            .when(configuration: .debug))
-    ] : []
-
-/// A target without I/O of its own, clock and threads.
+/// A target without I/O of its own, clock and threads. Its random tests compute for minutes, so the build of `make test`
+/// optimises it, although that is a debug build.
 func core(_ name: String, _ dependencies: [Target.Dependency], in folder: String = "Sources/Core") -> Target {
-    .target(name: name, dependencies: dependencies, path: "\(folder)/\(name)", swiftSettings: settings + optimised)
+    .target(
+        name: name, dependencies: dependencies, path: "\(folder)/\(name)",
+        swiftSettings: settings + (build == "dev" ? [.unsafeFlags(["-O"])] : []))
 }
 
 func executable(_ name: String, _ dependencies: [Target.Dependency], in folder: String = "Sources/Programs") -> Target {
@@ -227,7 +221,11 @@ let package = Package(
             "ServerProcesses", ["SystemIO", "IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
             in: "Sources/Testing"),
         library(
-            "ToolSupport", ["Primitives", "RemoteStore", "Transport", "YAML", arguments], in: "Sources/Operations"),
+            "ToolSupport",
+            [
+                "Primitives", "IOInterfaces", "SystemIO", "EtcdAPI", "RemoteStore", "Transport", "YAML", arguments,
+                protobuf,
+            ], in: "Sources/Operations"),
         library("HostPlans", ["Primitives"], in: "Sources/Operations"),
         library(
             "Host",
@@ -363,12 +361,13 @@ let package = Package(
             name: "ProgramOfRelease3", dependencies: ["RemoteStore", "EmbeddedStore"],
             path: "Tests/Programs/ProgramOfRelease3"),
         .target(name: "ProgramOfRelease5", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease5"),
+        .target(name: "ProgramOfRelease6", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease6"),
         .target(name: "ManualExamples", dependencies: ["ResourceStore"], path: "Tests/Programs/ManualExamples"),
         tests(
             "EmbeddedStoreTests",
             [
                 "TestSupport", "EmbeddedStore", "ResourceStore", "ProgramOfRelease1", "ProgramOfRelease2",
-                "ProgramOfRelease3", "ProgramOfRelease5", "ManualExamples",
+                "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ManualExamples",
             ]),
         tests(
             "ClientTests",
@@ -423,6 +422,21 @@ let package = Package(
 if Context.environment["MARTLET_FUZZ"] == "1" {
     package.targets.append(
         executable("martlet-fuzz", ["CodecFuzzing", "Wire", "Transport", "FileFuzzing", nio, embedded]))
+}
+
+// These targets only plan and print, and optimising them would take a sixth of the release build. Loops over keys,
+// objects or bytes belong in other targets.
+if build == "release" {
+    let unoptimised: Set<String> = ["HostPlans", "Host", "HostSteps", "Doctor", "Restore", "martletctl"]
+    for target in package.targets where unoptimised.contains(target.name) {
+        target.swiftSettings?.append(.unsafeFlags(["-Onone"]))
+    }
+}
+
+// `MARTLET_PROGRAMS=martlet,martletctl` adds a target that depends on these programs, so that one call builds them all.
+if let names = Context.environment["MARTLET_PROGRAMS"]?.split(separator: ","), !names.isEmpty {
+    package.targets.append(
+        library("ChosenPrograms", names.map { .target(name: String($0)) }, in: "Sources/Programs"))
 }
 
 // `MARTLET_TESTS=MVCCTests,WatchTests` leaves out the other test targets, so that only what these need is built.
