@@ -3,6 +3,7 @@ import ProgramOfRelease1
 import ProgramOfRelease2
 import ProgramOfRelease3
 import ProgramOfRelease5
+import ProgramOfRelease6
 import ResourceStore
 import TestSupport
 import Testing
@@ -29,6 +30,11 @@ import Testing
     @Test("a program of 0.4.0 and 0.5.0 runs")
     func fifthRelease() async throws {
         #expect(try await runPages() == ["again changed", "new", "left: 2", "not found: true"])
+    }
+
+    @Test("a program of 0.6.0 runs")
+    func sixthRelease() async throws {
+        #expect(try await runPreconditions() == ["objects: 1", "conflict", "deleted: Opaque"])
     }
 
     @Test("the manual's Widget example is a whole file that runs")

@@ -1,47 +1,146 @@
-"""A host that `setup` of a release has left runs, restores and goes back to SQLite with this package."""
+"""The hosts that a release has left run, restore and go back to k3s' own datastore with this package."""
+import json
 import unittest
 
 from k3s_hosts import REAL_K3S, K3sHost
 from support import ROOT, run
-from test_walk import BACKUPS, HostCase
+from test_walk import BACKUPS, K3S_SETTINGS, HostCase
+from waiting import eventually
 
-FILES = ROOT / "Tests/ReleaseTests/Data/0.5.0/host"
-NEWEST = {"from-sqlite", "after-setup", "last"}
-# The backups as they were on the share, with the release's group.
-PLACE = f"""
-    rm -rf {BACKUPS}; mkdir {BACKUPS}; tar -C {BACKUPS} --strip-components 1 -xzf host/place.tar.gz
-    chown -R martlet:52379 {BACKUPS}; chmod 2770 {BACKUPS}
+DATA = ROOT / "Tests/ReleaseTests/Data"
+SERVER = "/var/lib/rancher/k3s/server"
+DOCTOR = "martletctl doctor --ignore slow-disk,frequent-elections"
+FROM_SQLITE = {"from-sqlite", "after-setup", "last"}
+FROM_ETCD = {"from-etcd", "after-shrinking", "last"}
+IS_ON_ETCD = f"test -d {SERVER}/db/etcd/member/wal -a ! -e {K3S_SETTINGS}/martlet-tls.yaml"
+HAS_SERVER_FILES = f"""
+    grep -rq 'service-cidr.*10.96' /etc/rancher; grep -q Policy /srv/audit.yaml
+    grep -q mirror.example.com /etc/rancher/k3s/registries.yaml; test -e {SERVER}/manifests/own.yaml.skip
 """
 
 
 @unittest.skipIf(REAL_K3S, "the stand-in has written the host's objects")
 class ReleasedHost(HostCase):
-    def expect(self, host: K3sHost, names: set[str]) -> None:
-        self.assertEqual({name for name in host.objects() if not name.startswith("installed-")}, names)
+    def setUp(self) -> None:
+        super().setUp()
+        self.host = K3sHost(self, "store-2", self.nas)
+        run(f"cp -r {DATA}/0.5.0 {DATA}/0.6.0 {self.host.home}")
+        self.host.run("groupadd --gid 52379 martlet-backups; usermod --append --groups martlet-backups martlet")
 
-    def test_host_of_0_5_0(self) -> None:
-        host = K3sHost(self, "store-2", self.nas)
-        run(f"cp -r {FILES} {host.home}/host")
-        host.run(f"""
-            groupadd --gid 52379 martlet-backups; usermod --append --groups martlet-backups martlet
-            tar -C / -xpzf host/host.tar.gz; chown -R martlet: /var/lib/martlet /var/lib/martlet-volatile
-            {PLACE}
+    def wipe(self, backups: str) -> None:
+        """Leaves a new machine, and on its share the backups of that directory with the release's group."""
+        self.host.wipe()
+        self.host.run(f"""
+            rm -rf /srv/*.yaml {BACKUPS}; mkdir {BACKUPS}
+            tar -C {BACKUPS} --strip-components 1 -xzf {backups}/place.tar.gz
+            chown -R martlet:52379 {BACKUPS}; chmod 2770 {BACKUPS}
         """)
-        host.reboot(self)
+
+    def boot(self, archive: str, then: str = "") -> None:
+        """Gives the host the files of an archive. They lack k3s' unit."""
+        self.wipe(archive.rpartition("/")[0])
+        self.host.run(f"""
+            tar -C / -xpzf {archive}.tar.gz
+            find /var/lib -maxdepth 1 -name 'martlet*' ! -uid 0 -exec chown -R martlet: {{}} +
+            {then}
+        """)
+        self.host.reboot(self)
+
+    def expect(self, names: set[str]) -> None:
+        self.assertEqual({name for name in self.host.objects() if not name.startswith("installed-")}, names)
+
+    def finding(self, rule: str) -> dict[str, str]:
+        findings: list[dict[str, str]] = json.loads(self.host.run(f"{DOCTOR} -w json || true"))["findings"]
+        return next(finding for finding in findings if finding["rule"] == rule)
+
+    def finish_as_doctor_says(self) -> None:
+        self.command(self.host, self.finding("unfinished")["command"] + " --yes; test ! -e /etc/martlet/unfinished")
+
+    def restore_and_go_back(self, release: str, revision: int, has_settings: str = "") -> None:
+        """`revision` is the last one with the ConfigMap deleted-later."""
+        host = self.host
+        self.boot(f"{release}/host/host")
         host.install_k3s()
-        self.expect(host, NEWEST)
-        self.command(host, "martletctl doctor --ignore slow-disk,frequent-elections; martletctl restore --rehearse")
+        self.expect(FROM_SQLITE)
+        self.command(host, f"{DOCTOR}; martletctl restore --rehearse")
         self.command(host, "martletctl setup --yes; grep -q NOTIFY=http /etc/martlet/host.conf")
-        self.command(host, "martletctl restore --to-revision 10 --yes")
-        self.expect(host, {"from-sqlite", "after-setup", "deleted-later"})
+        self.command(host, f"martletctl restore --to-revision {revision} --yes")
+        self.expect({"from-sqlite", "after-setup", "deleted-later"})
 
-        host.wipe()
-        self.command(host, f"{PLACE}\nmartletctl restore {BACKUPS} --key host/martlet-recovery.key --yes")
+        self.wipe(f"{release}/host")
+        self.command(host, f"martletctl restore {BACKUPS} --key {release}/host/martlet-recovery.key --yes")
         host.install_k3s()
-        host.run("""
-            grep -q test-token-of-the-fixture /var/lib/rancher/k3s/server/token
-            grep -rq secrets-encryption /etc/rancher
-        """)
-        self.expect(host, NEWEST)
+        host.run(f"grep -q test-token-of-the-fixture {SERVER}/token; grep -rq secrets-encryption /etc/rancher")
+        host.run(has_settings)
+        self.expect(FROM_SQLITE)
         self.command(host, "martletctl leave --yes")
-        self.expect(host, NEWEST)
+        self.expect(FROM_SQLITE)
+
+    def test_hosts_that_came_from_sqlite(self) -> None:
+        self.restore_and_go_back("0.5.0", revision=10)
+        self.restore_and_go_back("0.6.0", revision=13, has_settings=HAS_SERVER_FILES)
+
+    def test_stored_blocks_stop_k3s_without_its_settings(self) -> None:
+        for directory, names in [("host", FROM_SQLITE), ("host-from-etcd", FROM_ETCD)]:
+            self.boot(f"0.6.0/{directory}/host", then=f"rm {K3S_SETTINGS}/martlet-*")
+            self.host.run_installer()
+            eventually(self.host.run, "journalctl --boot --unit k3s | grep 'Run: martletctl setup'")
+            self.command(self.host, "martletctl setup --yes")
+            self.expect(names)
+
+    def test_restored_machines_and_unfinished_marks(self) -> None:
+        self.boot("0.6.0/host/new-unfinished")
+        self.finish_as_doctor_says()
+        self.host.install_k3s()
+        self.host.run(HAS_SERVER_FILES)
+        self.expect(FROM_SQLITE)
+
+        self.boot("0.6.0/host/new-restored")
+        self.host.install_k3s()
+        self.host.run(HAS_SERVER_FILES)
+        self.assertIn(BACKUPS, self.finding("backup-on-card")["command"])
+        self.expect(FROM_SQLITE)
+
+        mark = self.host.root / "etc/martlet/unfinished"
+        mark.write_text("unknown\n")
+        unknown = self.finding("unfinished")
+        for text, command in json.loads((DATA / "0.6.0/unfinished.json").read_text()).items():
+            mark.write_text(text)
+            found = self.finding("unfinished")
+            self.assertEqual(found["command"], command, text)
+            self.assertEqual(found == unknown, text == "changing\n", text)
+
+    def test_way_back_to_embedded_etcd(self) -> None:
+        self.boot("0.6.0/host-from-etcd/host")
+        self.host.install_k3s()
+        self.command(self.host, f"{DOCTOR}; martletctl restore --rehearse; martletctl leave --yes; {IS_ON_ETCD}")
+        self.expect(FROM_ETCD)
+
+        self.boot("0.6.0/host-from-etcd/leave-unfinished")
+        self.host.run_installer()
+        self.finish_as_doctor_says()
+        self.host.run(IS_ON_ETCD)
+        self.expect(FROM_ETCD)
+
+    def test_servers_in_the_middle_of_a_move(self) -> None:
+        host = self.host
+        self.boot("0.6.0/host-from-etcd/store-1-left")
+        self.assertIn("has left", self.refused(host, "martletctl setup --yes"))
+        # The code names this host's address, so the refusal shows that the code was read.
+        host.run(r"""
+            install -Dt /etc/martlet 0.6.0/host-from-etcd/invitation
+            printf 'joining\n\n' >/etc/martlet/unfinished
+        """)
+        self.assertIn("that of a member", self.refused(host, "martletctl setup --yes"))
+
+        self.boot("0.6.0/host-from-etcd/before-setup", then=f"rm -r {BACKUPS}")
+        host.install_k3s()
+        self.command(host, f"martletctl setup --yes --backup-to {BACKUPS}")
+        host.run(f"test ! -e {K3S_SETTINGS}/martlet-volatile.yaml")
+        self.expect(FROM_ETCD - {"last"})
+
+        self.boot("0.6.0/host-from-etcd/on-sqlite")
+        host.install_k3s()
+        self.command(host, f"test ! -e {SERVER}/db/etcd/member; martletctl setup --yes")
+        host.run(f"test ! -e {K3S_SETTINGS}/martlet-sqlite.yaml")
+        self.expect(FROM_ETCD)

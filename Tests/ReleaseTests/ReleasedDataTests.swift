@@ -53,7 +53,8 @@ import Testing
         arguments: [
             "0.1.0/single", "0.1.0/log-only", "0.1.0/cluster", "0.2.0/single", "0.2.0/cluster", "0.3.0/single",
             "0.3.0/cluster", "0.4.0/single", "0.4.0/cluster", "0.4.0/pair", "0.4.0/backup-chain/restored",
-            "0.5.0/single", "0.5.0/cluster", "0.5.0/pair", "0.5.0/backup-chain/restored",
+            "0.5.0/single", "0.5.0/cluster", "0.5.0/pair", "0.5.0/backup-chain/restored", "0.6.0/single",
+            "0.6.0/cluster", "0.6.0/pair", "0.6.0/backup-chain/restored",
         ])
     func directory(_ name: String) async throws {
         let released = try ReleasedState(name)
@@ -73,7 +74,7 @@ import Testing
         folder.remove()
     }
 
-    @Test("the stored record of a recovery exposes a disk from before it", arguments: ["0.4.0", "0.5.0"])
+    @Test("the stored record of a recovery exposes a disk from before it", arguments: ["0.4.0", "0.5.0", "0.6.0"])
     func fence(_ release: String) async throws {
         let released = try ReleasedState(release + "/cluster")
         let folder = try TemporaryFolder("released")
@@ -86,7 +87,7 @@ import Testing
 
     @Test(
         "the stored record of a pair lets one of the two recover its log without a command",
-        arguments: ["0.4.0", "0.5.0"])
+        arguments: ["0.4.0", "0.5.0", "0.6.0"])
     func pair(_ release: String) async throws {
         let released = try ReleasedState(release + "/pair")
         let folder = try TemporaryFolder("released")
@@ -114,7 +115,8 @@ import Testing
             ("0.2.0/single", "etcd-format.snapshot.gz"), ("0.3.0/single", "martlet-format.snapshot"),
             ("0.3.0/single", "etcd-format.snapshot.gz"), ("0.4.0/single", "martlet-format.snapshot"),
             ("0.4.0/single", "etcd-format.snapshot.gz"), ("0.5.0/single", "martlet-format.snapshot"),
-            ("0.5.0/single", "etcd-format.snapshot.gz"),
+            ("0.5.0/single", "etcd-format.snapshot.gz"), ("0.6.0/single", "martlet-format.snapshot"),
+            ("0.6.0/single", "etcd-format.snapshot.gz"),
         ])
     func snapshot(_ name: String, file: String) async throws {
         let released = try ReleasedState(name)
@@ -131,7 +133,8 @@ import Testing
         arguments: [
             ("0.3.0", "plain"), ("0.3.0", "encrypted"), ("0.4.0", "plain"), ("0.4.0", "encrypted"), ("0.4.0", "timer"),
             ("0.4.0", "restored"), ("0.5.0", "plain"), ("0.5.0", "encrypted"), ("0.5.0", "timer"),
-            ("0.5.0", "restored"),
+            ("0.5.0", "restored"), ("0.6.0", "plain"), ("0.6.0", "encrypted"), ("0.6.0", "timer"),
+            ("0.6.0", "restored"),
         ])
     func chain(_ release: String, kind: String) async throws {
         let released = try ReleasedState("\(release)/backup-chain/\(kind)")
@@ -156,7 +159,7 @@ import Testing
 
     @Test(
         "a cluster with its own CA serves its administrator, and a user with an issued certificate",
-        arguments: ["0.3.0", "0.4.0", "0.5.0"])
+        arguments: ["0.3.0", "0.4.0", "0.5.0", "0.6.0"])
     func ownAuthority(_ release: String) async throws {
         let released = try ReleasedState(release + "/own-ca")
         let folder = try TemporaryFolder("released")
@@ -187,7 +190,7 @@ import Testing
     }
 
     /// Restores a single member, and starts it.
-    private func restored(_ source: [String], to directory: String) async throws -> TestServer {
+    func restored(_ source: [String], to directory: String) async throws -> TestServer {
         let port = try FreePorts.next()
         try await succeed(
             [try Binaries.martlet() + "ctl", "snapshot", "restore"] + source + [
