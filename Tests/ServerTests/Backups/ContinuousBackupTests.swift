@@ -169,8 +169,11 @@ extension ServerTests {
                     try await waitForBackup(of: try await server.asRoot { try await $0.put("/a", "b") }, in: place)
                 }
             }
-            // Nothing was sent while nothing changed.
-            let pieces = backupChains(in: place)[0].pieces
+            // Nothing was sent while nothing changed. The first snapshot may precede the entries of the member's start,
+            // which change no key, and then have files of their own.
+            let all = backupChains(in: place)[0].pieces
+            #expect(zip(all, all.dropFirst()).allSatisfy { $0.end.index < $1.end.index })
+            let pieces = Array(all.drop { $0.end.revision == 1 })
             try #require(pieces.map(\.end.revision) == [2, 3, 4])
             #expect(try await restoreText(place).contains("Restored revision 4"))
             #expect(

@@ -49,8 +49,12 @@ enum KubernetesCases {
     private static let progress: @Sendable (CaseContext) async throws -> Void = { context in
         let watch = try await context.watch("load/") { $0.progressNotify = true }
         let load = WriteLoad(context)
-        let writing = Task { await load.run(writers: 4, count: 400) }
+        // The writes last as long as the requests. A fixed number would end too early on a fast machine, and too late
+        // on a slow one.
+        let writing = Task { await load.run(writers: 4) }
+        defer { load.stop() }
         let asking = Task {
+            defer { load.stop() }
             for _ in 0..<15 {
                 try await watch.requestProgress()
                 try await Task.sleep(for: .milliseconds(100))
