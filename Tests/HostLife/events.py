@@ -13,6 +13,7 @@ from .world import BACKUPS, NAMESPACE, World
 Action = Callable[[World, User, Machine], None]
 Condition = Callable[[World], bool]
 STOP = "systemctl disable --now martlet; systemctl disable --now k3s"
+HISTORIES = 'martletctl backup list --histories -w json "$(sed -n s/^ETCD_BACKUP_TO=//p /etc/martlet/setup.env | xargs)"'
 
 
 @dataclasses.dataclass(frozen=True)
@@ -242,13 +243,23 @@ def replace(world: World, user: User, machine: Machine) -> None:
 # Restores
 
 
-def await_backup(world: World, machine: Machine) -> tuple[int, set[str]]:
-    """A revision that the backups have, and the writes that it includes."""
+def await_backup(world: World, machine: Machine) -> tuple[str, set[str]]:
+    """The flags of `restore` for a revision that the backups have, and the writes that it includes."""
     kept = set(world.acknowledged)
+    began = machine.run("date --utc +%FT%TZ")
     revision = int(json.loads(machine.run("martletctl put /moment now -w json"))["header"]["revision"])
-    rehearse = f"martletctl restore --rehearse --to-revision {revision}"
+
+    def flags() -> str | None:
+        # After `setup --afresh`, the history that was given up can have a revision of the same number.
+        listed = json.loads(machine.ask(HISTORIES) or "[]")
+        having = [each for each in listed if each.get("toRevision", 0) >= revision]
+        own = [each["history"] for each in having if each["to"] >= began]
+        return f"--to-revision {revision}" + f" --history {own[0]}" * (len(having) > 1) if own else None
+
+    moment = wait(flags, lambda: f"the backups lack revision {revision}: {machine.attempt(HISTORIES).output}")
+    rehearse = f"martletctl restore --rehearse {moment}"
     wait(lambda: machine.ask(rehearse), lambda: f"the backups lack a write: {machine.attempt(rehearse).output}")
-    return revision, kept
+    return moment, kept
 
 
 def accept_loss(world: World, machine: Machine, kept: set[str], output: str) -> None:
@@ -270,10 +281,10 @@ def rejoin(world: World, user: User, restored: Machine) -> None:
 @event(on_store, lambda world: alone(world) or has_nas(world), weight=4, has_manner=True)
 def restore(world: World, user: User, machine: Machine) -> None:
     """The user undoes a mistake."""
-    revision, kept = await_backup(world, machine)
+    moment, kept = await_backup(world, machine)
     mistake = f"mistake-{next(world.numbers)}"
     machine.run(f"k3s kubectl create configmap {mistake} {NAMESPACE}")
-    command = f"martletctl restore --to-revision {revision}"
+    command = f"martletctl restore {moment}"
     if several(world):
         advice = re.findall(r"^ +(systemctl .*)", user.expect_refusal(machine, command + " --yes"), re.M)
         for other in others(world, machine):
