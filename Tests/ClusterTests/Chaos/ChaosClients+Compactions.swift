@@ -26,6 +26,7 @@ extension ChaosClients {
             let members = cluster.members
             let member = members[random.next(in: 0..<members.count)]
             let client = client(member)
+            compactions.withLockedValue { $0 += 1 }
             if case .compacted = await call(.compact(revision), client, member) {
                 last = max(last, revision)
                 let probed = random.chance(oneIn: 2) ? member : members[random.next(in: 0..<members.count)]

@@ -27,6 +27,8 @@ struct ChaosClients: Sendable {
     let history: History
     let cluster: TestCluster
     let seed: UInt64
+    /// Counts the compactions as they begin.
+    let compactions: NIOLockedValueBox<Int>
     /// The revision at which the watchers end; nil while it is unknown.
     let goal = NIOLockedValueBox<Int64?>(nil)
     /// The next revision of each watcher. Compactions keep the history that a watcher still needs.
@@ -96,6 +98,9 @@ struct ChaosClients: Sendable {
         let key = key(&random)
         let change = Change(key: key, value: history.newValue(client: number))
         switch random.next(in: 0..<100) {
+        // Such a value has many blocks in the log. With peers, slow links could not carry it in time.
+        case 0 where cluster.members.count == 1 && random.chance(oneIn: 4):
+            return .put([Change(key: key, value: change.value.map { $0 + String(repeating: ".", count: 200_000) })])
         case 0..<25: return .put([change])
         case 25..<33:
             var other = self.key(&random)
@@ -250,6 +255,18 @@ struct ChaosClients: Sendable {
             await client.close()
             try? await Task.sleep(for: .milliseconds(20))
         }
+    }
+
+    /// Reads all keys, and watches the revisions up to `last` again, so that the history shows whether they have changed.
+    func readAgain(at member: TestMember, through last: Int64) async throws {
+        let all = Operation.Request.read(from: Self.prefix, upTo: Self.prefixEnd, isSerializable: false)
+        guard case .read = await call(all, member.client, member) else { throw TestFailure("the last read has failed") }
+        // The event of the compacted revision has lost its previous value.
+        var cursor = WatchCursor(from: max(2, try await member.client.hashKV().compactRevision + 1))
+        let stream = try await member.client.watch(EtcdClient.watchRequest(Self.prefix, from: cursor.next))
+        defer { stream.cancel() }
+        await follow(stream, 0, &cursor, "the last watch")
+        if cursor.next <= last { history.violation("the last watch has stopped before revision \(cursor.next)") }
     }
 
     private static func askForProgress(

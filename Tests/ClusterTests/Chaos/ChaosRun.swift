@@ -38,7 +38,7 @@ struct ChaosRun {
 
     private func run(_ cluster: TestCluster, _ nemesis: inout Nemesis, _ time: Duration) async throws {
         let history = History()
-        let clients = ChaosClients(history: history, cluster: cluster, seed: seed)
+        let clients = ChaosClients(history: history, cluster: cluster, seed: seed, compactions: nemesis.compactions)
         let writing = Task { await clients.write() }
         let watching = Task { await clients.watch() }
         defer {
@@ -66,6 +66,8 @@ struct ChaosRun {
         watching.cancel()
         await watching.value
         try await cluster.waitUntilEqual()
+        if members == 1 { try await checkRestarts(of: cluster[0]) }
+        try await clients.readAgain(at: cluster[0], through: last)
 
         let violations = HistoryCheck.violations(history, last: last)
         if !violations.isEmpty {
@@ -76,6 +78,30 @@ struct ChaosRun {
                 + "\(history.answeredCount) answered, \(last) revisions; \(ChaosTally(history)); links: \(linkFaults(nemesis))"
         )
         #expect(nemesis.missing.isEmpty, "seed \(seed): these faults met no traffic")
+    }
+
+    /// Neither a kill nor a clean stop changes the hash or the leases. A single member has no peer to compare with.
+    private func checkRestarts(of member: TestMember) async throws {
+        var grant = Etcdserverpb_LeaseGrantRequest()
+        grant.ttl = 3600
+        let kept = try await member.client.leaseGrant(grant).id
+        var revoke = Etcdserverpb_LeaseRevokeRequest()
+        revoke.id = try await member.client.leaseGrant(grant).id
+        _ = try await member.client.leaseRevoke(revoke)
+        let before = try await member.client.hashKV()
+        for isClean in [false, true] {
+            if isClean {
+                // etcd sends itself the same signal again at the end.
+                #expect([0, 128 + SIGTERM].contains(await member.server.terminate()))
+            } else {
+                await member.server.killHard()
+            }
+            try await member.server.start()
+            try await member.waitUntilAnswering()
+            let after = try await member.client.hashKV()
+            #expect(after.hash == before.hash && after.compactRevision == before.compactRevision)
+            #expect(try await member.client.leaseLeases().leases.map(\.id) == [kept])
+        }
     }
 
     /// The number and the effects of the link faults.

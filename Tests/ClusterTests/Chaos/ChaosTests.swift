@@ -11,6 +11,14 @@ extension ClusterTests {
             let faults: [Nemesis.Fault] = [.killLeader, .cutWayOut, .pauseLeader, .split, .killAll]
             try await ChaosRun(members: 3, seed: 1, faults: faults).run(for: .zero)
         }
+
+        @Test("a single member that is killed under load keeps every acknowledged write")
+        func singleMember() async throws {
+            try await ChaosRun(members: 1, seed: 1, faults: Self.ofSingleMember).run(for: .zero)
+        }
+
+        static let ofSingleMember: [Nemesis.Fault] =
+            [.terminateLeader] + (0..<4).flatMap { _ in [.killAll, .killWhileStarting, .killWhileCompacting] }
     }
 }
 
@@ -22,8 +30,9 @@ extension ClusterTests {
         var seed = ChaosRun.chosenSeed
         while ContinuousClock.now < end {
             // A new cluster every few minutes keeps the history small enough for the check.
-            let run = ChaosRun(members: seed % 2 == 0 ? 3 : 5, seed: seed, faults: Nemesis.Fault.allCases)
-            try await run.run(for: .seconds(180))
+            let members = [1, 3, 5][Int(seed % 3)]
+            let faults = members == 1 ? ClusterTests.Chaos.ofSingleMember : Nemesis.Fault.allCases
+            try await ChaosRun(members: members, seed: seed, faults: faults).run(for: .seconds(180))
             seed += 1
         }
     }

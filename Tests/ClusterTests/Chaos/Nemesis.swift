@@ -1,6 +1,7 @@
 import Client
 import EtcdAPI
 import Foundation
+import NIOConcurrencyHelpers
 import Primitives
 import TestSupport
 
@@ -10,6 +11,8 @@ struct Nemesis {
         case kill
         case killLeader
         case killAll
+        case killWhileStarting
+        case killWhileCompacting
         case terminateLeader
         case pause
         case pauseLeader
@@ -40,11 +43,13 @@ struct Nemesis {
 
     let cluster: TestCluster
     let links: Links
+    /// The number of compactions that clients have begun.
+    let compactions = NIOLockedValueBox(0)
     var random: PRNG
     private let start = ContinuousClock.now
     /// The next random faults. All faults occur once before any repeats.
     private var deck: [Fault] = []
-    /// The faults that run first, regardless of the deadline.
+    /// The faults that run first, regardless of the deadline. The random ones are drawn from them.
     private let first: [Fault]
     /// A description of each fault, with its time.
     private(set) var timeline: [String] = []
@@ -67,7 +72,7 @@ struct Nemesis {
     mutating func run(until deadline: ContinuousClock.Instant) async throws {
         for fault in first { try await make(fault) }
         while ContinuousClock.now < deadline {
-            if deck.isEmpty { deck = Fault.allCases.shuffled(using: &random) }
+            if deck.isEmpty { deck = first.shuffled(using: &random) }
             try await make(deck.removeFirst())
         }
         for fault in missing { try await make(fault) }
@@ -119,6 +124,8 @@ struct Nemesis {
             for member in cluster.members { member.server.signal(SIGKILL) }
             for member in cluster.members { await member.server.killHard() }
             try await pause(milliseconds: 0..<1000)
+        case .killWhileStarting: try await killWhileStarting(anyMember())
+        case .killWhileCompacting: try await killWhileCompacting(anyMember())
         case .terminateLeader:
             let leader = await leaderOrAny()
             note("terminate \(leader.name)")
@@ -159,6 +166,27 @@ struct Nemesis {
             await other.server.killHard()
             try await pause(milliseconds: 0..<2000)
         }
+    }
+
+    private mutating func killWhileStarting(_ member: TestMember) async throws {
+        note("kill \(member.name), also while it starts")
+        await member.server.killHard()
+        repeat {
+            try member.server.launch()
+            try await pause(milliseconds: 0..<150)
+            await member.server.killHard()
+        } while random.chance(oneIn: 2)
+    }
+
+    /// Kills the member during the next compaction, or shortly afterwards. A new store has none for some time.
+    private mutating func killWhileCompacting(_ member: TestMember) async throws {
+        let (before, deadline) = (compactions.withLockedValue { $0 }, ContinuousClock.now + .seconds(5))
+        while compactions.withLockedValue({ $0 }) == before, ContinuousClock.now < deadline {
+            try await Task.sleep(for: .milliseconds(1))
+        }
+        try await pause(milliseconds: 0..<30)
+        note("kill \(member.name) at a compaction")
+        await member.server.killHard()
     }
 
     private mutating func stop(_ member: TestMember) async throws {

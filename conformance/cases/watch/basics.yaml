@@ -307,6 +307,9 @@ cases:
       - {open: w}
       - {send: w, request: {create_request: {key: a, start_revision: -1}}}
       - {expect: w, response: {created: true, canceled: true, watch_id: -1, cancel_reason: {$contains: compacted}}}
+      - {watch: w, create: {key: a}}
+      - put: {a: "1"}
+      - {events: w, list: [{kv: {key: a}}]}
 
   - name: cancel
     doc: The answer to a cancellation has canceled, and no event of the watch follows [rpc.proto, WatchCancelRequest]

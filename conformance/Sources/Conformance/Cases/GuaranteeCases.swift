@@ -93,7 +93,7 @@ enum GuaranteeCases {
         let compacting = Task {
             while !Task.isCancelled {
                 guard let revision = try? await context.revision() else { continue }
-                try? await context.compact(revision)
+                try? await context.compact(revision, isPhysical: revision % 2 == 0)
                 try? await Task.sleep(for: .milliseconds(10))
             }
         }

@@ -172,6 +172,11 @@ enum WatchCases {
             if last == .max, load.isDone { last = try await context.put("load/last", "x") }
             guard let response = try await watch.next(within: .milliseconds(100)) else { continue }
             if response.watchID == -1 || response.events.isEmpty {
+                if !context.isAPIServer {
+                    let isBare = response.events.isEmpty && !response.canceled && !response.created
+                    try context.expect(isBare && response.compactRevision == 0, "progress has more than a revision")
+                    try context.expect(response.header.revision >= promises.last?.revision ?? 0, "progress went back")
+                }
                 promises.append((response.header.revision, log.lastRevision))
             } else {
                 try log.take(response)
