@@ -163,7 +163,7 @@ TOOLS := MARTLET_MINIO=$(CURDIR)/.build/minio/bin/minio MARTLET_REFERENCE=$(CURD
 TEST  := MARTLET_BIN=$(RELEASE) $(TOOLS) ./scripts/test
 
 # All tiers, or those in TIERS, with their times.
-TIERS := test lint test-servers test-system
+TIERS := test-system test lint test-servers
 .PHONY: test-all test-servers test-system
 test-all:
 	@./scripts/tiers $(TIERS)
@@ -213,8 +213,20 @@ test-servers: libraries
 # The packages and the image on booted hosts, the console in a browser, lives, and real control planes.
 test-system: libraries
 	@$(MAKE) --no-print-directory downloads & \
-	    $(MAKE) --no-print-directory package image package-conformance; status=$$?; wait $$! && exit $$status
+	    $(MAKE) --no-print-directory all-packages; status=$$?; wait $$! && exit $$status
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync=target test-installation test-operation
+
+.PHONY: all-packages
+all-packages: libraries $(LINK)/replacements.o
+	$(call programs,release,martlet martletctl martlet-bench martlet-conformance)
+	@$(MAKE) --no-print-directory --jobs 2 --assume-old=build --assume-old=shipped --output-sync=target \
+	    package image package-conformance
+
+# scripts/tiers builds these while the tests of `test-system` wait.
+.PHONY: all-tests
+all-tests: libraries
+	$(call tests,dev,$(notdir $(wildcard Tests/*Tests)))
+	$(call programs,dev,martlet martletctl martlet-simulate)
 
 .PHONY: server-downloads
 server-downloads: reference
@@ -238,6 +250,7 @@ test-operation:
 	./scripts/kubernetes --members 1 --check
 	./scripts/kubernetes --members 3 --check
 	./scripts/test-undelete
+	xargs --arg-file Tests/HostLife/fixed-lives.txt --max-lines=1 --max-procs 2 ./scripts/host-life
 
 # The tests that use the stand-in for k3s, with a real program in its place.
 .PHONY: test-k3s
@@ -358,8 +371,7 @@ SOAK_SECONDS  = $(if $(SOAK_MINUTES),$(shell expr $(SOAK_MINUTES) \* 60))
 soak: export MARTLET_SOAK := 1
 soak: export MARTLET_SOAK_MINUTES ?= $(SOAK_MINUTES)
 soak: server-downloads downloads shipped sanitize
-	@$(MAKE) --no-print-directory upgrade
-	$(call tests,dev,$(notdir $(wildcard Tests/*Tests)))
+	@$(MAKE) --no-print-directory upgrade all-tests
 	MARTLET_SEEDS=2000 $(TEST) seeds --filter 'safetyAndConvergence|fixedSeed'
 	$(TEST) timed --no-parallel --filter InRealTime
 	$(TEST) long --filter 'ServerTests.*(Differential|EtcdctlParity)'

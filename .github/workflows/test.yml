@@ -12,7 +12,11 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: [test, lint, test-servers, test-system]
     # The tests boot machines and mount disks.
     container:
       image: swift:6.3-bookworm
@@ -21,4 +25,5 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends make curl ca-certificates
       - uses: actions/checkout@v4
       - run: make lint-workflows
-      - run: .ci/run
+        if: matrix.tier == 'lint'
+      - run: .ci/run ${{ matrix.tier }}
