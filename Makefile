@@ -219,8 +219,7 @@ test-system: libraries
 .PHONY: all-packages
 all-packages: libraries $(LINK)/replacements.o
 	$(call programs,release,martlet martletctl martlet-bench martlet-conformance)
-	@$(MAKE) --no-print-directory --jobs 2 --assume-old=build --assume-old=shipped --output-sync=target \
-	    package image package-conformance
+	@$(MAKE) --no-print-directory --assume-old=build --assume-old=shipped package image package-conformance
 
 # scripts/tiers builds these while the tests of `test-system` wait.
 .PHONY: all-tests
