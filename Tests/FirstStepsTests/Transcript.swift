@@ -44,8 +44,9 @@ struct Transcript {
     /// Runs the commands in a folder that stands for the clone, and compares what they print.
     func check(in folder: TemporaryFolder, environment: [String: String] = [:]) async throws {
         let programs = URL(fileURLWithPath: try Binaries.martlet()).deletingLastPathComponent().path
-        try FileManager.default.createDirectory(atPath: folder.path(".build"), withIntermediateDirectories: true)
-        try FileManager.default.createSymbolicLink(atPath: folder.path(".build/release"), withDestinationPath: programs)
+        try FileManager.default.createDirectory(atPath: folder.path(".build-dev"), withIntermediateDirectories: true)
+        try FileManager.default.createSymbolicLink(
+            atPath: folder.path(".build-dev/debug"), withDestinationPath: programs)
         try FileManager.default.createSymbolicLink(
             atPath: folder.path("manifests"), withDestinationPath: Self.root + "/manifests")
         // Each command has a shell of its own, so those that change the shell are repeated.
