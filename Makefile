@@ -63,10 +63,12 @@ RELEASE_COMMAND := $(RELEASE_BUILD) -c release $(JOBS) --static-swift-stdlib $(F
 BUILD.release := MARTLET_BUILD=release ./scripts/build $(SCRATCH)/release env $(RELEASE_COMMAND)
 BUILD.dev     := MARTLET_BUILD=dev ./scripts/build $(DEV) env $(SWIFT_BUILD) --scratch-path .build-dev $(DEBUG) $(WHOLE)
 BUILD.quick   := ./scripts/build $(QUICK) env $(SWIFT_BUILD) --scratch-path .build-quick $(DEBUG)
-# $(call programs,BUILD,NAMES) builds these programs, and $(call tests,BUILD,NAMES) these test targets.
+# $(call programs,BUILD,NAMES) builds these programs. $(call tests,BUILD,NAMES,PROGRAMS) builds these test targets, and then the
+# programs, under the same variables: SwiftPM compiles all manifests again for each new environment.
 # `--build-tests` would also build the programs of all packages, protobuf's compiler among them.
 programs = @MARTLET_PROGRAMS=$(call joined,$(comma),$2) $(BUILD.$1) --target ChosenPrograms
-tests    = @MARTLET_TESTS=$(call joined,$(comma),$2) $(BUILD.$1) --product martletPackageTests
+tests    = @export MARTLET_TESTS=$(call joined,$(comma),$2) MARTLET_PROGRAMS=$(call joined,$(comma),$3); \
+    $(BUILD.$1) --product martletPackageTests $(if $(strip $3),&& $(BUILD.$1) --target ChosenPrograms)
 
 # `run` and `cluster` share the build of `test`. OPTIMISED=1 gives them the release build.
 OPTIMISED :=
@@ -177,8 +179,7 @@ test: test-build
 
 .PHONY: test-build
 test-build: libraries
-	$(call tests,dev,$(COMPUTING) $(UNITS) $(FIRST_STEPS))
-	$(call programs,dev,martlet martletctl martlet-simulate)
+	$(call tests,dev,$(COMPUTING) $(UNITS) $(FIRST_STEPS),martlet martletctl martlet-simulate)
 
 # The format, and the tests that need no server.
 check: format test-build
@@ -197,8 +198,7 @@ quick: quick-build
 quick-build: libraries
 	$(if $(T),,$(error name a test target, as in make quick T=MVCCTests))
 	$(if $(wildcard $(CHOSEN:%=Tests/%)),,$(error there is no test target $(T)))
-	$(call tests,quick,$(CHOSEN))
-	$(if $(strip $(STARTED)),$(call programs,quick,$(STARTED)))
+	$(call tests,quick,$(CHOSEN),$(STARTED))
 
 # The optimised server under real clients, beside etcd, and on failing disks. Downloads wait, so they run beside the build.
 test-servers: libraries
@@ -224,8 +224,7 @@ all-packages: libraries $(LINK)/replacements.o
 # scripts/tiers builds these while the tests of `test-system` wait.
 .PHONY: all-tests
 all-tests: libraries
-	$(call tests,dev,$(notdir $(wildcard Tests/*Tests)))
-	$(call programs,dev,martlet martletctl martlet-simulate)
+	$(call tests,dev,$(notdir $(wildcard Tests/*Tests)),martlet martletctl martlet-simulate)
 
 .PHONY: server-downloads
 server-downloads: reference
