@@ -200,7 +200,7 @@ let package = Package(
         // Libraries and tools for clients.
         library(
             "RemoteStore",
-            ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", "YAML", nio, posix],
+            ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", "YAML", nio, posix, protobuf],
             in: "Sources/Libraries"),
         library(
             "EmbeddedStore",

@@ -51,6 +51,19 @@ import Testing
         await store.close()
     }
 
+    @Test("the manual's example applies, compares and prunes the samples")
+    func manifests() async throws {
+        let samples = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+            .appending(path: "../../manifests/samples").path
+        let store = try await ObjectStore.embedded()
+        let first = try await deploy([samples], to: store)
+        #expect(first.count >= 60 && first.allSatisfy { $0.action == .created })
+        #expect(try await deploy([samples], to: store) == [])
+        let pruned = try await deploy([samples + "/30-shop.yaml"], to: store).filter { $0.action == .pruned }
+        #expect(pruned.map(\.description) == ["configmap/web-config pruned"])
+        await store.close()
+    }
+
     @Test("martletctl, which imports RemoteStore, links no server")
     func noServer() throws {
         func hasServer(_ path: String) throws -> Bool {

@@ -6,7 +6,20 @@ package enum KubernetesKinds {
         package let resource: Resource
         /// The short names that users type.
         package let shortNames: [String]
+
+        /// The values of `apiVersion` that `release` serves by default, the preferred one first.
+        var apiVersions: [String] {
+            if kind.hasPrefix("MutatingAdmissionPolicy") { return [] }
+            let versions = resource.group == "autoscaling" ? ["v2", "v1"] : ["v1"]
+            return versions.map { resource.group.isEmpty ? $0 : "\(resource.group)/\($0)" }
+        }
     }
+
+    /// The release against which the tests check this table.
+    static let release = "Kubernetes 1.34"
+
+    /// The groups of the built-in kinds, and `extensions`, which had several of them until Kubernetes 1.22.
+    static let groups = Set(all.map(\.resource.group) + ["extensions"])
 
     /// All kinds, by group. The path of a resource is its plural name, except for those in `exceptions`. Source: the
     /// storage prefixes of kube-apiserver.

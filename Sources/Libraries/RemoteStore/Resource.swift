@@ -43,6 +43,16 @@ public struct Resource: Sendable, Hashable {
     /// Name and group, as Kubernetes names resources in full: `deployments.apps`.
     public var fullName: String { group.isEmpty ? name : "\(name).\(group)" }
 
+    /// An object's name in kubectl's form: `deployment.apps/web`.
+    package func title(kind: String, name: String) -> String {
+        "\(kind.lowercased())\(group.isEmpty ? "" : "." + group)/\(name)"
+    }
+
+    /// The same path, for keys with or without a namespace.
+    func scoped(isNamespaced: Bool) -> Resource {
+        Resource(group: group, name: name, isNamespaced: isNamespaced, path: path)
+    }
+
     /// The part of an API version before the slash; empty for the core group.
     package static func group(ofAPIVersion apiVersion: String) -> String {
         apiVersion.contains("/") ? String(apiVersion.prefix { $0 != "/" }) : ""
@@ -86,16 +96,16 @@ struct KeyLayout: Sendable, Hashable {
         return try prefix(resource, namespace: namespace) + name
     }
 
-    /// The namespace and name in a key of the resource; nil for keys of another form.
+    /// The namespace and name in a key below the resource's path; nil for other keys. The key need not fit the
+    /// resource's scope, so that an object whose scope was guessed wrongly fails no list or watch.
     func split(_ key: String, _ resource: Resource) -> (namespace: String?, name: String)? {
         let start = root + resource.path + "/"
         guard key.utf8.starts(with: start.utf8) else { return nil }
         // As a character, a slash would merge with an accent after it.
         let parts = key.utf8.dropFirst(start.utf8.count)
-            .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            .split(separator: UInt8(ascii: "/"), maxSplits: 1, omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }
-        guard parts.count == (resource.isNamespaced ? 2 : 1), let name = parts.last else { return nil }
-        return (resource.isNamespaced ? parts[0] : nil, name)
+        return parts.count == 2 ? (parts[0], parts[1]) : (nil, parts[0])
     }
 
     /// Rejects names that would change the structure of the key. Source: Kubernetes' rule for path segments.

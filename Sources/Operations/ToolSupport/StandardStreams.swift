@@ -4,6 +4,13 @@ import Synchronization
 /// Writes to stdout and stderr without buffering.
 package enum Output {
     private static let endsWithReader = Atomic(true)
+    private static let failure = Atomic<Int32>(1)
+
+    /// The exit code of a failure that has no code of its own, such as output that cannot be written.
+    package static var failureCode: Int32 {
+        get { failure.load(ordering: .relaxed) }
+        set { failure.store(newValue, ordering: .relaxed) }
+    }
 
     /// From now on, the process goes on if nobody reads its output. For a command that must not end halfway.
     package static func outliveReader() { endsWithReader.store(false, ordering: .relaxed) }
@@ -28,7 +35,7 @@ package enum Output {
                 rest = rest.dropFirst(written)
             } else if errno != EINTR {
                 guard endsWithReader.load(ordering: .relaxed) else { return }
-                exit(1)
+                exit(failureCode)
             }
         }
     }

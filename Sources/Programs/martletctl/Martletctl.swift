@@ -24,8 +24,11 @@ struct Martletctl: AsyncParsableCommand {
         // the process.
         signal(SIGPIPE, SIG_IGN)
         var advice = ""
+        let line = RawText.commandLine()
+        // For `diff`, 1 means only that there is a difference.
+        if DiffCommand.isMeant(by: line) { Output.failureCode = 2 }
         do {
-            let form = try ArgumentForm(RawText.commandLine(), host: OwnHost(), environment: Environment.value)
+            let form = try ArgumentForm(line, host: OwnHost(), environment: Environment.value)
             advice = form.advice
             for (name, value) in form.variables { setenv(name, value, 0) }
             var command = try parseAsRoot(form.arguments)
@@ -35,13 +38,15 @@ struct Martletctl: AsyncParsableCommand {
                 try command.run()
             }
             return 0
+        } catch is DiffCommand.Difference {
+            return 1
         } catch let error as CommandError {
             ConnectionFailures.explain(error)
             if !error.message.isEmpty { Output.error("Error: \(error.message)") }
-            return error.code.rawValue
+            return error.code == .failure ? Output.failureCode : error.code.rawValue
         } catch let error as ServerURLError {
             Output.error("Error: \(error)")
-            return CommandError.Code.failure.rawValue
+            return Output.failureCode
         } catch {
             let text = fullMessage(for: error)
             if exitCode(for: error).isSuccess {
@@ -50,7 +55,7 @@ struct Martletctl: AsyncParsableCommand {
                 return 0
             }
             Output.error("Error: \(message(for: error))\n\(advice)")
-            return CommandError.Code.failure.rawValue
+            return Output.failureCode
         }
     }
 }

@@ -44,6 +44,7 @@ extension ResourceStoreTests {
             arguments: [
                 ("ResourceStore", "Controller", "SiteController", 40),
                 ("ResourceStore", "UseTheLibrary", "../../Programs/ManualExamples/Snippets", 13),
+                ("ResourceStore", "ApplyManifests", "../../Programs/ManualExamples/Deploy", 13),
                 ("EmbeddedStore", "Documentation", "../../Programs/ManualExamples/Snippets", 2),
             ])
         func documentation(_ library: String, _ article: String, _ file: String, _ linesMin: Int) throws {

@@ -48,13 +48,13 @@ extension ResourceStoreTests {
                     return try tool.file("maps.yaml", maps.joined(separator: "---\n"))
                 }
                 let start = try await tool.store.storage.get("a").1
-                let large = try file(1, 800_000, 1, 1_200_000)
+                let large = try file(1, 1_600_000, 1, 1_900_000)
                 for flag in ["--dry-run", "--atomic", "--force-conflicts"] {
                     let result = try await tool.run("apply", "-f", large, flag)
                     #expect(result.exitStatus == 1 && result.output == "" && !result.errors.contains("m0"))
                     #expect(result.errors.contains("configmap/m1 is too large") && result.errors.contains("/m3 is too"))
                 }
-                let fitting = try file(780_000, 780_000)
+                let fitting = try file(1_000_000, 1_000_000)
                 let atomic = try await tool.run("apply", "-f", fitting, "--atomic", "--dry-run")
                 #expect(atomic.exitStatus == 1 && atomic.errors.contains("do not fit into one transaction"))
                 _ = try await tool.output("apply", "-f", fitting, "--dry-run")

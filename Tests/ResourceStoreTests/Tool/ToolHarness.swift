@@ -39,7 +39,7 @@ struct Tool: Sendable {
         return result.output
     }
 
-    private func run(_ arguments: [String], input: String) async throws -> Shell.Result {
+    func run(_ arguments: [String], input: String) async throws -> Shell.Result {
         try await Shell.run(
             [try Binaries.martlet() + "ctl"] + arguments,
             environment: ["ETCDCTL_ENDPOINTS": endpoint, "SWIFT_BACKTRACE": "enable=no"], input: input,

@@ -65,6 +65,35 @@ package struct StorageClient: Sendable {
         return try await range(request, key: prefix)
     }
 
+    /// Calls `body` for each record with a prefix, in order of keys. The pages may belong to different revisions.
+    func forEach(_ prefix: String, keysOnly: Bool = false, _ body: (Record) -> Void) async throws(ObjectStoreError) {
+        var start: [UInt8]?
+        while true {
+            let page = try await page(prefix, from: start, limit: keysOnly ? 5000 : 200, keysOnly: keysOnly)
+            page.records.forEach(body)
+            guard page.count > page.records.count, let last = page.records.last else { return }
+            start = last.keyBytes + [0]
+        }
+    }
+
+    /// The prefixes that have keys, found with one request.
+    func occupied(_ prefixes: [String]) async throws(ObjectStoreError) -> [String] {
+        var request = Etcdserverpb_TxnRequest()
+        request.success = prefixes.map { prefix in
+            var operation = Etcdserverpb_RequestOp()
+            operation.requestRange.key = Data(prefix.utf8)
+            operation.requestRange.rangeEnd = Data(KeyRange.prefixEnd(Array(prefix.utf8)))
+            operation.requestRange.countOnly = true
+            return operation
+        }
+        do throws(ClientError) {
+            let responses = try await client.txn(request).responses
+            return zip(prefixes, responses).filter { $0.1.responseRange.count > 0 }.map(\.0)
+        } catch {
+            throw ObjectStoreError(error)
+        }
+    }
+
     /// The number of keys with a prefix.
     package func count(_ prefix: String) async throws(ObjectStoreError) -> Int64 {
         var request = Etcdserverpb_RangeRequest()

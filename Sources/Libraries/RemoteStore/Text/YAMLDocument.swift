@@ -165,7 +165,8 @@ package struct YAMLDocument: Sendable {
             case .integer(let value): return Int64(exactly: value).map { .integer($0) } ?? .number(Double(value))
             case .float(let value):
                 if value.isFinite { return .number(value) }
-                throw failure(node.position, "\(node.text ?? "") cannot be represented in JSON")
+                // The message omits the text, which can be a password.
+                throw failure(node.position, "infinity and NaN cannot be represented in JSON: put a text in quotes")
             }
         }
 

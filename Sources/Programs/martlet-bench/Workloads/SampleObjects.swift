@@ -39,10 +39,10 @@ struct SampleObjects: Sendable {
     /// Reads the manifests of a folder. A prefix gets the objects of its own kind. If there are none, a custom
     /// resource's prefix gets the custom objects, and any other prefix gets all objects.
     init(folder: String, prefixes: [String], root: String = "/registry/") throws(CommandError) {
-        let objects = try Manifests.read([folder], standardInput: { [] })
-        var resolver = try KindResolver(override: nil)
-        resolver.learn(from: objects.map(\.object))
-        let all = objects.map { Self.template($0.object, resolver.resource(of: $0.object)) }
+        let objects = try Manifests.read([folder]).objects
+        var resolver = KindResolver(resource: nil)
+        resolver.learn(from: objects)
+        let all = objects.map { Self.template($0, resolver.kind(of: $0).resource) }
         let custom = all.filter { !$0.isBuiltIn }
         self.folder = folder
         count = all.count

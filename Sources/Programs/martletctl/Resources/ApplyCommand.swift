@@ -1,12 +1,8 @@
 import ArgumentParser
-import Client
 import RemoteStore
 import ToolSupport
 
-/// Creates or updates objects from manifests, by three-way merge.
-///
-/// Nothing is written unless all files can be read, all objects are valid and small enough, and none has a conflict. With
-/// `--atomic` the objects are written in one transaction, else one after the other.
+/// Creates or updates objects from manifests, by three-way merge. `ObjectStore.apply` does the work.
 struct ApplyCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "apply", abstract: "Create or update objects from manifests",
@@ -14,6 +10,8 @@ struct ApplyCommand: AsyncParsableCommand {
 
     @OptionGroup var manifests: ManifestOptions
     @OptionGroup var options: ResourceOptions
+    @OptionGroup var pruning: PruningOptions
+    @OptionGroup var secrets: SecretOptions
     @OptionGroup var bypass: BypassOptions
     @OptionGroup var global: GlobalOptions
 
@@ -26,97 +24,68 @@ struct ApplyCommand: AsyncParsableCommand {
     @Flag(help: "Print the changes, but do not write them.")
     var dryRun = false
 
-    /// The maximum number of attempts to merge and write an object that other clients change concurrently.
-    private static let attemptsMax = 10
+    @Flag(help: "With --prune: delete objects that an API server stored as protobuf, too.")
+    var allowProtobuf = false
+
+    @Flag(help: "With --prune: delete objects with finalizers, too.")
+    var force = false
 
     func run() async throws {
-        let objects = try Manifests.read(manifests.filename, standardInput: { StandardInput.readAll() })
-        try await global.store(options) { store, client in
-            if !dryRun, try await bypass.protects(store) { throw CommandError.failure(BypassOptions.refusal("apply")) }
-            let resolver = try await options.resolver(for: objects, store)
-            var planning = ApplyPlan.Options()
-            planning.namespace = options.namespace
-            planning.forcesConflicts = forceConflicts
-            let plan = try await Self.plan(objects, store, resolver, planning)
-            let oversized = try await plan.oversizedObjects(client)
-            guard oversized.isEmpty else { throw CommandError.failure(oversized.joined(separator: "\n")) }
-            if dryRun {
-                if atomic, let refusal = try await plan.atomicSizeRefusal(client) {
-                    throw CommandError.failure(Self.doesNotFit(plan, refusal))
+        var settings = try ApplyOptions(options, pruning, secrets)
+        if force, !pruning.prune {
+            throw CommandError.badArguments("--force needs --prune; --force-conflicts overwrites the changes of others")
+        }
+        if allowProtobuf, !pruning.prune { throw CommandError.badArguments("--allow-protobuf needs --prune") }
+        settings.prune?.ignoresFinalizers = force
+        settings.prune?.allowsProtobuf = allowProtobuf
+        settings.forcesConflicts = forceConflicts
+        settings.isAtomic = atomic
+        settings.isDryRun = dryRun
+        settings.bypassesAPIServer = bypass.bypassApiServer
+        let input = try Manifests.read(manifests.filename)
+        let ending = dryRun ? " (dry run)\n" : "\n"
+        try await global.store(options) { store, _ in
+            _ = try await store.apply(input, options: settings) { event in
+                switch event {
+                case .warning(let warning): Output.error("Warning: " + warning)
+                case .change(let change): Output.write(text: change.description + ending)
                 }
-                for step in plan.steps { Output.write(text: "\(step.name) \(step.action.rawValue) (dry run)\n") }
-            } else if atomic {
-                try await writeAtomically(plan, objects, store, client, resolver, planning)
-            } else {
-                for step in plan.steps { try await write(step, store, resolver, planning) }
             }
         }
-    }
-
-    /// The plan for all objects. Throws if the plan has problems.
-    private static func plan(
-        _ objects: [ManifestObject], _ store: ObjectStore, _ resolver: KindResolver, _ options: ApplyPlan.Options
-    ) async throws -> ApplyPlan {
-        let plan = try await ApplyPlan.make(objects, store: store, resolver: resolver, options: options)
-        guard plan.refusals.isEmpty else { throw CommandError.failure(plan.refusals.joined(separator: "\n")) }
-        return plan
-    }
-
-    private static func doesNotFit(_ plan: ApplyPlan, _ reason: String) -> String {
-        "--atomic: \(plan.steps.count) objects do not fit into one transaction: \(reason)"
-    }
-
-    private func write(
-        _ first: ApplyPlan.Step, _ store: ObjectStore, _ resolver: KindResolver, _ planning: ApplyPlan.Options
-    ) async throws {
-        var step = first
-        for _ in 0..<Self.attemptsMax {
-            var isWritten = step.action == .unchanged
-            if !isWritten { isWritten = try await ApplyPlan.write(step, store: store) }
-            if isWritten {
-                Output.write(text: "\(step.name) \(step.action.rawValue)\n")
-                return
-            }
-            guard let next = try await Self.plan([step.manifest], store, resolver, planning).steps.first else { break }
-            step = next
-        }
-        throw CommandError.failure("\(step.name): gave up: another write came first every time")
-    }
-
-    private func writeAtomically(
-        _ first: ApplyPlan, _ objects: [ManifestObject], _ store: ObjectStore, _ client: EtcdClient,
-        _ resolver: KindResolver, _ planning: ApplyPlan.Options
-    ) async throws {
-        var plan = first
-        for _ in 0..<Self.attemptsMax {
-            let isWritten: Bool
-            do throws(ClientError) { isWritten = try await plan.writeAtomically(client) } catch {
-                let isTooLarge = error.message.contains("too many operations") || error.message.contains("too large")
-                throw CommandError.failure(isTooLarge ? Self.doesNotFit(plan, error.message) : error.description)
-            }
-            if isWritten {
-                for step in plan.steps { Output.write(text: "\(step.name) \(step.action.rawValue)\n") }
-                return
-            }
-            plan = try await Self.plan(objects, store, resolver, planning)
-        }
-        throw CommandError.failure("--atomic: gave up: another write came first every time")
     }
 }
 
-extension ResourceOptions {
-    /// The resolver for the resources of manifests. It reads the store's definitions only for unknown kinds.
-    func resolver(for objects: [ManifestObject], _ store: ObjectStore) async throws -> KindResolver {
-        var resolver = try KindResolver(override: resource)
-        resolver.learn(from: objects.map(\.object))
-        if objects.contains(where: { !resolver.knows($0.object) }) { try await resolver.learn(from: store) }
-        return resolver
-    }
+/// The flags of `apply` and `diff` for objects that the manifests lack.
+struct PruningOptions: ParsableArguments {
+    @Flag(help: "Also delete the applied objects that match --selector and that the manifests lack.")
+    var prune = false
 
-    /// The resource that a user names.
-    func resolve(_ word: String, _ store: ObjectStore) async throws -> Resource {
-        var resolver = try KindResolver(override: resource)
-        if resource == nil, KubernetesKinds.kind(named: word) == nil { try await resolver.learn(from: store) }
-        return try resolver.resource(named: word)
+    @Option(
+        name: [.customShort("l", allowingJoined: true), .long],
+        help: "With --prune: the labels of the objects to delete, in all namespaces unless -n is given.")
+    var selector: String?
+
+    init() {}
+
+    func parsed() throws(CommandError) -> PruneOptions? {
+        guard prune else {
+            if selector != nil { throw .badArguments("--selector needs --prune; all manifests are applied") }
+            return nil
+        }
+        // An unset shell variable must not delete everything.
+        guard let selector, !selector.allSatisfy(\.isWhitespace) else {
+            throw .badArguments("--prune needs a --selector that is not empty, such as -l app=shop")
+        }
+        do { return PruneOptions(selector: try LabelSelector(selector)) } catch { throw .badArguments(error.message) }
+    }
+}
+
+extension ApplyOptions {
+    /// The options that `apply` and `diff` share.
+    init(_ objects: ResourceOptions, _ pruning: PruningOptions, _ secrets: SecretOptions) throws(CommandError) {
+        self.init(namespace: objects.namespace, prune: try pruning.parsed())
+        resource = try KindResolver.resource(flag: objects.resource)
+        showsSecrets = secrets.showSecrets
+        names = .flags
     }
 }

@@ -15,34 +15,42 @@ struct DescribeCommand: AsyncParsableCommand {
     var words: [String] = []
 
     @OptionGroup var options: ResourceOptions
+    @OptionGroup var secrets: SecretOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        let (kind, names) = try ObjectWords.parse(words, resource: options.resource)
+        let (word, names) = try ObjectWords.parse(words, resource: options.resource)
         guard !names.isEmpty else {
             throw CommandError.badArguments("name the objects, as in: describe configmap NAME")
         }
         try await global.store(options) { store, client in
-            let resource = try await options.resolve(kind, store)
-            let namespace = resource.isNamespaced ? options.namespace ?? "default" : nil
+            let kind = try await options.resolve(word, store)
             for (index, name) in names.enumerated() {
-                let key = try store.key(resource, namespace: namespace, name: name)
-                var request = Etcdserverpb_RangeRequest()
-                request.key = Data(key.utf8)
-                guard let record = try await client.range(request).kvs.first else {
-                    throw CommandError.failure("\(key): there is no such object")
+                for found in try await store.listing(of: kind, names: [name], namespace: options.namespace) {
+                    let place = ObjectIdentity(namespace: found.object.identity.namespace, name: name)
+                    let key = try store.key(found.resource, namespace: place.namespace, name: name)
+                    var request = Etcdserverpb_RangeRequest()
+                    request.key = Data(key.utf8)
+                    guard let record = try await client.range(request).kvs.first else {
+                        throw CommandError.failure("\(key): there is no such object")
+                    }
+                    Output.write(text: (index > 0 ? "\n" : "") + describe(record, key, place, found.resource))
                 }
-                let place = ObjectIdentity(namespace: namespace, name: name)
-                Output.write(text: (index > 0 ? "\n" : "") + Self.describe(record, key, place, resource))
             }
         }
     }
 
-    private static func describe(
+    private func describe(
         _ record: Mvccpb_KeyValue, _ key: String, _ place: ObjectIdentity, _ resource: Resource
     ) -> String {
         let bytes = Array(record.value)
         let (header, encryption) = (ObjectHeader(bytes), Encryption(bytes))
+        var fields = header?.encoding == .json ? (try? JSONValue(parsing: bytes))?.object : nil
+        var annotations = header?.annotations ?? [:]
+        if !secrets.showSecrets, SecretMask.applies(to: Unstructured(fields: fields ?? [:]), in: resource) {
+            fields = fields.flatMap { SecretMask.masked(.object($0)).object }
+            annotations = SecretMask.masked(annotations: annotations)
+        }
         // Only the key tells anything about an encrypted object.
         func field(_ text: String) -> String { encryption == nil ? text : "<encrypted>" }
         let line = TerminalText.line
@@ -55,8 +63,8 @@ struct DescribeCommand: AsyncParsableCommand {
         lines += [
             ("Generation", field(header?.generation.map { "\($0)" } ?? "<none>")),
             ("Age", field(ObjectRow.age(since: header?.creationSeconds, now: ObjectRow.nowSeconds()))),
-            ("Labels", field(pairs(header?.labels ?? [:]))),
-            ("Annotations", field(pairs(shortened(header?.annotations ?? [:])))),
+            ("Labels", field(Self.pairs(header?.labels ?? [:]))),
+            ("Annotations", field(Self.pairs(Self.shortened(annotations)))),
         ]
         lines += [
             ("Key", line(key)), ("Encoding", line(encryption?.description ?? header?.encoding.rawValue ?? "unknown")),
@@ -70,7 +78,7 @@ struct DescribeCommand: AsyncParsableCommand {
                 .joined(separator: "\n" + String(repeating: " ", count: width + 3))
             return name + ":" + String(repeating: " ", count: width - name.count + 2) + indented + "\n"
         }.joined()
-        if header?.encoding == .json, let value = try? JSONValue(parsing: bytes), var members = value.object {
+        if var members = fields {
             for field in ["apiVersion", "kind", "metadata"] { members[field] = nil }
             if !members.isEmpty { text += "\n" + YAMLWriter.text(of: .object(members)) }
         }
@@ -85,7 +93,7 @@ struct DescribeCommand: AsyncParsableCommand {
     /// Removes the last applied manifest, and shortens values to one line.
     private static func shortened(_ annotations: [String: String]) -> [String: String] {
         var result: [String: String] = [:]
-        for (key, value) in annotations where key != ThreeWayMerge.annotation {
+        for (key, value) in annotations where !LastApplied.annotations.contains(key) {
             let line = value.split(whereSeparator: \.isNewline).joined(separator: " ")
             result[key] = line.count > 100 ? line.prefix(97) + "..." : line
         }

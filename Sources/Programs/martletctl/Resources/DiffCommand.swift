@@ -2,53 +2,39 @@ import ArgumentParser
 import RemoteStore
 import ToolSupport
 
-/// Shows the changes that `apply` would make. The exit code is 0 without changes, 1 with changes, and greater after an
-/// error.
+/// Shows the changes that `apply` would make. `ObjectStore.diff` does the work.
 struct DiffCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "diff", abstract: "Show what apply would change; exit code 1 if anything")
+        commandName: "diff", abstract: "Show what apply would change; exit code 1 if anything",
+        discussion: "The exit code is 0 without a difference, and above 1 after any error.")
 
     @OptionGroup var manifests: ManifestOptions
     @OptionGroup var options: ResourceOptions
+    @OptionGroup var pruning: PruningOptions
+    @OptionGroup var secrets: SecretOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        let objects = try Manifests.read(manifests.filename, standardInput: { StandardInput.readAll() })
-        let text = try await global.store(options) { store, _ in
-            let resolver = try await options.resolver(for: objects, store)
-            var planning = ApplyPlan.Options()
-            planning.namespace = options.namespace
-            planning.forcesConflicts = true
-            let plan = try await ApplyPlan.make(objects, store: store, resolver: resolver, options: planning)
-            guard plan.refusals.isEmpty else {
-                throw CommandError.invalidInput(plan.refusals.joined(separator: "\n"))
+        let settings = try ApplyOptions(options, pruning, secrets)
+        let input = try Manifests.read(manifests.filename)
+        let diff = try await global.store(options) { store, _ in
+            do { return try await store.diff(input, options: settings) } catch let error as ManifestError {
+                throw CommandError.invalidInput(error.description)
             }
-            return plan.steps.map(Self.difference).joined()
         }
-        Output.write(text: text)
-        if !text.isEmpty { throw CommandError.failure("") }
+        for warning in diff.warnings { Output.error("Warning: " + warning) }
+        Output.write(text: diff.text)
+        if !diff.changes.isEmpty { throw Difference() }
     }
 
-    /// The changes of one object as a unified diff of YAML; empty without changes.
-    private static func difference(_ step: ApplyPlan.Step) -> String {
-        guard step.action != .unchanged else { return "" }
-        let before = step.live.flatMap(ApplyPlan.decode).map { shown($0) } ?? ""
-        var result = step.result
-        if step.live == nil {
-            // The store sets these fields when the object is created.
-            result["metadata"]?["uid"] = nil
-            result["metadata"]?["creationTimestamp"] = nil
-        }
-        let after = shown(result)
-        guard !before.hasSameBytes(as: after) else { return "" }
-        return "--- stored \(step.key)\n+++ \(TerminalText.line(step.manifest.file)) \(step.name)\n"
-            + LineDiff.unified(from: before, to: after)
-    }
+    /// The outcome for which `diff` keeps the exit code 1.
+    struct Difference: Error {}
 
-    /// The object as YAML, without the annotation that holds the last applied manifest.
-    private static func shown(_ object: Unstructured) -> String {
-        var object = object
-        object.annotations[ThreeWayMerge.annotation] = nil
-        return YAMLWriter.text(of: object.fields)
+    /// True if the arguments ask for `diff`, even if they have an error.
+    static func isMeant(by line: [String]) -> Bool {
+        guard line.contains("diff") else { return false }
+        // An unknown flag before the command takes the command's name for its value.
+        guard let tree = try? CommandTree(line, tool: .current), !tree.isGroup else { return true }
+        return tree.path.last == "diff"
     }
 }

@@ -30,6 +30,34 @@ struct ResourceOptions: ParsableArguments {
     var storagePrefix = "/registry"
 
     init() {}
+
+    /// The kind that a user names.
+    func resolve(_ word: String, _ store: ObjectStore) async throws -> ObjectKind {
+        var resolver = KindResolver(resource: try KindResolver.resource(flag: resource))
+        guard let kind = try await resolver.kind(named: word, in: store) else {
+            throw CommandError.failure("the store has no kind \"\(word)\": name it as PLURAL.GROUP, or use --resource")
+        }
+        return kind
+    }
+}
+
+/// The flag of the commands that hide the values of Secrets.
+struct SecretOptions: ParsableArguments {
+    @Flag(help: "Print the values of Secrets, and not only their keys and sizes.")
+    var showSecrets = false
+
+    init() {}
+}
+
+extension OptionNames {
+    /// The flags that stand for the library's options.
+    static var flags: OptionNames {
+        var names = OptionNames()
+        (names.namespace, names.forceConflicts, names.atomic) = ("--namespace", "--force-conflicts", "--atomic")
+        (names.bypass, names.ignoreFinalizers) = ("--bypass-api-server", "--force")
+        names.allowProtobuf = "--allow-protobuf"
+        return names
+    }
 }
 
 /// The flag for manifests.
@@ -51,6 +79,8 @@ extension GlobalOptions {
             let store = ObjectStore(client: client, prefix: options.storagePrefix)
             do { return try await body(store, client) } catch let error as ObjectStoreError {
                 throw CommandError.failure(error.description)
+            } catch let error as ManifestError {
+                throw CommandError(error)
             }
         }
     }

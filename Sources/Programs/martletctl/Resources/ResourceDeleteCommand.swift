@@ -1,5 +1,4 @@
 import ArgumentParser
-import Doctor
 import RemoteStore
 import ToolSupport
 
@@ -35,8 +34,9 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
 
     /// An object to delete.
     private struct Target {
-        let resource: Resource
-        let namespace: String?
+        let kind: ObjectKind
+        var resource: Resource
+        var namespace: String?
         let name: String
         var preconditions = Preconditions()
     }
@@ -52,24 +52,22 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         guard selector == nil || manifests.filename.isEmpty else {
             throw CommandError.badArguments("--selector cannot be used with manifests")
         }
-        let files =
-            manifests.filename.isEmpty
-            ? [] : try Manifests.read(manifests.filename, standardInput: { StandardInput.readAll() })
+        let input = manifests.filename.isEmpty ? nil : try Manifests.read(manifests.filename)
+        for warning in input?.warnings ?? [] { Output.error("Warning: " + warning) }
         try await global.store(options) { store, _ in
             var problems: [String] = []
-            let isProtected = try await bypass.protects(store)
-            let targets = try await targets(store, files, &problems)
+            var guards = DeletionGuard()
+            guards.isProtected = try await bypass.protects(store)
+            guards.allowsProtobuf = allowProtobuf || bypass.bypassApiServer
+            guards.ignoresFinalizers = force
+            var misplaced = MisplacedObjects(in: store)
+            let targets = try await targets(store, input?.objects ?? [], &problems)
             let progress = ProgressDisplay(global)
             defer { progress.end() }
             for (done, target) in targets.enumerated() {
                 progress.update("deleting", done: done, total: targets.count, unit: "objects")
-                let objects = store.objects(target.resource, codec: OpaqueCodec())
                 do {
-                    let gone = try await objects.delete(
-                        target.name, namespace: target.namespace, preconditions: target.preconditions
-                    ) { try check($0, of: target.resource, isProtected: isProtected) }
-                    let kind = gone.header?.kind ?? target.resource.builtInKind ?? target.resource.name
-                    progress.print("\(ApplyPlan.name(target.resource, kind, target.name)) deleted\n")
+                    progress.print(try await delete(target, in: store, guards, &misplaced) + " deleted\n")
                 } catch let error as ObjectStoreError where Self.isOfOneObject(error) {
                     if error.code != .notFound || !ignoreNotFound { problems.append(error.description) }
                 } catch let error as CommandError {
@@ -80,57 +78,72 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         }
     }
 
+    /// Deletes the object at its proper key, or else the misplaced one of that name. Returns its name for the output.
+    private func delete(
+        _ target: Target, in store: ObjectStore, _ guards: DeletionGuard, _ misplaced: inout MisplacedObjects
+    ) async throws -> String {
+        do { return try await delete(target, in: store, guards) } catch let error as ObjectStoreError {
+            // A selector has chosen exact keys.
+            guard error.code == .notFound, selector == nil,
+                let place = try await misplaced.only(
+                    target.kind, name: target.name, namespace: target.namespace ?? options.namespace)
+            else { throw error }
+            var target = target
+            (target.resource, target.namespace) = (place.resource, place.namespace)
+            return try await delete(target, in: store, guards)
+        }
+    }
+
+    private func delete(_ target: Target, in store: ObjectStore, _ guards: DeletionGuard) async throws -> String {
+        let gone = try await store.objects(target.resource, codec: OpaqueCodec()).delete(
+            target.name, namespace: target.namespace, preconditions: target.preconditions
+        ) { object in
+            guard let objection = guards.objection(to: object.bytes, in: target.resource, names: .flags) else { return }
+            throw CommandError.failure(TerminalText.line(target.name) + objection)
+        }
+        let kind = gone.header?.kind ?? target.resource.builtInKind ?? target.resource.name
+        return TerminalText.line(target.resource.title(kind: kind, name: target.name))
+    }
+
     /// True if the error concerns one object and not the store.
     private static func isOfOneObject(_ error: ObjectStoreError) -> Bool {
         [.notFound, .conflict, .invalid, .undecodable].contains(error.code)
     }
 
-    private func targets(_ store: ObjectStore, _ files: [ManifestObject], _ problems: inout [String]) async throws
+    private func targets(_ store: ObjectStore, _ objects: [Unstructured], _ problems: inout [String]) async throws
         -> [Target]
     {
-        if !files.isEmpty {
-            let resolver = try await options.resolver(for: files, store)
-            return files.map { file in
-                let resource = resolver.resource(of: file.object)
-                let namespace = resource.isNamespaced ? file.object.namespace ?? options.namespace ?? "default" : nil
+        if !objects.isEmpty {
+            let resolver = try await KindResolver(
+                for: objects, in: store, resource: KindResolver.resource(flag: options.resource))
+            var seen: Set<[UInt8]> = []
+            let targets = objects.map { object in
+                let kind = resolver.kind(of: object)
+                let namespace = kind.resource.isNamespaced ? object.namespace ?? options.namespace ?? "default" : nil
                 return Target(
-                    resource: resource, namespace: namespace, name: file.object.name,
-                    preconditions: Preconditions(uid: file.object.uid))
+                    kind: kind, resource: kind.resource, namespace: namespace, name: object.name,
+                    preconditions: Preconditions(uid: object.uid))
+            }
+            // As for `apply`, the input may have an object twice.
+            return targets.filter {
+                seen.insert(Array("\($0.resource.path)/\($0.namespace ?? "")/\($0.name)".utf8)).inserted
             }
         }
-        let (kind, names) = try ObjectWords.parse(words, resource: options.resource)
-        let resource = try await options.resolve(kind, store)
-        let namespace = resource.isNamespaced ? options.namespace ?? "default" : nil
+        let (word, names) = try ObjectWords.parse(words, resource: options.resource)
+        let kind = try await options.resolve(word, store)
+        let namespace = kind.resource.isNamespaced ? options.namespace ?? "default" : nil
         if let selector {
             guard names.isEmpty else { throw CommandError.badArguments("--selector cannot be used with names") }
             var choice = try ObjectChoice(selector)
-            let list = try await store.objects(resource, codec: OpaqueCodec()).list(namespace: namespace)
-            let chosen = list.items.filter { choice.includes($0) }
+            let chosen = try await store.listing(of: kind, namespace: namespace) { choice.includes($0) }
             if let warning = choice.takeWarning() { problems.append(warning) }
             return chosen.map { item in
                 Target(
-                    resource: resource, namespace: item.identity.namespace, name: item.identity.name,
-                    preconditions: Preconditions(uid: item.header?.uid))
+                    kind: kind, resource: item.resource, namespace: item.object.identity.namespace,
+                    name: item.object.identity.name, preconditions: Preconditions(uid: item.object.header?.uid))
             }
         }
         guard !names.isEmpty else { throw CommandError.badArguments("name the objects, or choose them by --selector") }
-        return names.map { Target(resource: resource, namespace: namespace, name: $0) }
-    }
-
-    private func check(_ object: OpaqueObject, of resource: Resource, isProtected: Bool) throws {
-        let name = TerminalText.line(object.identity.name)
-        let isProtobuf = object.header?.encoding == .protobuf
-        // --allow-protobuf already says that the user goes past the API server.
-        if isProtected, !(isProtobuf && allowProtobuf), Decodability.fault(of: object.bytes, in: resource) == nil {
-            throw CommandError.failure("\(name): \(BypassOptions.refusal("delete"))")
-        }
-        if isProtobuf, !allowProtobuf, !bypass.bypassApiServer {
-            throw CommandError.failure("\(name) is an API server's protobuf; use --allow-protobuf to delete it")
-        }
-        let finalizers = (try? JSONValue(parsing: object.bytes))?["metadata"]?["finalizers"]?.array ?? []
-        if !finalizers.isEmpty, !force {
-            let names = finalizers.compactMap(\.string).joined(separator: ", ")
-            throw CommandError.failure("\(name) has finalizers (\(names)); use --force to delete it anyway")
-        }
+        return names.map { Target(kind: kind, resource: kind.resource, namespace: namespace, name: $0) }
     }
 }

@@ -50,7 +50,7 @@ struct ResourceGetCommand: AsyncParsableCommand {
         guard global.writeOut == "simple" else {
             throw CommandError.badFeature("-w is for keys; objects are printed in the format of -o")
         }
-        let (kind, names) = try ObjectWords.parse(words, resource: options.resource)
+        let (word, names) = try ObjectWords.parse(words, resource: options.resource)
         guard chunkSize > 0 else { throw CommandError.badArguments("--chunk-size is at least 1") }
         if let rev {
             guard watch else { throw CommandError.badArguments("--rev needs --watch") }
@@ -63,31 +63,34 @@ struct ResourceGetCommand: AsyncParsableCommand {
         }
         var choice = try ObjectChoice(selector)
         try await global.store(options) { store, _ in
-            let resource = try await options.resolve(kind, store)
+            let kind = try await options.resolve(word, store)
+            let resource = kind.resource
             let objects = store.objects(resource, codec: OpaqueCodec())
             let namespace = allNamespaces || !resource.isNamespaced ? nil : options.namespace ?? "default"
             var printer = ObjectPrinter(resource: resource, output: output, hasNamespace: allNamespaces)
             if !names.isEmpty {
-                var found: [OpaqueObject] = []
-                for name in names { found.append(try await objects.get(name, namespace: namespace)) }
-                try printer.print(found, isList: names.count > 1)
+                let found = try await store.listing(of: kind, names: names, namespace: options.namespace)
+                Self.warnOfMisplaced(found, kind)
+                try printer.print(found.map(\.object), isList: names.count > 1)
                 return
             }
             if watch { return try await follow(objects, namespace, &choice, &printer) }
-            var found: [OpaqueObject] = []
-            var token: String?
-            repeat {
-                let page = try await objects.list(namespace: namespace, limit: chunkSize, continueToken: token)
-                found += page.items.filter { choice.includes($0) }
-                token = page.continueToken
-            } while token != nil
+            let found = try await store.listing(of: kind, namespace: namespace, pageSize: chunkSize) {
+                choice.includes($0)
+            }
+            Self.warnOfMisplaced(found, kind)
             if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
             if found.isEmpty, output == .table || output == .wide {
                 Output.error("No resources found\(namespace.map { " in \($0) namespace" } ?? "").")
                 return
             }
-            try printer.print(found, isList: true)
+            try printer.print(found.map(\.object), isList: true)
         }
+    }
+
+    private static func warnOfMisplaced(_ found: [ListedObject], _ kind: ObjectKind) {
+        guard let warning = ListedObject.warning(about: found, of: kind) else { return }
+        Output.error("Warning: " + TerminalText.line(warning))
     }
 
     /// Prints existing objects, then changes. An object counts as deleted when its labels no longer match, and as added
@@ -219,7 +222,8 @@ struct ObjectPrinter {
     }
 
     private func name(_ object: OpaqueObject) -> String {
-        ApplyPlan.name(resource, object.header?.kind ?? resource.builtInKind ?? resource.name, object.identity.name)
+        let kind = object.header?.kind ?? resource.builtInKind ?? resource.name
+        return TerminalText.line(resource.title(kind: kind, name: object.identity.name))
     }
 
     private func tree(_ object: OpaqueObject) throws(CommandError) -> JSONValue {

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Doctor
 import Primitives
 import RemoteStore
 import ToolSupport
@@ -47,13 +46,13 @@ extension ResourceOptions {
 
     /// A custom kind may have lost its definition too, so the source is asked before the kind counts as unknown.
     private func resolve(_ word: String, _ store: ObjectStore, _ undeletion: Undeletion) async throws -> Resource {
-        var resolver = try KindResolver(override: resource)
-        if resolver.knownResource(named: word) == nil { try await resolver.learn(from: store) }
-        if let known = resolver.knownResource(named: word) { return known }
-        let found = try await undeletion.resource(guess: try? resolver.resource(named: word)) { definition in
+        var resolver = KindResolver(resource: try KindResolver.resource(flag: resource))
+        if resolver.knownKind(named: word) == nil { try await resolver.learn(from: store) }
+        if let known = resolver.knownKind(named: word) { return known.resource }
+        let found = try await undeletion.resource(guess: KindResolver.resource(spelled: word)) { definition in
             guard let fields = (try? JSONValue(parsing: definition))?.object else { return nil }
             resolver.learn(from: [Unstructured(fields: fields)])
-            return resolver.knownResource(named: word)
+            return resolver.knownKind(named: word)?.resource
         }
         guard let found else {
             throw CommandError.failure(

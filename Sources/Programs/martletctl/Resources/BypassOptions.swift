@@ -1,7 +1,5 @@
 import ArgumentParser
-import Doctor
 import RemoteStore
-import ToolSupport
 
 /// The flag of the commands that write objects.
 struct BypassOptions: ParsableArguments {
@@ -14,10 +12,5 @@ struct BypassOptions: ParsableArguments {
     func protects(_ store: ObjectStore) async throws(ObjectStoreError) -> Bool {
         if bypassApiServer { return false }
         return try await store.hasAPIServer()
-    }
-
-    static func refusal(_ verb: String) -> String {
-        "a Kubernetes API server uses this store: use `kubectl \(verb)`. "
-            + "--bypass-api-server writes here anyway, without its validation, admission and encryption"
     }
 }

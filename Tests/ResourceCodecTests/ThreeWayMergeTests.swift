@@ -1,8 +1,6 @@
-import RemoteStore
 import Testing
-import ToolSupport
 
-@testable import martletctl
+@testable import RemoteStore
 
 struct ThreeWayMergeTests {
     private func json(_ text: String) throws -> JSONValue { try JSONValue(parsing: text.utf8) }

@@ -1,6 +1,3 @@
-package import RemoteStore
-import ToolSupport
-
 extension ObjectStore {
     /// True if an API server keeps its objects under this store's prefix. A running one has a lease. Its allocated
     /// addresses and ports stay while it is stopped.

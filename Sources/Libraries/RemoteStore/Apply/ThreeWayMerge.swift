@@ -1,5 +1,3 @@
-import RemoteStore
-
 /// Merges a manifest into the stored object and keeps fields that others have set. The merge compares the manifest that
 /// was applied last, the new manifest, and the stored object.
 ///
@@ -14,22 +12,22 @@ struct ThreeWayMerge: Sendable {
         let message: String
     }
 
-    /// The annotation with the manifest that was applied last. Source: kubectl.
-    static let annotation = "kubectl.kubernetes.io/last-applied-configuration"
-
     private(set) var result: JSONValue
     private(set) var conflicts: [Conflict] = []
     /// True to merge lists by the names of their elements.
     private let mergesLists: Bool
     /// True if the last manifest is unknown. Every difference then counts as a change by another client.
     private let isFirst: Bool
+    private let hidesValues: Bool
 
     /// - Parameters:
     ///   - last: the manifest that was applied last; nil if unknown.
     ///   - wanted: the new manifest.
     ///   - live: the stored object.
     ///   - mergesLists: true for built-in kinds, whose lists are known.
-    init(last: JSONValue?, wanted: JSONValue, live: JSONValue, mergesLists: Bool) {
+    ///   - hidesValues: true for a Secret, whose conflicts name only sizes.
+    init(last: JSONValue?, wanted: JSONValue, live: JSONValue, mergesLists: Bool, hidesValues: Bool = false) {
+        self.hidesValues = hidesValues
         self.mergesLists = mergesLists
         isFirst = last == nil
         result = live
@@ -127,9 +125,9 @@ struct ThreeWayMerge: Sendable {
     private mutating func note(
         _ field: String, _ last: JSONValue?, _ live: JSONValue, _ reason: String, _ wanted: JSONValue?
     ) {
-        let before = isFirst ? "not applied before" : "applied \(last?.short ?? "nothing")"
-        let now = wanted.map { "\(reason) \($0.short)" } ?? reason
-        conflicts.append(Conflict(field: field, message: "\(before), stored is \(live.short), \(now)"))
+        let before = isFirst ? "not applied before" : "applied \(last.map { shown($0, field) } ?? "nothing")"
+        let now = wanted.map { "\(reason) \(shown($0, field))" } ?? reason
+        conflicts.append(Conflict(field: field, message: "\(before), stored is \(shown(live, field)), \(now)"))
     }
 
     /// Reports a conflict if a field to be removed has changed since it was applied.
@@ -138,9 +136,13 @@ struct ThreeWayMerge: Sendable {
     }
 
     private mutating func noteRemoved(_ field: String, _ last: JSONValue, _ wanted: JSONValue) {
-        conflicts.append(
-            Conflict(
-                field: field, message: "applied \(last.short), removed since, the manifest wants \(wanted.short)"))
+        let message = "applied \(shown(last, field)), removed since, the manifest wants \(shown(wanted, field))"
+        conflicts.append(Conflict(field: field, message: message))
+    }
+
+    private func shown(_ value: JSONValue, _ field: String) -> String {
+        if ManifestOutline.isDigest(value) { return "another value" }
+        return (hidesValues ? SecretMask.placeholder(for: value, at: field) : nil) ?? value.short
     }
 
     /// The field that identifies the elements of these lists; nil if the lists are replaced as a whole.
@@ -153,7 +155,7 @@ struct ThreeWayMerge: Sendable {
     }
 
     /// Source: the merge keys in Kubernetes' API types.
-    private static let listKeys: [String: [String]] = [
+    static let listKeys: [String: [String]] = [
         "containers": ["name"], "initContainers": ["name"], "ephemeralContainers": ["name"], "env": ["name"],
         "volumes": ["name"], "volumeMounts": ["mountPath"], "volumeDevices": ["devicePath"],
         "imagePullSecrets": ["name"], "secrets": ["name"], "hostAliases": ["ip"], "ports": ["containerPort", "port"],

@@ -1,19 +1,18 @@
 import FoundationEssentials
-import RemoteStore
-import ToolSupport
+package import RemoteStore
 
 /// A table in kubectl's form: cells aligned to the left with three blanks between columns.
-struct ObjectTable {
+package struct ObjectTable {
     /// A longer cell does not widen its column, or one long name would pad every row.
     private static let columnWidthMax = 512
 
     private var rows: [[String]]
 
-    init(_ headings: [String]) { rows = [headings] }
+    package init(_ headings: [String]) { rows = [headings] }
 
-    mutating func append(_ cells: [String]) { rows.append(cells.map(TerminalText.line)) }
+    package mutating func append(_ cells: [String]) { rows.append(cells.map(TerminalText.line)) }
 
-    func render() -> String {
+    package func render() -> String {
         var widths = [Int](repeating: 0, count: rows[0].count)
         for row in rows {
             Self.widen(&widths, for: row)
@@ -21,14 +20,14 @@ struct ObjectTable {
         return rows.map { Self.line($0, widths) }.joined()
     }
 
-    static func widen(_ widths: inout [Int], for cells: [String]) {
+    package static func widen(_ widths: inout [Int], for cells: [String]) {
         for (column, cell) in cells.enumerated() where cell.count <= columnWidthMax {
             widths[column] = max(widths[column], cell.count)
         }
     }
 
     /// Formats one row, padding the cells to `widths`. The last cell is not padded.
-    static func line(_ cells: [String], _ widths: [Int]) -> String {
+    package static func line(_ cells: [String], _ widths: [Int]) -> String {
         var line = ""
         for (column, cell) in cells.enumerated() {
             line += cell
@@ -41,7 +40,7 @@ struct ObjectTable {
 }
 
 /// The table row of an object, for all encodings.
-struct ObjectRow: Sendable {
+package struct ObjectRow: Sendable {
     let namespace: String?
     let name: String
     let kind: String
@@ -53,7 +52,7 @@ struct ObjectRow: Sendable {
     let encryption: Encryption?
 
     /// An encrypted object has its name, namespace and kind from its key.
-    init(_ object: OpaqueObject, of resource: Resource) {
+    package init(_ object: OpaqueObject, of resource: Resource) {
         let header = object.header
         encryption = Encryption(object.bytes)
         namespace = object.identity.namespace
@@ -66,12 +65,12 @@ struct ObjectRow: Sendable {
         creationSeconds = header?.creationSeconds
     }
 
-    static func headings(isWide: Bool, hasNamespace: Bool) -> [String] {
+    package static func headings(isWide: Bool, hasNamespace: Bool) -> [String] {
         (hasNamespace ? ["NAMESPACE"] : []) + ["NAME", "KIND", "AGE"]
             + (isWide ? ["SIZE", "REVISION", "ENCODING", "LABELS"] : [])
     }
 
-    func cells(isWide: Bool, hasNamespace: Bool, now: Int64) -> [String] {
+    package func cells(isWide: Bool, hasNamespace: Bool, now: Int64) -> [String] {
         let hidden = encryption.map { "<encrypted:\($0.provider)>" }
         let age = hidden ?? Self.age(since: creationSeconds, now: now)
         let pairs = labels.sortedMembers.map { "\($0.name)=\($0.value)" }
@@ -80,13 +79,13 @@ struct ObjectRow: Sendable {
             + (isWide ? ["\(bytes)", "\(revision)", encoding, shownLabels] : [])
     }
 
-    static func age(since seconds: Int64?, now: Int64) -> String {
+    package static func age(since seconds: Int64?, now: Int64) -> String {
         guard let seconds, !now.subtractingReportingOverflow(seconds).overflow else { return "<unknown>" }
         return age(max(0, now - seconds))
     }
 
     /// A duration in seconds as one or two units, in kubectl's form.
-    static func age(_ seconds: Int64) -> String {
+    package static func age(_ seconds: Int64) -> String {
         let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400)
         if seconds < 120 { return "\(seconds)s" }
         if minutes < 10 { return seconds % 60 == 0 ? "\(minutes)m" : "\(minutes)m\(seconds % 60)s" }
@@ -97,10 +96,10 @@ struct ObjectRow: Sendable {
         return days < 730 ? "\(days)d" : "\(days / 365)y"
     }
 
-    static func nowSeconds() -> Int64 { Int64(Date().timeIntervalSince1970) }
+    package static func nowSeconds() -> Int64 { Int64(Date().timeIntervalSince1970) }
 }
 
 extension Resource {
     /// The kind of a built-in resource's objects.
-    var builtInKind: String? { KubernetesKinds.kind(group: group, plural: name)?.kind }
+    package var builtInKind: String? { KubernetesKinds.kind(group: group, plural: name)?.kind }
 }

@@ -1,9 +1,8 @@
 import Primitives
-package import RemoteStore
 
 /// The types of the fields in which people most often write a number for a text, or the reverse. An API server cannot
 /// decode such an object, and then fails every list of its kind. Source: Kubernetes' API reference.
-package enum FieldTypes {
+enum FieldTypes {
     private indirect enum Shape: Sendable, ExpressibleByDictionaryLiteral {
         case text
         case base64
@@ -58,7 +57,7 @@ package enum FieldTypes {
     ]
 
     /// The fields of a built-in kind that have the wrong type. Other kinds have no fixed types.
-    package static func problems(of object: JSONValue, in resource: Resource) -> [(field: String, message: String)] {
+    static func problems(of object: JSONValue, in resource: Resource) -> [(field: String, message: String)] {
         guard let kind = KubernetesKinds.kind(group: resource.group, plural: resource.name)?.kind else { return [] }
         var problems: [(field: String, message: String)] = []
         if let own = object["kind"]?.string, !own.isEmpty, !own.hasSameBytes(as: kind) {

@@ -1,0 +1,68 @@
+/// What the definitions of the input mean for stored objects that the input lacks.
+extension ApplyPlan {
+    /// Moves the objects whose place was guessed wrongly, and warns of those whose version is gone. It does so also for
+    /// an unchanged definition, which completes an interrupted run.
+    mutating func followDefinitions(sparing deletions: [Step]) async throws(ObjectStoreError) {
+        var handled = Set((steps + deletions).flatMap { [$0.change.key, $0.change.previousKey].compactMap { $0 } })
+        for step in steps where step.change.resource == KindDefinition.resource {
+            guard let manifest = step.index.map({ manifests[$0] }), let definition = KindDefinition(manifest.object)
+            else { continue }
+            let resource = definition.kind.resource
+            // A definition that claims the place of a built-in kind must not rearrange its objects.
+            guard resource.group.contains("."), KubernetesKinds.kind(path: resource.path) == nil else { continue }
+            for place in try await store.misplacedObjects(of: definition.kind) where !handled.contains(place.key) {
+                guard let live = try await store.storage.get(place.key).record,
+                    live.object?.kind == definition.kind.name
+                else { continue }
+                let namespace = resource.isNamespaced ? place.namespace ?? options.namespace ?? "default" : nil
+                let key = try store.key(resource, namespace: namespace, name: place.name)
+                let isTaken = try await store.storage.get(key).record != nil
+                if isTaken || handled.contains(key) {
+                    let rival = steps.first { $0.change.key == key }?.change.previousKey
+                    refuseMove(of: live, to: key, rival: rival ?? key)
+                    continue
+                }
+                handled.formUnion([key, place.key])
+                let change = ObjectChange(
+                    action: .moved, kind: definition.kind.name, resource: resource, namespace: namespace,
+                    name: place.name, key: key, previousKey: place.key)
+                if let move = Self.move(live, change) { steps.append(move) }
+            }
+            if step.live?.object.flatMap(KindDefinition.init)?.versions != definition.versions {
+                try await checkVersions(definition, manifest, skipping: Set((steps + deletions).map(\.change.key)))
+            }
+        }
+    }
+
+    /// The step that moves an object and changes nothing else; nil if the object cannot be read.
+    static func move(_ live: StorageClient.Record, _ change: ObjectChange) -> Step? {
+        guard var object = live.object else { return nil }
+        LastApplied.move(&object, to: change.namespace)
+        return Step(change: change, index: nil, live: live, value: object.fields.bytes)
+    }
+
+    /// - Parameter rival: the key of the object that has the place, or that moves there too.
+    mutating func refuseMove(of live: StorageClient.Record, to key: String, rival: String) {
+        let reason = rival == key ? "that key exists" : "\(rival) belongs there too"
+        refusals.append(
+            "\(live.key) belongs at \(key) by its definition, but \(reason). Compare the two objects, and delete one "
+                + "of them, for example with: martletctl del \(live.key)")
+    }
+
+    private mutating func checkVersions(
+        _ definition: KindDefinition, _ manifest: ManifestObject, skipping planned: Set<String>
+    ) async throws(ObjectStoreError) {
+        var keys: [String] = []
+        try await store.storage.forEach(store.root + definition.kind.resource.path + "/") { record in
+            guard !planned.contains(record.key), let header = ObjectHeader(record.value) else { return }
+            if header.kind != definition.kind.name || !definition.hasVersion(header.apiVersion) {
+                keys.append(record.key)
+            }
+        }
+        guard let first = keys.first else { return }
+        let message =
+            "\(first)\(keys.count > 1 ? " and \(keys.count - 1) more" : ""): stored with a version or kind that the "
+            + "definition lacks, so an API server fails every list of \(definition.kind.resource.name)"
+        warnings.append(manifest.problem("spec.versions", message))
+    }
+}

@@ -1,0 +1,109 @@
+/// Finds the objects that were applied earlier and that the input lacks.
+extension ApplyPlan {
+    /// The namespaces and the paths of custom resources that have objects.
+    struct Occupancy {
+        private var namespaces: Set<String> = []
+        private var paths: Set<String> = []
+
+        /// Reads only the key, so that encrypted objects count too.
+        mutating func add(_ key: String, root: String) {
+            let parts = ObjectPlacement.parts(of: key, root: root)
+            guard parts.count > 2 else { return }
+            paths.insert("\(parts[0])/\(parts[1])")
+            if parts.count > 3 || !parts[0].contains(".") { namespaces.insert(parts[parts.count - 2]) }
+        }
+
+        /// True if the step deletes a Namespace or a definition that has objects.
+        func spares(_ step: Step) -> Bool {
+            let change = step.change
+            guard change.isOfContainer else { return false }
+            guard change.resource == KindDefinition.resource else { return namespaces.contains(change.name) }
+            let kind = step.live?.object.flatMap(KindDefinition.init)?.kind
+            return [kind?.resource, kind?.guess, KindResolver.parse(change.name)]
+                .contains { $0.map { paths.contains($0.path) } ?? false }
+        }
+    }
+
+    /// The steps for all objects that the selector chooses, in order of keys. They have not passed the guards yet.
+    mutating func deletions() async throws(ObjectStoreError) -> [Step] {
+        guard let selector = options.prune?.selector else { return [] }
+        if !manifests.contains(where: { selector.matches($0.object.labels) }) {
+            warnings.append("no object of the input matches the selector")
+        }
+        let kept = Set(steps.compactMap { $0.live?.keyBytes } + steps.map { Array($0.change.key.utf8) })
+        var found: [Step] = []
+        var encrypted: [String] = []
+        try await store.storage.forEach(store.root) { [self] record in
+            guard !kept.contains(record.keyBytes) else { return }
+            if let step = deletion(of: record) { found.append(step) }
+            guard Encryption(record.value) != nil else { return }
+            let namespace = ObjectPlacement.parts(of: record.key, root: store.root).dropLast().last
+            if options.namespace == nil || options.namespace == namespace { encrypted.append(record.key) }
+        }
+        if let first = encrypted.first {
+            warnings.append(
+                "the selector cannot judge encrypted objects, so they are not pruned (use kubectl): \(first)"
+                    + (encrypted.count > 1 ? " and \(encrypted.count - 1) more" : ""))
+        }
+        return found
+    }
+
+    /// The step that deletes a stored object; nil if it is not to be pruned.
+    func deletion(of record: StorageClient.Record) -> Step? {
+        guard let selector = options.prune?.selector, let header = ObjectHeader(record.value),
+            selector.matches(header.labels), options.namespace == nil || options.namespace == header.namespace,
+            LastApplied.isRecorded(in: header),
+            let place = ObjectPlacement(key: record.key, header: header, root: store.root)
+        else { return nil }
+        let change = ObjectChange(
+            action: .pruned, kind: header.kind, resource: place.resource, namespace: place.namespace, name: place.name,
+            key: record.key, previousKey: nil)
+        return Step(change: change, index: nil, live: record, value: nil)
+    }
+
+    /// Adds the deletions. Namespaces and definitions come last, and only if the plan leaves them without objects.
+    mutating func add(_ deletions: [Step]) async throws(ObjectStoreError) {
+        for step in deletions where !step.change.isOfContainer { addGuarded(step) }
+        let containers = deletions.filter(\.change.isOfContainer)
+        guard !containers.isEmpty else { return }
+        let vacated = steps.compactMap { $0.change.action == .pruned ? $0.change.key : $0.change.previousKey }
+        var occupancy = try await occupancy(without: Set(vacated))
+        for step in steps where step.value != nil { occupancy.add(step.change.key, root: store.root) }
+        for step in containers {
+            if occupancy.spares(step) { warnings.append(Self.sparing(step)) } else { addGuarded(step) }
+        }
+    }
+
+    func occupancy(without vacated: Set<String> = []) async throws(ObjectStoreError) -> Occupancy {
+        var occupancy = Occupancy()
+        try await store.storage.forEach(store.root, keysOnly: true) { record in
+            if !vacated.contains(record.key) { occupancy.add(record.key, root: store.root) }
+        }
+        return occupancy
+    }
+
+    static func sparing(_ step: Step) -> String { "\(step.change.title) is not pruned, because it still has objects" }
+
+    /// Why the guards of `delete` keep the object; nil if they do not.
+    func objection(to step: Step) -> String? {
+        var guards = DeletionGuard()
+        guards.allowsProtobuf = options.prune?.allowsProtobuf == true || options.bypassesAPIServer
+        guards.ignoresFinalizers = options.prune?.ignoresFinalizers == true
+        return guards.objection(to: step.live?.value ?? [], in: step.change.resource, names: options.names)
+            .map { "cannot prune: \(step.change.key)\($0)" }
+    }
+
+    private mutating func addGuarded(_ step: Step) {
+        if let objection = objection(to: step) {
+            if isPreview { warnings.append(objection) } else { refusals.append(objection) }
+        }
+        steps.append(step)
+    }
+}
+
+extension ObjectChange {
+    /// True for a Namespace or a definition, without which other objects cannot exist.
+    var isOfContainer: Bool {
+        namespace == nil && (resource.path == "namespaces" || resource == KindDefinition.resource)
+    }
+}

@@ -1,0 +1,111 @@
+import Client
+import EtcdAPI
+import FoundationEssentials
+
+/// Carries out a plan. Every write is a compare-and-swap on the version that the plan has read.
+extension ApplyPlan {
+    /// The maximum number of attempts to write an object that other clients change concurrently.
+    static let attemptsMax = 10
+    static let contention = "gave up: another write came first every time"
+
+    /// Writes the steps one after the other, and stops at the first error. So nothing is pruned after a failed write.
+    mutating func write(report: (ApplyEvent) -> Void) async throws {
+        var occupancy: Occupancy?
+        for step in steps {
+            if step.change.action == .pruned, step.change.isOfContainer {
+                // Objects may have been created since the plan, or have lost their label and stayed.
+                if occupancy == nil { occupancy = try await self.occupancy() }
+                if occupancy?.spares(step) == true {
+                    report(.warning(Self.sparing(step)))
+                    continue
+                }
+            }
+            if let change = try await write(step) { report(.change(change)) }
+        }
+    }
+
+    /// Writes all steps in one transaction. Returns false if any of their objects has changed since the plan.
+    func writeAtomically() async throws -> Bool {
+        do throws(ClientError) { return try await store.storage.client.txn(Self.request(for: steps)).succeeded } catch {
+            guard error.message.contains("too many operations") || error.message.contains("too large") else {
+                throw ObjectStoreError(error)
+            }
+            throw doesNotFit(error.message)
+        }
+    }
+
+    func doesNotFit(_ reason: String) -> ManifestError {
+        .refused("\(options.names.atomic): \(steps.count) objects do not fit into one transaction: \(reason)")
+    }
+
+    /// The transaction for these steps. For one write or deletion it has the form that the API server sends.
+    static func request(for steps: [Step]) -> Etcdserverpb_TxnRequest {
+        var request = Etcdserverpb_TxnRequest()
+        func expect(_ key: String, _ revision: Int64) {
+            var compare = Etcdserverpb_Compare()
+            compare.key = Data(key.utf8)
+            compare.target = .mod
+            compare.modRevision = revision
+            request.compare.append(compare)
+        }
+        for step in steps {
+            let change = step.change
+            expect(change.previousKey ?? change.key, step.live?.modRevision ?? 0)
+            if change.action == .moved { expect(change.key, 0) }
+            if let value = step.value {
+                var put = Etcdserverpb_RequestOp()
+                put.requestPut.key = Data(change.key.utf8)
+                put.requestPut.value = Data(value)
+                request.success.append(put)
+            }
+            if let key = change.action == .pruned ? change.key : change.previousKey {
+                var deletion = Etcdserverpb_RequestOp()
+                deletion.requestDeleteRange.key = Data(key.utf8)
+                request.success.append(deletion)
+            }
+        }
+        guard let only = steps.first, request.compare.count == 1, let operation = request.success.first else {
+            return request
+        }
+        return StorageClient.request(operation, only.change.key, expected: only.live?.modRevision ?? 0)
+    }
+
+    /// Returns the change that was made; nil if another client has made it unnecessary.
+    private mutating func write(_ first: Step) async throws -> ObjectChange? {
+        var step = first
+        for _ in 0..<Self.attemptsMax {
+            if step.change.action == .unchanged { return step.change }
+            do throws(ClientError) {
+                if try await store.storage.client.txn(Self.request(for: [step])).succeeded { return step.change }
+            } catch {
+                throw ObjectStoreError(error, key: step.change.key)
+            }
+            let next = try await renewed(step)
+            guard refusals.isEmpty else { throw ManifestError(.refused, refusals) }
+            guard let next else { return nil }
+            step = next
+        }
+        throw ManifestError.refused("\(first.change.title): \(Self.contention)")
+    }
+
+    /// Plans one object again after another client has changed it.
+    private mutating func renewed(_ old: Step) async throws(ObjectStoreError) -> Step? {
+        let change = old.change
+        var live = try await store.storage.get(change.key).record
+        if change.action == .pruned {
+            guard let next = live.flatMap(deletion(of:)) else { return nil }
+            if let objection = objection(to: next) { refusals.append(objection) }
+            return next
+        }
+        if let previousKey = change.previousKey, let source = try await store.storage.get(previousKey).record {
+            guard live == nil else {
+                refuseMove(of: source, to: change.key, rival: change.key)
+                return nil
+            }
+            if old.index == nil { return Self.move(source, change) }
+            live = source
+        }
+        guard let index = old.index else { return nil }
+        return step(index, change.resource, change.key, live)
+    }
+}

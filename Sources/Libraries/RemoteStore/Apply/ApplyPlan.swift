@@ -1,0 +1,229 @@
+/// The changes that a set of manifests makes to the stored objects, computed before anything is written.
+struct ApplyPlan: Sendable {
+    /// The change of one object.
+    struct Step: Sendable {
+        let change: ObjectChange
+        /// The index of the object's manifest; nil if the input lacks the object.
+        let index: Int?
+        /// The stored object, at its old key if it moves; nil if there is none.
+        let live: StorageClient.Record?
+        /// The bytes to store; nil if the object is unchanged or pruned.
+        let value: [UInt8]?
+    }
+
+    /// The objects of the input that have the same `apiVersion` and `kind`.
+    private struct Batch {
+        let kind: ObjectKind
+        let remark: KindResolver.Remark?
+        let firstIndex: Int
+        var count = 0
+    }
+
+    let store: ObjectStore
+    let manifests: [ManifestObject]
+    let options: ApplyOptions
+    /// True for a diff, which shows the changes that need an option too.
+    let isPreview: Bool
+    let resolver: KindResolver
+
+    /// First the objects of the input, then other objects that move, and last the deletions.
+    var steps: [Step] = []
+    /// The problems of the plan, one line each. Any problem prevents all writes.
+    var refusals: [String] = []
+    var warnings: [String]
+
+    /// Computes the change of each object. Only reads the store.
+    init(
+        _ input: Manifests, store: ObjectStore, options: ApplyOptions, isPreview: Bool = false
+    ) async throws(ObjectStoreError) {
+        self.store = store
+        self.options = options
+        self.isPreview = isPreview
+        manifests = input.entries
+        warnings = input.warnings
+        resolver = try await KindResolver(for: input.objects, in: store, resource: options.resource)
+        if options.prune?.selector.isEmpty == true {
+            refusals.append("an empty selector would prune all objects that were ever applied")
+            return
+        }
+        try await addManifests()
+        guard refusals.isEmpty else { return }
+        let deletions = try await deletions()
+        try await followDefinitions(sparing: deletions)
+        try await add(deletions)
+    }
+
+    private mutating func addManifests() async throws(ObjectStoreError) {
+        var batches: [String: Batch] = [:]
+        var seen: [[UInt8]: Int] = [:]
+        var misplaced = MisplacedObjects(in: store)
+        var moving: Set<String> = []
+        for (index, manifest) in manifests.enumerated() {
+            let apiVersion = manifest.object.apiVersion
+            let type = "\(apiVersion) \(manifest.object.kind)"
+            if batches[type] == nil {
+                let kind = resolver.kind(of: manifest.object)
+                let remark = resolver.remark(on: kind, apiVersion: apiVersion)
+                batches[type] = Batch(kind: kind, remark: remark, firstIndex: index)
+            }
+            batches[type]?.count += 1
+            guard let batch = batches[type], let (object, key) = check(manifest, batch) else { continue }
+            let resource = batch.kind.resource
+            if let first = seen[Array(key.utf8)] {
+                if placed(manifests[first].object, in: resource) == object { continue }
+                let other = manifests[first].problem("", "the same object")
+                refusals.append(manifest.problem("metadata.name", "duplicate of \(other), with other content"))
+                continue
+            }
+            seen[Array(key.utf8)] = index
+            var live = try await store.storage.get(key).record
+            if batch.kind.source == .defined {
+                for place in try await misplaced.find(batch.kind, name: object.name, namespace: object.namespace)
+                where moving.insert(place.key).inserted {
+                    guard let record = try await store.storage.get(place.key).record, record.object?.kind == object.kind
+                    else { continue }
+                    if let live { refuseMove(of: record, to: key, rival: live.key) } else { live = record }
+                }
+            }
+            if let step = step(index, resource, key, live) { steps.append(step) }
+        }
+        for batch in batches.values.sorted(by: { $0.firstIndex < $1.firstIndex }) {
+            guard let remark = batch.remark, !remark.isRefusal else { continue }
+            let count = batch.count > 1 ? " (\(batch.count) objects)" : ""
+            warnings.append(manifests[batch.firstIndex].problem(remark.field, remark.message + count))
+        }
+    }
+
+    /// Notes the problems that need no stored object. Returns the object with its namespace, and its key; nil if it has
+    /// no place.
+    private mutating func check(_ manifest: ManifestObject, _ batch: Batch) -> (object: Unstructured, key: String)? {
+        if let remark = batch.remark, remark.isRefusal {
+            refusals.append(manifest.problem(remark.field, remark.message))
+            return nil
+        }
+        let resource = batch.kind.resource
+        let object = placed(manifest.object, in: resource)
+        if let own = object.namespace, let wanted = options.namespace, own != wanted {
+            let message = "\"\(own)\" is not the \"\(wanted)\" of \(options.names.namespace)"
+            refusals.append(manifest.problem("metadata.namespace", message))
+            return nil
+        }
+        refusals += FieldTypes.problems(of: object.fields, in: resource).map { manifest.problem($0.field, $0.message) }
+        if resource == KindDefinition.resource, let remark = KindDefinition.remark(on: object) {
+            warnings.append(manifest.problem(remark.field, remark.message))
+        }
+        do throws(ObjectStoreError) {
+            return (object, try store.key(resource, namespace: object.namespace, name: object.name))
+        } catch {
+            refusals.append(manifest.problem("metadata", error.message))
+            return nil
+        }
+    }
+
+    private func placed(_ object: Unstructured, in resource: Resource) -> Unstructured {
+        var object = object
+        // Tools such as Helm give every object a namespace, and kubectl drops it.
+        object.namespace = resource.isNamespaced ? object.namespace ?? options.namespace ?? "default" : nil
+        return object
+    }
+
+    /// The change for one manifest; nil after a refusal. `live` has another key if the object moves.
+    mutating func step(_ index: Int, _ resource: Resource, _ key: String, _ live: StorageClient.Record?) -> Step? {
+        let manifest = manifests[index]
+        var wanted = placed(manifest.object, in: resource)
+        Self.removeServerFields(&wanted)
+        var stored: Unstructured?
+        var result: Unstructured
+        if let live {
+            guard var object = storedObject(live, for: manifest) else { return nil }
+            if !live.key.hasSameBytes(as: key) { LastApplied.move(&object, to: wanted.namespace) }
+            guard let merged = merge(manifest, wanted, into: object, resource) else { return nil }
+            (stored, result) = (object, merged)
+            result.prepareForUpdate(from: object)
+        } else {
+            // An exported object gets a new uid and version.
+            result = Unstructured(fields: wanted.fields.withoutNulls.object ?? [:])
+            result.prepareForCreation()
+        }
+        if !LastApplied.record(wanted.fields, in: &result) {
+            let message =
+                "have \(LastApplied.annotationBytes(of: result)) bytes. An API server refuses every change of an "
+                + "object with more than \(LastApplied.annotationBytesMax)"
+            warnings.append(manifest.problem("metadata.annotations", message))
+        }
+        let previousKey = live.flatMap { $0.key.hasSameBytes(as: key) ? nil : $0.key }
+        let action: ObjectChange.Action =
+            live == nil ? .created : previousKey != nil ? .moved : result == stored ? .unchanged : .configured
+        let change = ObjectChange(
+            action: action, kind: wanted.kind, resource: resource, namespace: wanted.namespace, name: wanted.name,
+            key: key, previousKey: previousKey)
+        return Step(change: change, index: index, live: live, value: action == .unchanged ? nil : result.fields.bytes)
+    }
+
+    /// The stored object, if the manifest may change it.
+    private mutating func storedObject(_ live: StorageClient.Record, for manifest: ManifestObject) -> Unstructured? {
+        guard let stored = live.object else {
+            let form =
+                Encryption(live.value)?.description
+                ?? (ObjectHeader.isProtobuf(live.value) ? "as protobuf, by an API server" : "in a form not known here")
+            refusals.append(manifest.problem("", "\(live.key) is stored \(form): apply does not change it"))
+            return nil
+        }
+        if let uid = manifest.object.uid, uid != stored.uid {
+            refusals.append(manifest.problem("metadata.uid", "the stored object has the uid \(stored.uid ?? "?")"))
+            return nil
+        }
+        if let version = manifest.object.resourceVersion, version.rawValue != live.modRevision {
+            refusals.append(
+                manifest.problem(
+                    "metadata.resourceVersion",
+                    "the stored object has version \(live.modRevision): get it again, and repeat your change"))
+            return nil
+        }
+        return stored
+    }
+
+    /// The merged object, without a record of its manifest; nil after a conflict.
+    private mutating func merge(
+        _ manifest: ManifestObject, _ wanted: Unstructured, into stored: Unstructured, _ resource: Resource
+    ) -> Unstructured? {
+        let last = LastApplied.manifest(of: stored, wanted: wanted.fields)
+        if last?.isComplete == false {
+            let message =
+                "has too many fields to record them all, and another client has changed it since the last apply. "
+                + "Fields that the manifest has dropped may stay"
+            warnings.append(manifest.problem("", "\(resource.title(kind: wanted.kind, name: wanted.name)) \(message)"))
+        }
+        let merge = ThreeWayMerge(
+            last: last?.value, wanted: wanted.fields, live: LastApplied.removed(from: stored).fields,
+            mergesLists: KubernetesKinds.kind(path: resource.path) != nil,
+            hidesValues: hidesValues(of: [wanted, stored], in: resource))
+        guard options.forcesConflicts || isPreview || merge.conflicts.isEmpty else {
+            let remedy = "\(options.names.forceConflicts) overwrites it"
+            refusals += merge.conflicts.map { manifest.problem($0.field, "conflict: \($0.message) (\(remedy))") }
+            return nil
+        }
+        return Unstructured(fields: merge.result.object ?? [:])
+    }
+
+    func hidesValues(of versions: [Unstructured], in resource: Resource) -> Bool {
+        !options.showsSecrets && versions.contains { SecretMask.applies(to: $0, in: resource) }
+    }
+
+    /// Removes the fields that the store and controllers set.
+    private static func removeServerFields(_ object: inout Unstructured) {
+        object["status"] = nil
+        var metadata = object["metadata"]?.object ?? [:]
+        let fields = [
+            "uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp",
+            "deletionGracePeriodSeconds", "managedFields", "selfLink",
+        ]
+        for field in fields { metadata.removeValue(forKey: field) }
+        // Annotations with the value null must stay, because null requests their removal.
+        if var annotations = metadata["annotations"]?.object {
+            for key in LastApplied.annotations { annotations.removeValue(forKey: key) }
+            metadata["annotations"] = annotations.isEmpty ? nil : .object(annotations)
+        }
+        object["metadata"] = .object(metadata)
+    }
+}

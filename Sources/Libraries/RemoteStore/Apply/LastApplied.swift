@@ -1,0 +1,70 @@
+/// The manifest that was applied last, which an object keeps in an annotation for the next three-way merge.
+package enum LastApplied {
+    /// The annotation with a copy of the manifest. Source: kubectl.
+    static let annotation = "kubectl.kubernetes.io/last-applied-configuration"
+    /// The annotation with a `ManifestOutline`, for a manifest that is too large for a copy.
+    static let outlineAnnotation = "martlet/last-applied-outline"
+    package static let annotations = [annotation, outlineAnnotation]
+
+    /// An API server refuses every change of an object whose annotations are larger, keys and values together.
+    static let annotationBytesMax = 256 << 10
+    /// The room that stays free for the annotations of controllers.
+    private static let reserveBytes = 4 << 10
+
+    static func annotationBytes(of object: Unstructured) -> Int {
+        object.annotations.reduce(0) { $0 + $1.key.utf8.count + $1.value.utf8.count }
+    }
+
+    /// The object without the record of its manifest.
+    static func removed(from object: Unstructured) -> Unstructured {
+        var object = object
+        object.annotations = object.annotations.filter { !annotations.contains($0.key) }
+        return object
+    }
+
+    /// Records the manifest in an object that has no such record. Returns false if the annotations are too large even
+    /// with an outline.
+    static func record(_ manifest: JSONValue, in object: inout Unstructured) -> Bool {
+        let used = annotationBytes(of: object)
+        let room = annotationBytesMax - reserveBytes - used
+        let copy = manifest.bytes + [0x0a]
+        var (key, bytes) = (annotation, copy)
+        if key.utf8.count + bytes.count > room {
+            // With little room, an outline that loses the fields would cost more than using the reserve.
+            let outline = ManifestOutline.bytes(of: manifest, bytesMax: max(room, reserveBytes / 2))
+            if outline.count < copy.count { (key, bytes) = (outlineAnnotation, outline) }
+        }
+        object.annotations[key] = String(decoding: bytes, as: UTF8.self)
+        return used + key.utf8.count + bytes.count <= annotationBytesMax
+    }
+
+    /// The last manifest of a stored object; nil if it has no record. `isComplete` is false if an outline has lost the
+    /// names of some fields.
+    static func manifest(of stored: Unstructured, wanted: JSONValue) -> (value: JSONValue, isComplete: Bool)? {
+        let annotations = stored.annotations
+        // kubectl and earlier releases renew only the copy, so it is the newer one if both exist.
+        if let copy = parse(annotations[annotation]) { return (copy, true) }
+        guard let outline = parse(annotations[outlineAnnotation]) else { return nil }
+        return ManifestOutline.restore(outline, from: [removed(from: stored).fields, wanted])
+    }
+
+    /// True if the object was applied. Some controllers copy an object's annotations to the objects that they create,
+    /// so the record must be of the object's own kind.
+    static func isRecorded(in header: ObjectHeader) -> Bool {
+        if let copy = header.annotations[annotation] {
+            return (parse(copy)?["kind"]?.string ?? header.kind) == header.kind
+        }
+        return parse(header.annotations[outlineAnnotation])?["kind"]?.string == header.kind
+    }
+
+    /// Gives an object and its copy of the manifest another namespace, so that the next apply finds no change.
+    static func move(_ object: inout Unstructured, to namespace: String?) {
+        object.namespace = namespace
+        guard let fields = parse(object.annotations[annotation])?.object else { return }
+        var manifest = Unstructured(fields: fields)
+        manifest.namespace = namespace
+        object.annotations[annotation] = String(decoding: manifest.fields.bytes, as: UTF8.self) + "\n"
+    }
+
+    private static func parse(_ text: String?) -> JSONValue? { text.flatMap { try? JSONValue(parsing: $0.utf8) } }
+}

@@ -1,0 +1,81 @@
+/// An object that a user has asked for by its kind. It may be misplaced.
+package struct ListedObject: Sendable {
+    package let object: OpaqueObject
+    /// A resource whose path and scope fit the object's key.
+    package let resource: Resource
+    /// The key of a misplaced object; nil for others.
+    let wrongKey: String?
+
+    /// Names the misplaced objects; nil if there are none.
+    package static func warning(about objects: [ListedObject], of kind: ObjectKind) -> String? {
+        let keys = objects.compactMap(\.wrongKey)
+        // Without a definition, no place is the right one.
+        guard let first = keys.first, kind.source != .stored else { return nil }
+        let remedy =
+            kind.source == .defined
+            ? "Apply the definition again to move such objects"
+            : "Delete such objects, and apply them with the right apiVersion"
+        let more = keys.count > 1 ? " and \(keys.count - 1) more" : ""
+        return "\(first)\(more): not where an API server looks for \(kind.resource.fullName). \(remedy)"
+    }
+}
+
+extension ObjectStore {
+    /// The objects of a kind in one namespace or in all, followed by the misplaced ones.
+    package func listing(
+        of kind: ObjectKind, namespace: String?, pageSize: Int = 500, where isIncluded: (OpaqueObject) -> Bool
+    ) async throws(ObjectStoreError) -> [ListedObject] {
+        var found: [ListedObject] = []
+        var token: String?
+        repeat {
+            let page = try await objects(kind.resource, codec: OpaqueCodec())
+                .list(namespace: namespace, limit: pageSize, continueToken: token)
+            for object in page.items where isIncluded(object) {
+                let identity = object.identity
+                let resource = kind.resource.scoped(isNamespaced: identity.namespace != nil)
+                let isMisplaced = resource != kind.resource && kind.source != .given
+                let key = isMisplaced ? try? key(resource, namespace: identity.namespace, name: identity.name) : nil
+                found.append(ListedObject(object: object, resource: resource, wrongKey: key))
+            }
+            token = page.continueToken
+        } while token != nil
+        for place in try await misplacedObjects(of: kind) {
+            let isListed = namespace == nil && place.resource.path == kind.resource.path
+            guard !isListed, namespace == nil || place.namespace == nil || place.namespace == namespace,
+                let listed = try await listed(place), isIncluded(listed.object)
+            else { continue }
+            found.append(listed)
+        }
+        return found
+    }
+
+    /// The objects with these names. A misplaced one counts only if the proper key is free. Throws `notFound`.
+    ///
+    /// - Parameter namespace: the one that the user has named, if any.
+    package func listing(
+        of kind: ObjectKind, names: [String], namespace: String?
+    ) async throws(ObjectStoreError) -> [ListedObject] {
+        let own = kind.resource.isNamespaced ? namespace ?? "default" : nil
+        var misplaced = MisplacedObjects(in: self)
+        var found: [ListedObject] = []
+        for name in names {
+            do throws(ObjectStoreError) {
+                let object = try await objects(kind.resource, codec: OpaqueCodec()).get(name, namespace: own)
+                found.append(ListedObject(object: object, resource: kind.resource, wrongKey: nil))
+            } catch {
+                guard error.code == .notFound,
+                    let place = try await misplaced.only(kind, name: name, namespace: own ?? namespace),
+                    let listed = try await listed(place)
+                else { throw error }
+                found.append(listed)
+            }
+        }
+        return found
+    }
+
+    private func listed(_ place: ObjectPlacement) async throws(ObjectStoreError) -> ListedObject? {
+        guard let record = try await storage.get(place.key).record else { return nil }
+        let object = try objects(place.resource, codec: OpaqueCodec()).decode(record)
+        return ListedObject(object: object, resource: place.resource, wrongKey: place.key)
+    }
+}

@@ -1,0 +1,151 @@
+import Client
+
+/// The place of a stored object, whether or not an API server would look there.
+package struct ObjectPlacement: Sendable {
+    /// A resource whose path and scope fit the key.
+    package let resource: Resource
+    package let namespace: String?
+    package let name: String
+    package let key: String
+}
+
+extension ObjectPlacement {
+    /// Works out the place without a definition. Returns nil if the key is not that of the object which it holds, as in
+    /// another store whose prefix begins with this one.
+    init?(key: String, header: ObjectHeader, root: String) {
+        let parts = Self.parts(of: key, root: root)
+        let names = [header.namespace, header.name].compactMap { $0 }
+        let directory = parts.dropLast(names.count)
+        guard 1...2 ~= directory.count, haveSameBytes(Array(parts.suffix(names.count)), names) else { return nil }
+        let path = directory.joined(separator: "/")
+        var resource = KubernetesKinds.kind(path: path)?.resource
+        if resource == nil, directory.count == 1 {
+            resource = Resource(group: "", name: path, isNamespaced: true, path: path)
+        } else if resource == nil, parts[0].contains(".") || parts[0] == Resource.group(ofAPIVersion: header.apiVersion)
+        {
+            resource = Resource(group: parts[0], name: parts[1], isNamespaced: true, path: path)
+        }
+        guard let resource = resource?.scoped(isNamespaced: header.namespace != nil) else { return nil }
+        self.init(resource: resource, namespace: header.namespace, name: header.name, key: key)
+    }
+
+    /// The parts of a key after the store's prefix.
+    static func parts(of key: String, root: String) -> [String] {
+        key.utf8.dropFirst(root.utf8.count).split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+    }
+}
+
+extension ObjectStore {
+    /// Limits the search for kinds below a prefix that has many other keys.
+    private static let directoriesMax = 2000
+
+    /// The kinds of the stored objects, other than those at built-in paths. Reads one object of each directory.
+    func storedKinds() async throws(ObjectStoreError) -> [ObjectKind] {
+        var kinds: [ObjectKind] = []
+        var start: [UInt8]?
+        for _ in 0..<Self.directoriesMax {
+            let page: StorageClient.Page
+            do throws(ObjectStoreError) { page = try await storage.page(root, from: start, limit: 1) } catch {
+                // A user whose role covers only some objects can still name them as PLURAL.GROUP.
+                guard error.code == .forbidden else { throw error }
+                break
+            }
+            guard let record = page.records.first else { break }
+            let parts = ObjectPlacement.parts(of: record.key, root: root)
+            var path = parts.prefix(parts.count > 2 && parts[0].contains(".") ? 2 : 1).joined(separator: "/")
+            if let header = ObjectHeader(record.value),
+                let resource = ObjectPlacement(key: record.key, header: header, root: root)?.resource
+            {
+                path = resource.path
+                if KubernetesKinds.kind(path: path) == nil {
+                    kinds.append(ObjectKind(name: header.kind, resource: resource, source: .stored))
+                }
+            }
+            let directory = Array((root + path + "/").utf8)
+            start = record.keyBytes.starts(with: directory) ? KeyRange.prefixEnd(directory) : record.keyBytes + [0]
+        }
+        return kinds
+    }
+
+    /// The objects of a kind that are not where its resource has them. They were applied before their definition, or
+    /// by a release that accepted a built-in kind in a wrong group.
+    func misplacedObjects(of kind: ObjectKind) async throws(ObjectStoreError) -> [ObjectPlacement] {
+        guard kind.source != .given, kind.source != .guessed else { return [] }
+        var found: [ObjectPlacement] = []
+        func place(_ key: String, in resource: Resource) -> ObjectPlacement? {
+            guard let (namespace, name) = layout.split(key, resource), !name.utf8.contains(UInt8(ascii: "/")) else {
+                return nil
+            }
+            return ObjectPlacement(
+                resource: resource.scoped(isNamespaced: namespace != nil), namespace: namespace, name: name, key: key)
+        }
+        do throws(ObjectStoreError) {
+            // A guess always has a namespace, so the many objects of such built-in kinds need no search.
+            if kind.source != .builtIn || !kind.resource.isNamespaced {
+                try await storage.forEach(root + kind.resource.path + "/", keysOnly: true) { record in
+                    guard let place = place(record.key, in: kind.resource), place.resource != kind.resource else {
+                        return
+                    }
+                    found.append(place)
+                }
+            }
+            for resource in try await guessedResources(of: kind) {
+                try await storage.forEach(root + resource.path + "/") { record in
+                    guard ObjectHeader(record.value)?.kind.lowercased() == kind.name.lowercased() else { return }
+                    if let place = place(record.key, in: resource) { found.append(place) }
+                }
+            }
+        } catch {
+            // A role may cover only some objects, and a server may limit the operations of a transaction.
+            guard error.code == .forbidden || error.code == .other else { throw error }
+        }
+        return found
+    }
+
+    /// The other paths that may hold objects of the kind.
+    private func guessedResources(of kind: ObjectKind) async throws(ObjectStoreError) -> [Resource] {
+        let guess = kind.guess
+        if kind.source == .defined, guess.path != kind.resource.path {
+            let rival = try await storage.get("\(root)\(KindDefinition.resource.path)/\(guess.fullName)").record
+            return rival == nil ? [guess] : []
+        }
+        guard kind.source == .builtIn else { return [] }
+        let resources = KubernetesKinds.groups.sorted().map { Resource(group: $0, name: guess.name) }
+            .filter { $0.path != kind.resource.path }
+        let occupied = try await storage.occupied(resources.map { root + $0.path + "/" })
+        return resources.filter { occupied.contains(root + $0.path + "/") }
+    }
+}
+
+/// Finds objects by name that are not where their resource has them. It searches each kind once.
+package struct MisplacedObjects {
+    private let store: ObjectStore
+    private var byKind: [ObjectKind: [String: [ObjectPlacement]]] = [:]
+
+    package init(in store: ObjectStore) { self.store = store }
+
+    /// The misplaced objects that can be meant by this name. Those in the given namespace come first.
+    mutating func find(
+        _ kind: ObjectKind, name: String, namespace: String?
+    ) async throws(ObjectStoreError) -> [ObjectPlacement] {
+        if byKind[kind] == nil {
+            byKind[kind] = Dictionary(grouping: try await store.misplacedObjects(of: kind), by: \.name)
+        }
+        let named = (byKind[kind]?[name] ?? []).filter { $0.name.hasSameBytes(as: name) }
+        let others = named.filter { $0.namespace != namespace && ($0.namespace == nil || !kind.resource.isNamespaced) }
+        return named.filter { $0.namespace == namespace } + others
+    }
+
+    /// The one misplaced object that a user means by this name; nil if there is none. Throws if there are several.
+    package mutating func only(
+        _ kind: ObjectKind, name: String, namespace: String?
+    ) async throws(ObjectStoreError) -> ObjectPlacement? {
+        var places = try await find(kind, name: name, namespace: namespace)
+        // A namespace that the user names tells apart the objects of a kind that should have none.
+        if namespace != nil { places.removeAll { $0.namespace != nil && $0.namespace != namespace } }
+        guard places.count > 1 else { return places.first }
+        let keys = places.map(\.key).joined(separator: ", ")
+        throw .invalid("several misplaced objects are named \(name) (\(keys)): add their namespace or their group")
+    }
+}

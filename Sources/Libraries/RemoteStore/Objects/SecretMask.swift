@@ -1,0 +1,65 @@
+import Primitives
+
+/// Replaces the values of a Secret with their sizes, for output that may reach a log.
+///
+/// It hides all fields but those known to be harmless, so that a misspelt `stringData` does not leak.
+package enum SecretMask {
+    private static let openFields: Set<String> = ["apiVersion", "kind", "metadata", "type", "immutable"]
+    private static let valueFields = ["data", "stringData"]
+
+    /// True for a Secret, also in a wrong group. Some operators have a custom kind of that name, without values.
+    package static func applies(to object: Unstructured, in resource: Resource) -> Bool {
+        if resource.path == "secrets" { return true }
+        guard ["secret", "secrets"].contains(object.kind.lowercased()) else { return false }
+        return !resource.group.contains(".") || valueFields.contains { object[$0] != nil }
+    }
+
+    /// The Secret with sizes instead of values.
+    ///
+    /// - Parameters:
+    ///   - other: another version of the Secret.
+    ///   - note: marks the values that `other` has differently, because their sizes may be equal.
+    package static func masked(_ secret: JSONValue, against other: JSONValue? = nil, note: String = "") -> JSONValue {
+        func mask(_ value: JSONValue, _ other: JSONValue?, path: [String]) -> JSONValue {
+            if path.count < (path.first == "metadata" ? 3 : 2), var members = value.object {
+                for (key, inner) in members { members[key] = mask(inner, other?[key], path: path + [key]) }
+                return .object(members)
+            }
+            guard let size = size(of: value, at: path.joined(separator: ".")) else { return value }
+            return .string(other == nil || other == value ? "(\(size))" : "(\(size), \(note))")
+        }
+        return mask(secret, other, path: [])
+    }
+
+    /// A Secret's annotations, without the copies of its values that tools keep there.
+    package static func masked(annotations: [String: String]) -> [String: String] {
+        annotations.mapValues { placeholder(for: .string($0), at: "metadata.annotations") ?? $0 }
+    }
+
+    /// What a message shows instead of a field of a Secret; nil if it may show the value.
+    static func placeholder(for value: JSONValue, at field: String) -> String? {
+        guard let size = size(of: value, at: field) else { return nil }
+        guard let members = value.object, valueFields.contains(field) else { return "(\(size))" }
+        let sizes = members.sortedMembers.map { "\($0.name) \(placeholder(for: $0.value, at: field + ".") ?? "")" }
+        return "{\(sizes.joined(separator: ", "))}"
+    }
+
+    private static func size(of value: JSONValue, at field: String) -> String? {
+        let steps = field.split(separator: ".", maxSplits: 2).map(String.init)
+        if openFields.contains(steps.first ?? "") {
+            // Values get into the metadata by a wrong indentation, and in the copies that other tools keep.
+            let isIndented = steps.count > 1 && valueFields.contains(steps[1])
+            guard isIndented || hasCopy(value) else { return nil }
+        }
+        var count = value.string?.utf8.count ?? value.bytes.count
+        if steps.first == "data", let text = value.string, let bytes = Base64.standard.decode(text.utf8) {
+            count = bytes.count
+        }
+        return count == 1 ? "1 byte" : "\(count) bytes"
+    }
+
+    private static func hasCopy(_ value: JSONValue) -> Bool {
+        if let members = value.object { return members.values.contains(where: hasCopy) }
+        return value.string.map { text in valueFields.contains { text.contains("\"\($0)\"") } } ?? false
+    }
+}

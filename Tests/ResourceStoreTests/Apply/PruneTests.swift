@@ -1,0 +1,126 @@
+import Testing
+
+@testable import RemoteStore
+
+extension ResourceStoreTests {
+    @Suite("pruning") struct Pruning {
+        private static func options(_ selector: String = "set=a", in namespace: String? = nil) throws -> ApplyOptions {
+            ApplyOptions(namespace: namespace, prune: PruneOptions(selector: try LabelSelector(selector)))
+        }
+
+        private let kept = Sample.map("kept")
+
+        @Test("only applied objects that match and that the input lacks are deleted", arguments: [false, true])
+        func choice(isAtomic: Bool) async throws {
+            try await withStore(.memory) { store in
+                let large = Sample.map("large", in: "x", ["a": .string(String(repeating: "x", count: 270_000))])
+                let other = Sample.object("v1", "ConfigMap", "other", labels: ["set": "b"])
+                let role = Sample.object("rbac.authorization.k8s.io/v1", "ClusterRole", "r")
+                try await store.apply([kept, Sample.map("gone"), large, other, role, Sample.ox("a")])
+                try await store.objects(Resource(name: "configmaps")).create(Sample.map("by-hand", in: "default"))
+                // A controller has copied the labels and annotations of its owner.
+                var copy = Sample.object("v1", "Secret", "copy", in: "default")
+                copy.annotations = [LastApplied.annotation: String(decoding: kept.fields.bytes, as: UTF8.self)]
+                try await store.objects(Resource(name: "secrets")).create(copy)
+                let nested = ObjectStore(client: store.storage.client, prefix: "/registry/nested")
+                try await nested.apply([Sample.map("theirs"), role])
+
+                var options = try Self.options()
+                options.isAtomic = isAtomic
+                let before = try await store.currentResourceVersion()
+                let input = [kept, Sample.map("new")]
+                let diff = try await store.diff(Manifests(objects: input), options: options)
+                #expect(diff.text.contains("+++ /dev/null configmap/gone (pruned)\n@@ -1,"))
+                options.isDryRun = true
+                let expected = [
+                    "configmap/new created", "clusterrole.rbac.authorization.k8s.io/r pruned", "configmap/gone pruned",
+                    "configmap/large pruned", "ox.farm.io/a pruned",
+                ]
+                #expect(try await store.apply(input, options).lines == expected)
+                #expect(try await store.currentResourceVersion() == before)
+                options.isDryRun = false
+                let report = try await store.apply(input, options)
+                #expect(
+                    report.lines == expected && report.warnings == [] && diff.changes.map(\.description) == expected)
+                #expect(try await store.currentResourceVersion().rawValue == before.rawValue + (isAtomic ? 1 : 5))
+                #expect(try await store.keys().count == 7)
+            }
+        }
+
+        @Test("a namespace limits the deletions, and an empty selector or input is refused")
+        func limits() async throws {
+            try await withStore(.memory) { store in
+                try await store.apply([
+                    Sample.map("a", in: "x"), Sample.map("b", in: "y"), Sample.object("v1", "Namespace", "z"),
+                ])
+                #expect(try await store.refusal([kept], Self.options(" ")).contains("empty selector"))
+                #expect(try await store.refusal([], Self.options()).contains("there is no object"))
+                let report = try await store.apply([kept], Self.options(in: "x"))
+                #expect(report.lines == ["configmap/kept created", "configmap/a pruned"])
+                #expect(try await store.apply([kept], Self.options("set=c")).warnings.joined().contains("no object of"))
+            }
+        }
+
+        @Test("Namespaces and definitions go last, and only without objects", arguments: [false, true])
+        func containers(isAtomic: Bool) async throws {
+            try await withStore(.memory) { store in
+                let namespaces = ["emptied", "foreign", "filled"].map { Sample.object("v1", "Namespace", $0) }
+                try await store.apply(namespaces + [Sample.definition(), Sample.ox("a", in: "emptied")])
+                _ = try await store.storage.put(
+                    "/registry/secrets/foreign/s", Array("k8s:enc:a:v1:k:".utf8), expected: 0)
+                var options = try Self.options()
+                options.isAtomic = isAtomic
+                let first = try await store.apply([Sample.ox("b", in: "filled")], options)
+                #expect(first.lines == ["ox.farm.io/b created", "ox.farm.io/a pruned", "namespace/emptied pruned"])
+                #expect(first.warnings.count { $0.contains("still has objects") } == 3)
+                #expect(first.warnings.joined().contains("cannot judge encrypted objects"))
+                try await store.apply([kept], options)
+                #expect(
+                    try await store.keys() == ["configmaps/default/kept", "namespaces/foreign", "secrets/foreign/s"])
+            }
+        }
+
+        @Test("the guards of delete prevent all changes")
+        func guards() async throws {
+            try await withStore(.memory) { store in
+                try await store.apply([Sample.map("held")])
+                try await store.edit("configmaps/default/held") { $0["metadata"]?["finalizers"] = ["a.io/hold"] }
+                var options = try Self.options()
+                #expect(try await store.refusal([kept], options).contains("held has finalizers (a.io/hold)"))
+                let diff = try await store.diff(Manifests(objects: [kept]), options: options)
+                #expect(diff.changes.last?.action == .pruned && diff.warnings.joined().contains("has finalizers"))
+                options.prune?.ignoresFinalizers = true
+                _ = try await store.storage.put("/registry/masterleases/a", [1], expected: 0)
+                #expect(try await store.refusal([kept], options).contains("bypassesAPIServer"))
+                options.bypassesAPIServer = true
+                #expect(try await store.apply([kept], options).lines.last == "configmap/held pruned")
+            }
+        }
+
+        @Test("an object that changes after the plan is judged again")
+        func races() async throws {
+            try await withStore(.memory) { store in
+                let namespace = Sample.object("v1", "Namespace", "x")
+                try await store.apply([Sample.map("adopted", in: "x"), Sample.map("touched"), namespace])
+                var plan = try await ApplyPlan(Manifests(objects: [kept]), store: store, options: Self.options())
+                try await store.edit("configmaps/x/adopted") { $0.labels = ["set": "b"] }
+                try await store.edit("configmaps/default/touched") { $0["data"] = ["k": "v"] }
+                #expect(try await !plan.writeAtomically())
+                try await plan.write { _ in }
+                #expect(try await store.keys() == ["configmaps/default/kept", "configmaps/x/adopted", "namespaces/x"])
+            }
+        }
+
+        @Test("nothing is pruned after a failed write")
+        func failedWrite() async throws {
+            try await withStore(.memory) { store in
+                try await store.apply([Sample.map("a", ["k": "1"]), Sample.map("b")])
+                let input = try Manifests(objects: [Sample.map("a", ["k": "2"])])
+                var plan = try await ApplyPlan(input, store: store, options: Self.options())
+                try await store.edit("configmaps/default/a") { $0["data"] = ["k": "3"] }
+                await #expect(throws: ManifestError.self) { try await plan.write { _ in } }
+                #expect(try await store.keys().count == 2)
+            }
+        }
+    }
+}

@@ -1,0 +1,146 @@
+import Foundation
+import ServerProcesses
+import TestSupport
+import Testing
+
+@testable import RemoteStore
+
+extension ResourceStoreTests {
+    /// The output and the exit codes on which scripts and their logs depend.
+    @Suite("martletctl in a pipeline") struct Pipeline {
+        private static func secret(_ word: String) -> String {
+            """
+            apiVersion: v1
+            kind: Secret
+            metadata: {name: db, annotations: {copy: '{"data":{"a":"\(word)-hunter2"}}'}}
+            data: {password: \(word == "old" ? "b2xkLXB3" : "bmV3LXB3")}
+            stringData: {token: \(word)-hunter2, same: hunter2}
+            stringdata: {misspelt: \(word)-hunter2}
+            """
+        }
+
+        @Test("no command shows the values of a Secret without being asked")
+        func secrets() async throws {
+            try await Tool.with { tool in
+                let (old, new) = (Self.secret("old"), Self.secret("new"))
+                var results = [try await tool.run("diff", "-f", "-", input: old)]
+                _ = try await tool.output("apply", "-f", "-", input: old)
+                let revision = try await tool.store.currentResourceVersion().description
+                let diff = try await tool.run("diff", "-f", "-", input: new)
+                #expect(diff.output.contains("-  password: (6 bytes, before)\n+  password: (6 bytes, after)\n"))
+                #expect(diff.exitStatus == 1 && diff.output.contains("   same: (7 bytes)\n"))
+                let described = try await tool.run("describe", "secret", "db")
+                #expect(described.output.contains("token: (11 bytes)"))
+                for command in [["diff", "-f", "-"], ["describe", "secret", "db"]] {
+                    #expect(try await tool.run(command + ["--show-secrets"], input: new).output.contains("old-hunter2"))
+                }
+                #expect(try await tool.output("resource", "get", "secret", "db", "-o", "yaml").contains("b2xkLXB3"))
+
+                try await tool.store.edit("secrets/default/db") {
+                    $0["data"] = nil
+                    $0["stringData"]?["token"] = "their-hunter2"
+                }
+                let conflict = try await tool.run("apply", "-f", "-", input: new)
+                #expect(conflict.errors.contains("data: conflict: applied {password (6 bytes)}, removed since"))
+                #expect(
+                    conflict.errors.contains("stringData.token: conflict: applied (11 bytes), stored is (13 bytes)"))
+                #expect(try await tool.run("apply", "-f", "-", "--show-secrets", input: new).errors.contains("their-"))
+                let other = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
+                results += [
+                    diff, described, conflict,
+                    try await tool.run("diff", "-f", "-", "--prune", "-l", "!a", input: other),
+                    try await tool.run("apply", "-f", "-", input: new.replacing("bmV3LXB3", with: "hunter2!")),
+                    try await tool.run("revert", "secret", "db", "--to-revision", revision),
+                    try await tool.run("delete", "secret", "db"), try await tool.run("deleted"),
+                    try await tool.run("undelete", "secret", "db"),
+                ]
+                for shown in results.map({ $0.output + $0.errors }) {
+                    #expect(shown.contains("db") || shown.contains("password"), "\(shown)")
+                    #expect(!["hunter2", "b2xkLXB3", "bmV3LXB3"].contains { shown.contains($0) }, "\(shown)")
+                }
+            }
+        }
+
+        @Test("diff exits with 1 only for a difference")
+        func exitCodes() async throws {
+            try await Tool.with { tool in
+                let file = try tool.file("web.yaml", Tool.deployment)
+                for arguments in [
+                    ["diff", "-f", file, "--endpoints=127.0.0.1:1", "--command-timeout=100ms"], ["diff", "--bogus"],
+                    ["--bogus", "diff", "-f", file], ["resource", "diff", "-f"], ["diff", "-f", file + ".missing"],
+                    ["diff", "-f", file, "--prune"], ["diff", "-f", file, "-n", "a/b"],
+                ] { #expect(try await tool.run(arguments, input: "").exitStatus > 1, "\(arguments)") }
+                let command = "\"$0\" diff -f \"$1\" --endpoints \(tool.endpoint) >/dev/full"
+                #expect(
+                    try await Shell.run(["/bin/sh", "-c", command, Binaries.martlet() + "ctl", file]).exitStatus == 2)
+                #expect(try await tool.run("get", "diff", "--bogus").exitStatus == 1)
+            }
+        }
+
+        @Test("apply --prune prints its deletions, and needs a selector")
+        func pruning() async throws {
+            try await Tool.with { tool in
+                var held = Sample.map("held")
+                held["metadata"]?["finalizers"] = ["a.io/hold"]
+                try await tool.store.apply([Sample.map("a"), held])
+                let input = String(decoding: Sample.map("a").fields.bytes, as: UTF8.self)
+                for flags in [["--prune"], ["--prune", "-l", " "], ["-l", "set=a"], ["--force"]] {
+                    #expect(try await tool.run(["apply", "-f", "-"] + flags, input: input).exitStatus == 128)
+                }
+                let prune = ["-f", "-", "--prune", "-l", "set=a"]
+                #expect(try await tool.run(["diff"] + prune, input: input).exitStatus == 1)
+                #expect(try await tool.run(["apply"] + prune, input: input).errors.contains("use --force to delete"))
+                let pruned = try await tool.run(["apply", "--force"] + prune, input: input)
+                #expect(pruned.output == "configmap/a unchanged\nconfigmap/held pruned\n" && pruned.errors == "")
+                #expect(try await tool.run(["diff"] + prune, input: input).exitStatus == 0)
+            }
+        }
+
+        @Test("a directory may be a symlink, and may have an object twice")
+        func directories() async throws {
+            try await Tool.with { tool in
+                for name in ["checkout/a.yaml", "checkout/b.yaml"] { _ = try tool.file(name, Tool.deployment) }
+                let current = tool.folder.path("current")
+                try FileManager.default.createSymbolicLink(atPath: current, withDestinationPath: "checkout")
+                try FileManager.default.createSymbolicLink(atPath: current + "/up", withDestinationPath: "..")
+                let applied = try await tool.run("apply", "-f", current)
+                #expect(applied.output == "deployment.apps/web created\n")
+                #expect(applied.errors == "Warning: \(current)/up: is a symlink to a directory, and is not read\n")
+                #expect(try await tool.output("delete", "-f", current) == "deployment.apps/web deleted\n")
+            }
+        }
+
+        @Test("objects that earlier releases stored in a wrong place are listed and deleted")
+        func misplaced() async throws {
+            try await Tool.with { tool in
+                let definition = Sample.definition(plural: "oxen", scope: "Cluster")
+                try await tool.store.apply([definition])
+                for (path, version, kind, word) in [
+                    ("extensions/deployments", "extensions/v1beta1", "Deployment", "deployments"),
+                    ("clusterroles", "v1", "ClusterRole", "clusterroles"), ("ingresses", "v1", "Ingress", "ing"),
+                    ("farm.io/oxes", "farm.io/v1", "Ox", "oxen"), ("farm.io/oxen", "farm.io/v1", "Ox", "ox"),
+                ] {
+                    let bytes = Sample.object(version, kind, "a", in: "default").fields.bytes
+                    for deletion in [[word, "a"], [word, "-l", "set=a"], ["-f", "-"]] {
+                        try await tool.put(path + "/default/a", bytes)
+                        if deletion[1] == "a" {
+                            let listed = try await tool.run("resource", "get", word, "-o", "name")
+                            #expect(listed.output.hasSuffix("/a\n") && listed.output.count { $0 == "\n" } == 1)
+                            #expect(listed.errors.contains("\(path)/default/a: not where an API server looks"))
+                            #expect(try await tool.output("describe", word, "a").contains("\(path)/default/a"))
+                        }
+                        let done = try await tool.run(
+                            ["delete"] + deletion, input: String(decoding: bytes, as: UTF8.self))
+                        #expect(done.output.hasSuffix("/a deleted\n"), "\(path) \(deletion): \(done.errors)")
+                    }
+                }
+                #expect(try await tool.store.keys().count == 1)
+                try await tool.store.apply([Sample.object("v1", "Gadget", "g"), Sample.object("a.io/v1", "Proxy", "p")])
+                for word in ["gadgets", "Proxy", "proxy.a.io"] {
+                    let listed = try await tool.run("resource", "get", word, "-o", "name")
+                    #expect(listed.output.count { $0 == "\n" } == 1 && listed.errors == "")
+                }
+            }
+        }
+    }
+}
