@@ -23,17 +23,13 @@ class Plane(Case):
     def run_program(self, name: str, *flags: str) -> None:
         self.enterContext(ServerProcess([KUBERNETES / name, *flags], self.folder / f"{name}.log"))
 
-    def start_kubernetes(self, store: Member) -> None:
+    def start_api_server(self, store: Member, *flags: str) -> None:
         tls = self.folder / "tls"
         subprocess.run([ROOT / "scripts/certificates", tls, "127.0.0.1"], check=True)
         self.port = self.free_port()
         self.tls = ssl.create_default_context(cafile=tls / "ca.crt")
         self.token = os.urandom(16).hex()
         (self.folder / "tokens").write_text(f"{self.token},admin,admin,system:masters\n")
-        provider = {"aescbc": {"keys": [{"name": "key1", "secret": encoded(os.urandom(32))}]}}
-        (self.folder / "encryption").write_text(json.dumps({
-            "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
-            "resources": [{"resources": ["secrets"], "providers": [provider]}]}))
         cluster = {"server": f"https://127.0.0.1:{self.port}", "certificate-authority": f"{tls}/ca.crt"}
         (self.folder / "kubeconfig").write_text(json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",
@@ -49,8 +45,16 @@ class Plane(Case):
             f"--tls-private-key-file={tls}/server.key", f"--token-auth-file={self.folder}/tokens",
             "--authorization-mode=AlwaysAllow", "--service-account-issuer=martlet",
             f"--service-account-key-file={accounts}", f"--service-account-signing-key-file={accounts}",
-            "--service-cluster-ip-range=10.96.0.0/12", f"--encryption-provider-config={self.folder}/encryption")
+            "--service-cluster-ip-range=10.96.0.0/12", *flags)
         eventually(self.call, "GET", "/readyz")
+
+    def start_kubernetes(self, store: Member) -> None:
+        provider = {"aescbc": {"keys": [{"name": "key1", "secret": encoded(os.urandom(32))}]}}
+        (self.folder / "encryption").write_text(json.dumps({
+            "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
+            "resources": [{"resources": ["secrets"], "providers": [provider]}]}))
+        self.start_api_server(store, f"--encryption-provider-config={self.folder}/encryption")
+        tls, accounts = self.folder / "tls", self.folder / "accounts.key"
         # The garbage collector looks for new definitions only every 30 s, so this one is there before it starts.
         self.call("POST", DEFINITIONS, {"metadata": {"name": "widgets.example.com"}, "spec": {
             "group": "example.com", "scope": "Namespaced", "names": {"plural": "widgets", "kind": "Widget"},
