@@ -248,6 +248,7 @@ test-operation:
 	./scripts/kubernetes --members 1 --check
 	./scripts/kubernetes --members 3 --check
 	./scripts/test-undelete
+	./scripts/test-manifests
 	xargs --arg-file Tests/HostLife/fixed-lives.txt --max-lines=1 --max-procs 2 ./scripts/host-life
 
 # The tests that use the stand-in for k3s, with a real program in its place.
@@ -380,6 +381,7 @@ soak: server-downloads downloads shipped sanitize
 	./scripts/host-life --total $(if $(SOAK_MINUTES),40,500)
 	./scripts/test-console -k test_troubled_cluster
 	MARTLET_UNDELETE_OBJECTS=5000 ./scripts/test-undelete
+	MARTLET_MANIFEST_SEED=$$(date +%s) MARTLET_MANIFEST_VARIATIONS=132 ./scripts/test-manifests
 	@$(MAKE) --no-print-directory fuzz FUZZ_SECONDS=$(or $(SOAK_SECONDS),3600)
 	@$(MAKE) --no-print-directory new-seeds SEED_SECONDS=$(SOAK_SECONDS)
 

@@ -102,7 +102,7 @@ let package = Package(
         core(
             "EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"],
             in: "Sources/Server"),
-        core("Diagnosis", ["Primitives", "Wire", "MVCC", collections], in: "Sources/Server"),
+        library("Diagnosis", ["Primitives", "Wire", "MVCC", collections], in: "Sources/Server"),
         // The names of backups, and all decisions about them.
         core("BackupCore", ["Primitives", "MVCC", "StateMachine", collections]),
         // The decisions of a member: run by the server's threads and by the simulator alike.

@@ -84,8 +84,8 @@ import WriteAheadLog
 
         private mutating func renew() throws {
             guard let lessor = world.driver?.core.lessor else { return }
-            for id in leases.keys.sorted() where leases[id]!.renewsEvery != nil {
-                guard world.now >= leases[id]!.nextRenewal else { continue }
+            let due = leases.compactMap { $1.renewsEvery != nil && world.now >= $1.nextRenewal ? $0 : nil }
+            for id in due.sorted() {
                 // Some clients stop renewing, and their leases expire.
                 if random.chance(oneIn: 30) {
                     leases[id]!.renewsEvery = nil

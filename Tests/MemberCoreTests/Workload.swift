@@ -1,3 +1,4 @@
+import Fakes
 import Primitives
 import Simulator
 import StateMachine
@@ -29,7 +30,7 @@ struct Workload {
     private mutating func value() -> Bytes {
         // Some values are larger than a sector, and some are empty.
         let count = random.chance(oneIn: 12) ? random.next(in: 400..<3000) : random.next(in: 0..<40)
-        return Bytes((0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) })
+        return random.bytes(count: count)
     }
 
     mutating func lease() -> Int64 { Int64(random.next(in: 1..<6)) }

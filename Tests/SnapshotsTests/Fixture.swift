@@ -61,7 +61,7 @@ struct Fixture {
     mutating func value() -> Bytes {
         let count = random.next(in: 0..<valueBytesMax)
         if random.chance(oneIn: 2) { return Bytes([UInt8](repeating: UInt8(random.next(in: 97..<123)), count: count)) }
-        return Bytes((0..<count).map { _ in UInt8(random.next(in: 0..<256)) })
+        return random.bytes(count: count)
     }
 
     mutating func changeMeta() {

@@ -1,4 +1,5 @@
 import Fakes
+import Glibc
 import IOInterfaces
 import Primitives
 import Testing
@@ -160,12 +161,14 @@ struct LogDriver {
             }
         if random.chance(oneIn: 6) { return Bytes([UInt8](repeating: 0, count: count)) }
         let pattern = random.next()
+        // Unoptimised, a generic loop here would take longer than all the work of the log.
         return Bytes(count: count) { bytes in
-            for i in stride(from: 0, to: count, by: 8) {
-                withUnsafeBytes(of: pattern &* UInt64(i + 1)) { word in
-                    UnsafeMutableRawBufferPointer(rebasing: bytes[i...]).copyMemory(
-                        from: UnsafeRawBufferPointer(rebasing: word[..<min(8, count - i)]))
-                }
+            guard let start = bytes.baseAddress else { return }
+            var offset = 0
+            while offset < count {
+                var word = pattern &* UInt64(offset + 1)
+                memcpy(start + offset, &word, count - offset < 8 ? count - offset : 8)
+                offset += 8
             }
         }
     }
