@@ -134,10 +134,9 @@ import Testing
     }
 
     @Test func etcdComesBackAfterAFailureUntilK3sStarts() throws {
-        let steps = try HostPlan.setup(SetupRequest(), on: ModelHost.onEtcd.found).steps
-        let undone = steps.prefix { $0 != .noWayBack }
-        #expect(undone.contains(.setAsideEtcd) && undone.contains(.startMember(.clusterInit)))
-        #expect(steps.contains(.releaseFinalizers) && steps.contains(.checkK3s(uid: "cluster own")))
+        let plan = try HostPlan.setup(SetupRequest(), on: ModelHost.onEtcd.found)
+        #expect(plan.change.contains(.setAsideEtcd) && plan.change.contains(.startMember(.clusterInit)))
+        #expect(plan.verify.contains(.releaseFinalizers) && plan.verify.contains(.checkK3s(uid: "cluster own")))
     }
 
     @Test func leaveUndoesAnImportAtAnyStep() throws {
@@ -154,7 +153,7 @@ import Testing
         let removal = Step.removeFromEtcd(1, through: ["https://10.0.0.2:2379"])
         let plan = try HostPlan.leave(on: pair.found)
         let before = plan.steps.prefix { $0 != removal }
-        #expect(before.first == .saveEtcd(through: ["https://10.0.0.2:2379"]) && !before.contains(.disable(.k3s)))
+        #expect(before.first == .saveEtcd(through: ["https://10.0.0.2:2379"]) && !before.contains(.retireK3s))
         let words = plan.summary.map(\.description).joined()
         #expect(words.contains("5 minutes") && words.contains("`server: https://10.0.0.2:6443`"))
 
@@ -167,7 +166,8 @@ import Testing
         // The other has left first, so this server has the cluster.
         rebooted.found.k3s.etcd?.others = []
         let stayed = rebooted.after { try .leave(on: $0) }
-        #expect(stayed.etcd == "cluster own" && stayed.found.enabled.contains(.k3s) && stayed.found.unfinished == nil)
+        #expect(
+            stayed.etcd == "cluster own" && stayed.found.enabled.contains(.k3s) && stayed.found.state.progress == .idle)
     }
 
     @Test func aServerThatHasLeftJoinsTheStoreOrEtcd() throws {

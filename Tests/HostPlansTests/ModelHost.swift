@@ -198,6 +198,8 @@ struct ModelHost: Sendable {
         case .disable(let unit):
             found.enabled.remove(unit)
             apply(.stop(unit))
+        case .retireK3s: apply(.disable(.k3s))
+        case .startMemberAtNewAddress: startMember(nil)
         case .stop(let unit):
             found.running.remove(unit)
             if unit == .martlet { found.store?.contents = nil }

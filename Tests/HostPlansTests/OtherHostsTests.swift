@@ -93,7 +93,7 @@ import Testing
         #expect(looks(plan) && !plan.steps.contains(.stop(.k3s)))
         var host = Self.lost
         try host.run(Array(plan.steps.dropLast()))
-        #expect(host.found.unfinished == nil && host.found.lostAddress == nil)
+        #expect(host.found.state.progress == .idle && host.found.lostAddress == nil)
         #expect(host.found.settings[Settings.movedMembers] == "pi2=https://10.0.0.8:2380,pi3=https://pi3.lan:2380")
 
         #expect(looks(try setup(Self.lost)))

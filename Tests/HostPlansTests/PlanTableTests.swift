@@ -213,7 +213,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
                 == end.k3sFiles.union([.k3sToken]), note)
         #expect(found.settings[Settings.peerURL] == end.peerURL, note)
         #expect(found.settings[Settings.recipients] == end.recipients, note)
-        #expect(found.unfinished == nil && found.files[.inheritance] == nil, note)
+        #expect(found.state.progress == .idle && found.files[.inheritance] == nil, note)
         #expect(found.enabled.contains(.martlet) == (end.peerURL != nil), note)
         #expect(found.running.contains(.volatileStore) == end.k3sFiles.contains(.k3sVolatile), note)
         if found.installed.contains(.k3s) {
@@ -266,10 +266,11 @@ struct Situation: Sendable, CustomTestStringConvertible {
         for count in 0..<whole.done.count {
             var host = situation.host
             try host.run(steps, limit: count)
-            guard let mark = host.found.unfinished, mark != situation.host.found.unfinished else { continue }
+            let progress = host.found.state.progress
+            guard let work = progress.unfinishedWork, progress != situation.host.found.state.progress else { continue }
             let note: Comment = "killed after \(String(describing: host.done.last))"
             do {
-                if mark.finishingCommand == "martletctl setup", PendingJoin(on: host.found) == nil {
+                if work.command == "martletctl setup", PendingJoin(on: host.found) == nil {
                     try host.run(try HostPlan.setup(SetupRequest(), on: host.found).steps)
                 } else {
                     try host.run(try situation.plan(on: host.found).steps)
@@ -277,21 +278,20 @@ struct Situation: Sendable, CustomTestStringConvertible {
             } catch {
                 Issue.record(error, note)
             }
-            #expect(host.found.unfinished == nil, note)
+            #expect(host.found.state.progress == .idle, note)
             #expect(host.found.running.contains(.k3s) == whole.found.running.contains(.k3s), note)
             // An --afresh that has changed nothing yet ends with the old cluster.
-            #expect(host.served == end.served || mark == .changing && host.served == situation.host.served, note)
+            #expect(host.served == end.served || progress == .changing && host.served == situation.host.served, note)
         }
     }
 
     @Test("nothing is undone once k3s or another member can have seen the new data", arguments: table + EtcdTests.table)
     func noWayBack(_ situation: Situation, _ end: End) throws {
         var host = situation.host
-        try host.run(try situation.plan(on: host.found).steps)
-        let undone = host.done.prefix { $0 != .noWayBack }
-        let hasChanged = undone.contains { if case .mark(.some) = $0 { true } else { false } }
+        let plan = try situation.plan(on: host.found)
+        try host.run(plan.steps)
         for step in [Step.start(.k3s), .blockSQLite, .awaitVote, .startMember(.forceNewCluster), .mark(.restored)] {
-            #expect(!hasChanged || !undone.contains(step))
+            #expect(!plan.check.contains(step) && !plan.change.contains(step))
         }
         if let start = host.done.lastIndex(of: .start(.k3s)) {
             #expect(host.done[start...].contains { if case .checkK3s = $0 { true } else { false } })

@@ -15,12 +15,12 @@ package struct HostVisit {
                 ["unfinished", "k3s-down", "restore-blocked", "address-lost", "backup-edited"],
                 "this host, which a command is changing")
         }
-        if let unfinished = own.unfinished {
+        if let unfinished = Self.unfinished(own.state.progress) {
             // These follow from it, and their remedies would lead elsewhere.
             let effects = ["unreachable", "endpoint-unreachable"] + HostChecks.rules + VolatileVisit.rules
             verdict.findings.removeAll { effects.contains($0.rule) }
             verdict.coverage.skippedRules.formUnion(effects)
-            return verdict.findings.insert(Self.finding(unfinished), at: 0)
+            return verdict.findings.insert(unfinished, at: 0)
         }
         guard own.record != nil else { return }
         let host: HostFindings? = try? HostLook.files(root: own.root)
@@ -37,13 +37,14 @@ package struct HostVisit {
         if let obstacle { verdict.add([obstacle]) }
     }
 
-    static func finding(_ unfinished: Unfinished) -> Finding {
-        Finding(
-            unfinished == .trying ? .warning : .critical, "unfinished", "\(unfinished.title) has not ended.",
-            why: unfinished == .trying
+    private static func unfinished(_ progress: HostState.Progress) -> Finding? {
+        guard let work = progress.unfinishedWork else { return nil }
+        return Finding(
+            progress == .untried ? .warning : .critical, "unfinished", "\(work.title) has not ended.",
+            why: progress == .untried
                 ? "Nothing shows that a restore would work."
                 : "k3s may be stopped, or may not come back after a reboot.",
-            remedy: "This finishes it, or says what is in the way:", command: unfinished.finishingCommand)
+            remedy: "This finishes it, or says what is in the way:", command: work.command)
     }
 
     static func lostAddress(of host: HostFindings, isServing: Bool) -> Finding? {

@@ -55,7 +55,7 @@ package enum HostLook {
         }
         if let path = host.recoveryFile(.inheritance)?.settings[Settings.location], path.hasPrefix("/"),
             path != present,
-            host.unfinished == .restored, host.folders[path] == nil
+            host.state.progress == .restored, host.folders[path] == nil
         {
             host.folders[path] = BackupFolders.findings(path)
             // Trouble with the next backups must not keep a restored cluster down.
@@ -89,6 +89,16 @@ package enum HostLook {
             if ServiceSettings.isEnabled(unit.rawValue, root: root) { host.enabled.insert(role) }
         }
         try addService(ServiceSettings(Unit.martlet.rawValue, root: root), to: &host)
+        return host
+    }
+
+    /// The findings that the state needs, as far as this user can read them. It starts no process.
+    static func outline(root: String) -> HostFindings {
+        var host = HostFindings()
+        host.k3s = (try? K3sLook.findings(root: root)) ?? K3sFindings()
+        for file in HostFile.allCases { host.files[file] = try? HostFiles.read(root + host.layout.path(file)) }
+        // A directory that this user cannot enter counts as a store.
+        if access(root + HostPath.data + "/member", F_OK) == 0 || errno != ENOENT { host.store = StoreFindings() }
         return host
     }
 
@@ -138,7 +148,7 @@ package enum HostLook {
         host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
             HostNetwork.addresses(of: $0.value).first
         }
-        guard host.k3s.hasSQLite, !host.isK3sAttached || host.unfinished != nil else { return }
+        guard host.k3s.hasSQLite, !host.isK3sAttached || host.state.progress != .idle else { return }
         // k3s may write the file meanwhile.
         for _ in 0..<3 where host.k3s.cluster == nil {
             host.k3s.cluster = KineFile.peek(at: host.layout.sqlite, key: HostKey.systemNamespace).map {

@@ -28,10 +28,8 @@ package struct OwnHost {
     /// Nil on a host without a k3s server, and if one of its files cannot be read.
     package var k3s: K3sFindings? { (try? K3sLook.findings(root: root)).flatMap { $0.program == nil ? nil : $0 } }
 
-    /// Nil unless a command has begun to change this host, and has not ended.
-    package var unfinished: Unfinished? {
-        (try? HostFiles.read(root + HostFile.unfinished.rawValue)).map { Unfinished(text: $0) }
-    }
+    /// The state by which the commands decide. The member is not asked, so its membership is unknown.
+    package var state: HostState { HostLook.outline(root: root).state }
 
     package var service: ServiceSettings {
         ServiceSettings(

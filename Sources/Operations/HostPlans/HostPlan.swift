@@ -9,8 +9,7 @@
 // - k3s uses Martlet exactly while `HostFile.k3sTLS` exists. So an import writes that file last, and an export removes
 //   it only afterwards.
 // - `join` and `restore` bring the data and the secrets, and leave the rest to the plan of `setup`.
-// - A failure before `Step.noWayBack` is undone. So that step precedes the first one after which k3s or another member
-//   may have seen the new data.
+// - A plan's four lists follow from the effects of its steps (`Step.effect`). No plan places the point of no return.
 // - A plan that starts k3s ends with the check that it serves the cluster which the plan has named.
 
 /// What a command will do on this host.
@@ -21,7 +20,28 @@ package struct HostPlan: Equatable, Sendable {
     package var question: String?
     /// True if only a person can agree, and `--yes` cannot.
     package var needsPerson = false
+    /// All steps, in order. The four lists below are its consecutive parts.
     package var steps: [Step] = []
+
+    /// The steps that look for obstacles. If one fails, nothing has changed.
+    package var check: ArraySlice<Step> { steps[..<changeStart] }
+    /// The steps that are undone if one of them fails.
+    package var change: ArraySlice<Step> { steps[changeStart..<commitStart] }
+    /// The steps from the first irreversible one on. After a failure, the command can only go forward.
+    package var commit: ArraySlice<Step> { steps[commitStart..<verifyStart] }
+    /// The steps that examine the outcome, report it, and remove the mark.
+    package var verify: ArraySlice<Step> { steps[verifyStart...] }
+
+    private var changeStart: Int {
+        steps[..<commitStart].firstIndex { $0.effect == .reversible } ?? commitStart
+    }
+
+    private var commitStart: Int { steps.firstIndex { $0.effect == .irreversible } ?? verifyStart }
+
+    private var verifyStart: Int {
+        let earliest = steps.lastIndex { $0.effect == .irreversible } ?? steps.startIndex
+        return steps[earliest...].firstIndex { $0.effect == .verifies } ?? steps.endIndex
+    }
 
     mutating func tell(_ topic: String, _ text: String) { summary.append(Line(topic, text)) }
 }

@@ -8,8 +8,6 @@ package enum Step: Equatable, Sendable {
     }
 
     case mark(Unfinished?)
-    /// A later failure undoes nothing.
-    case noWayBack
     case write(HostFile, String)
     case remove(HostFile)
     /// Turns the lines with these names into comments.
@@ -19,11 +17,15 @@ package enum Step: Equatable, Sendable {
     case disable(Unit)
     /// Disables the unit, and lets it run.
     case keepFromBoot(Unit)
+    /// Stops and disables a k3s that must never start on its etcd again.
+    case retireK3s
     case stop(Unit)
     /// Returns at once.
     case start(Unit)
     /// Restarts the member, and returns when it serves.
     case startMember(OneTimeFlag?)
+    /// As `startMember`. The other members record the address as soon as this one tells it.
+    case startMemberAtNewAddress
     /// Restarts the member, and fails with the advice if it finds no majority soon. It then keeps running.
     case findMembers(advice: String)
     case startVolatileStore
@@ -95,15 +97,16 @@ extension Step {
     /// The step in words, without secrets; nil for one that changes nothing that a user sees.
     package func text(on layout: HostLayout) -> String? {
         switch self {
-        case .mark, .noWayBack, .report, .giveUpHistories: nil
+        case .mark, .report, .giveUpHistories: nil
         case .write(let file, _): "write \(layout.path(file))"
         case .remove(let file): "remove \(layout.path(file))"
         case .takeOver(let names, let file): "turn \(names.joined(separator: ", ")) in \(file) into comments"
         case .enable(let unit): "enable \(unit.rawValue)"
         case .disable(let unit): "stop and disable \(unit.rawValue)"
+        case .retireK3s: "stop and disable \(Unit.k3s.rawValue)"
         case .stop(let unit): "stop \(unit.rawValue)"
         case .start(let unit): "start \(unit.rawValue)"
-        case .startMember(nil): "start the member"
+        case .startMember(nil), .startMemberAtNewAddress: "start the member"
         case .startMember(.clusterInit): "start the member, which makes the cluster's CA"
         case .startMember(.join): "start the member, which joins the cluster"
         case .startMember(.forceNewCluster): "start the member, which removes the other"

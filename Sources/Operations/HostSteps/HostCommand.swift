@@ -51,7 +51,7 @@ package struct HostCommand {
         }
         var request = request
         do throws(Refusal) { _ = try HostPlan.setup(request, on: host) } catch {
-            if !isDryRun { try await StepRunner(on: host).run(error.checks) }
+            if !isDryRun { try await StepRunner(on: host).run(error.checks[...]) }
             guard let offer = error.offer, !isAgreed, !isDryRun, let isTaken = Self.ask(offer.question) else {
                 throw error
             }
@@ -154,7 +154,7 @@ package struct HostCommand {
         signal(SIGHUP, SIG_IGN)
         unlink(HostPath.oneTimeSettings)
         let runner = StepRunner(on: host)
-        do { try await runner.run(plan.steps) } catch {
+        do { try await runner.run(plan) } catch {
             throw CommandError.failure((["\(error)"] + (await Self.aftermath(of: runner))).joined(separator: "\n"))
         }
     }
@@ -172,7 +172,7 @@ package struct HostCommand {
                 lines.append("The host is as it was before this command.")
             } catch { lines.append("The host could not be put back as it was: \(error)") }
         }
-        guard let command = OwnHost().unfinished?.finishingCommand else { return lines }
+        guard let command = OwnHost().state.progress.unfinishedWork?.command else { return lines }
         return lines + ["The work is unfinished. Mend the cause, and run: \(command)"]
     }
 

@@ -10,7 +10,7 @@ package enum ServerUpkeep {
         // A command does all this itself.
         guard HostLock.share() else { return }
         let host = try HostLook.files()
-        guard host.record != nil, host.unfinished == nil || host.unfinished == .trying, host.files[.k3sTLS] != nil,
+        guard host.state.isSetUp, host.state.progress.isSettled, host.files[.k3sTLS] != nil,
             host.k3s.token != nil, host.k3s.endpoints == [HostRecord().endpoint], try UnitState(.k3s).isRunning
         else { return }
         _ = try KineBlock.place(at: host.layout.sqlite)

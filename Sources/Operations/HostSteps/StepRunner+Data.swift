@@ -24,7 +24,7 @@ extension StepRunner {
     /// - Parameter topic: Nil to say nothing.
     func setAside(_ folder: String, names: [String]? = nil, topic: String?) throws {
         let aside = try SetAside(folder, names: names)
-        wayBack?.add(aside.undo)
+        onFailure(aside.undo)
         if let target = aside.target, let topic { Line(topic, "the old data are in \(target)").print() }
     }
 
@@ -33,7 +33,7 @@ extension StepRunner {
         try Program.run(["install", "-d", "-m", "0700", "-o", user, "-g", user, folder])
         rmdir(HostPath.data)
         try Program.run(["ln", "--symbolic", "--no-target-directory", folder, HostPath.data])
-        wayBack?.add { try Program.run(["rm", "-rf", "--one-file-system", HostPath.data, folder]) }
+        onFailure { try Program.run(["rm", "-rf", "--one-file-system", HostPath.data, folder]) }
         try Program.run(["sync", "--file-system", folder, parentDirectory(of: HostPath.data)])
     }
 
@@ -52,7 +52,7 @@ extension StepRunner {
         let path = layout.sqlite
         let export = KineExport(path: path, replacesNewer: true)
         let result = try export.run(dataDirectory: HostPath.data, logDirectory: layout.log, progress: .silent)
-        wayBack?.add { _ = try KineBlock.place(at: path) }
+        onFailure { _ = try KineBlock.place(at: path) }
         for warning in result.warnings { Output.error(warning) }
         for line in result.account(of: path) { Line("k3s", line).print() }
     }

@@ -57,7 +57,7 @@ extension StepRunner {
         try HostFiles.write(name, to: folder + "/name", isSecret: true)
         try HostFiles.remove(folder + "/tombstone")
         try EtcdBlock.lift(on: layout)
-        wayBack?.add { [layout] in try EtcdBlock.place(on: layout) }
+        onFailure { [layout] in try EtcdBlock.place(on: layout) }
         try setAside(folder, names: ["member"], topic: "k3s")
         try Program.run(["sync", "--file-system", part])
         try files.rename(part + "/member", to: folder + "/member")
@@ -77,6 +77,7 @@ extension StepRunner {
 
     func removeFromEtcd(_ id: UInt64, through endpoints: [String]) async throws {
         var reason = ""
+        var wasRequested = false
         // The leader refuses while a member's connection is only a few seconds old.
         let isRemoved: Bool? = try await poll(forSeconds: Self.removalSeconds) {
             do {
@@ -91,14 +92,17 @@ extension StepRunner {
                         }
                     }
                     // A removal may take effect although its answer is lost.
-                    wayBack = nil
+                    wasRequested = true
                     _ = try await client.memberRemove(id: id)
                 }
                 return true
             } catch { reason = "\(error)" }
             return nil
         }
-        guard isRemoved == true else { throw CommandError.failure(reason) }
+        guard isRemoved == true else {
+            if wasRequested { throw CommandError.failure(reason) }
+            throw WithoutEffect(CommandError.failure(reason))
+        }
         Line("etcd", "this server has left it").print()
     }
 

@@ -26,7 +26,7 @@ extension StepRunner {
     /// others'. So at least one of them sees the other. The port stays taken until the member starts.
     func claimRestore(against peerURLs: [String]) throws {
         heldPorts += HostNetwork.listen(port: Self.peerPort)
-        wayBack?.add { [self] in releasePorts() }
+        onFailure { [self] in releasePorts() }
         // The backup may list this host under a name that only the resolver knows.
         let hosts = HostNetwork.answering(peerURLs).compactMap(MemberURL.host)
         let answering = hosts.filter { !HostNetwork.leadsHere($0) }.sorted()

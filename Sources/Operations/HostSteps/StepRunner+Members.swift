@@ -110,13 +110,14 @@ extension StepRunner {
             }
         }
         var reason = ""
+        var wasRequested = false
         // The leader refuses while a member's connection is only a few seconds old.
         let isRemoved: Bool? = try await poll(forSeconds: 30) {
             do {
                 return try await StoreAccess.withClient(endpoints) { client in
                     if try await client.memberList().members.contains(where: { $0.id == id }) {
                         // A removal may take effect although its answer is lost.
-                        wayBack = nil
+                        wasRequested = true
                         _ = try await client.memberRemove(id: id)
                     }
                     return true
@@ -124,7 +125,10 @@ extension StepRunner {
             } catch { reason = "\(error)" }
             return nil
         }
-        guard isRemoved == true else { throw CommandError.failure(reason) }
+        guard isRemoved == true else {
+            if wasRequested { throw CommandError.failure(reason) }
+            throw WithoutEffect(CommandError.failure(reason))
+        }
         // The timers of the others remove it too.
         try? await StoreAccess.withClient(endpoints) { try await $0.remove(ServerRecords.key(of: id)) }
         Line("store", "has left the cluster").print()

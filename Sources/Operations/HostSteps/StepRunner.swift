@@ -11,6 +11,13 @@ import Restore
 import SystemIO
 import ToolSupport
 
+/// The error of an irreversible step that is known to have had no effect.
+struct WithoutEffect: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ cause: any Error) { description = "\(cause)" }
+}
+
 /// Carries out the steps of a plan. It decides nothing.
 final class StepRunner {
     /// The limit for a start. A member that joins has no limit, because it must receive all data.
@@ -20,7 +27,7 @@ final class StepRunner {
     let beginning = UTCTime.now
     let layout: HostLayout
     /// Nil once the command can only go forward.
-    var wayBack: WayBack?
+    private(set) var wayBack: WayBack?
     /// The sockets of `Step.claimRestore`.
     var heldPorts: [Int32] = []
 
@@ -29,7 +36,17 @@ final class StepRunner {
         wayBack = WayBack(host)
     }
 
-    func run(_ steps: [Step]) async throws {
+    func run(_ plan: HostPlan) async throws {
+        try await run(plan.check + plan.change)
+        do { try await run(plan.commit.prefix(1)) } catch {
+            if !(error is WithoutEffect) { wayBack = nil }
+            throw error
+        }
+        wayBack = nil
+        try await run(plan.commit.dropFirst() + plan.verify)
+    }
+
+    func run(_ steps: ArraySlice<Step>) async throws {
         for step in steps {
             do {
                 try remember(step)
@@ -38,10 +55,14 @@ final class StepRunner {
                 if case .setUp = step { throw error }
                 if case .tryJoin = step { throw CommandError.failure("nothing was changed, because \(error)") }
                 let text = step.text(on: layout) ?? "write \(HostFile.unfinished.rawValue)"
-                throw CommandError.failure("cannot \(text): \(error)")
+                let failure = CommandError.failure("cannot \(text): \(error)")
+                throw error is WithoutEffect ? WithoutEffect(failure) as any Error : failure
             }
         }
     }
+
+    /// Notes how to undo what a step has just done.
+    func onFailure(_ undo: @escaping () throws -> Void) { wayBack?.add(undo) }
 
     /// Notes the file or the unit that a step is about to change.
     private func remember(_ step: Step) throws {
@@ -61,7 +82,6 @@ final class StepRunner {
 
     private func run(_ step: Step) async throws {
         switch step {
-        case .noWayBack: wayBack = nil
         case .mark(nil): try HostFiles.remove(HostFile.unfinished.rawValue)
         case .mark(let mark?): try HostFiles.write(mark.text, to: HostFile.unfinished.rawValue, isSecret: false)
         case .write(let file, let text):
@@ -75,12 +95,15 @@ final class StepRunner {
         case .disable(let unit):
             try Units.setStartAtBoot(unit, false)
             try Program.run(["systemctl", "stop", unit.rawValue])
+        case .retireK3s: try await run(.disable(.k3s))
         case .stop(let unit): try Program.run(["systemctl", "stop", unit.rawValue])
         case .start(let unit):
             // The plan has read the unit's files, which may be newer than what systemd has loaded.
             if unit == .k3s { try Program.run(["systemctl", "daemon-reload"]) }
             try Units.start(unit)
+        case .startMember(.join(let token)): try await join(with: token)
         case .startMember(let flag): try await startMember(flag)
+        case .startMemberAtNewAddress: try await startMember(nil)
         case .findMembers(let advice): try await findMembers(advice: advice)
         case .startVolatileStore:
             try Program.run(["systemctl", "stop", Unit.volatileStore.rawValue])
@@ -104,13 +127,15 @@ final class StepRunner {
         case .setAsideEtcd: try setAside(layout.k3sServer + "/db", names: ["etcd"], topic: "etcd")
         case .blockEtcd: try EtcdBlock.place(on: layout)
         case .unblockEtcd: try EtcdBlock.lift(on: layout)
-        case .exportEtcd(let name, let peerURL): try exportEtcd(name: name, peerURL: peerURL)
+        case .exportEtcd(let name, let peerURL):
+            do { try exportEtcd(name: name, peerURL: peerURL) } catch { throw WithoutEffect(error) }
         case .saveEtcd(let endpoints): try await saveEtcd(through: endpoints)
         case .removeFromEtcd(let id, let endpoints): try await removeFromEtcd(id, through: endpoints)
         case .releaseFinalizers: try await releaseFinalizers()
         case .tryFolder(let path): try tryFolder(path)
         case .claimRestore(let peerURLs): try claimRestore(against: peerURLs)
-        case .restore(let order): try restore(order)
+        case .restore(let order):
+            do { try restore(order) } catch { throw WithoutEffect(error) }
         case .prepareFolder(let path, let mayFail):
             do { try BackupFolders.prepare(path)?.print() } catch  where mayFail { Line("warning", "\(error)").print() }
         case .checkBucket(let settings, let mayFail):
@@ -135,7 +160,7 @@ final class StepRunner {
         case .awaitVote: try await awaitVote()
         case .fetchSecrets(let invitation): try await fetchSecrets(invitation)
         case .removeMember(let id, let endpoints): try await removeMember(id, through: endpoints)
-        case .setUp(let request): try await run(try HostPlan.setup(request, on: try await HostLook.findings()).steps)
+        case .setUp(let request): try await run(try HostPlan.setup(request, on: try await HostLook.findings()))
         case .report(let line): line.print()
         }
     }
@@ -170,10 +195,16 @@ final class StepRunner {
             if flag != nil, try UnitState(.martlet).hasEnded {
                 try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
             }
-            guard case .join = flag else { throw error }
+            throw error
+        }
+    }
+
+    private func join(with token: String) async throws {
+        do { try await startMember(.join(token: token)) } catch {
+            let failure = CommandError.failure("\(error)\nFor a new code, run `martletctl invite` on a member.")
             // With its certificate, it is a member.
-            if HostFiles.exists(StoreAccess.keyFolder + "peer.crt") { wayBack = nil }
-            throw CommandError.failure("\(error)\nFor a new code, run `martletctl invite` on a member.")
+            if HostFiles.exists(StoreAccess.keyFolder + "peer.crt") { throw failure }
+            throw WithoutEffect(failure)
         }
     }
 

@@ -46,7 +46,7 @@ struct DoctorCommand: AsyncParsableCommand {
         let host = own.serves(endpoints) ? own : nil
         let ignored = rules(ignore + (host != nil || calls.timer ? [settings.ignore] : []))
         let ledger = try caller.openLedger(endpoints: endpoints)
-        let isManaged = host?.record != nil || host?.unfinished != nil
+        let isManaged = host.map { $0.record != nil || $0.state.progress != .idle } ?? false
         var verdict: Verdict
         let visit = ClusterVisit(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
         do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn || isManaged {

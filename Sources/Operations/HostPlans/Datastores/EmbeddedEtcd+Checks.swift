@@ -1,56 +1,5 @@
 import Primitives
 
-/// The embedded etcd of this host's k3s.
-package struct EtcdFindings: Sendable {
-    /// Why neither etcd nor its files have told anything; nil if one of them has.
-    package var problem: String?
-    /// True if a majority has confirmed the members.
-    package var hasQuorum = false
-    package var ownID: UInt64 = 0
-    package var others: [StoreFindings.Member] = []
-    /// True if the cluster has removed this member.
-    package var isRemoved = false
-    /// The other members that do not serve.
-    package var silent: [UInt64] = []
-    package var alarms: [String] = []
-    /// The Nodes that run with `disable-etcd` or `disable-apiserver`, each with that setting.
-    package var partialServers: [(node: String, setting: String)] = []
-    /// The size of the store's file.
-    package var sizeBytes: UInt64 = 0
-    /// The room on the disk of k3s' data, and on that of a new store.
-    package var freeBytes = UInt64.max
-    package var freeBytesForStore = UInt64.max
-
-    package init() {}
-}
-
-/// A datastore that k3s has built in.
-package enum K3sDatastore: String, CaseIterable, Sendable {
-    case sqlite, etcd
-}
-
-/// The values of `HostKey.etcdOrigin`.
-package enum EtcdOrigin: String, Sendable {
-    /// A server has left etcd, and waits to join the store.
-    case shrunk
-    /// `setup` has taken the data from etcd.
-    case imported
-}
-
-extension StoreFindings.Member {
-    /// k3s names a member of its etcd after the Node, and appends a dash and eight digits.
-    var nodeName: String { name.dropLast(8).hasSuffix("-") ? String(name.dropLast(9)) : title }
-
-    package var clientURL: String { MemberURL.make(MemberURL.host(of: peerURL) ?? "", port: 2379) }
-}
-
-extension K3sFindings {
-    /// True if k3s, without data and without a datastore's endpoint, would make or join an embedded etcd.
-    var asksForEtcd: Bool { foundsEtcd || joinsEtcd }
-    package var foundsEtcd: Bool { handMade("cluster-init")?.isOn == true }
-    var joinsEtcd: Bool { handMade("server")?.isOn == true && handMadeToken != nil }
-}
-
 /// The checks of a move from embedded etcd.
 extension HostFindings {
     /// The import needs a temporary copy of the store, the store, and a first backup.
@@ -62,7 +11,7 @@ extension HostFindings {
         guard let etcd = k3s.etcd else { return }
         if etcd.isRemoved { throw Refusal("the other servers have removed this one from etcd: run `martletctl leave`") }
         // An interrupted import may keep k3s restarting. The step itself refuses several members.
-        if unfinished?.isImportingEtcd != true { try checkEtcdIsKnown(etcd) }
+        if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
         let needed = Self.importFactor * etcd.sizeBytes + Self.logBytes
         let room = Self.lackOfRoom(etcd.freeBytesForStore, needed, on: disks.folderBesideK3s ?? HostPath.data)
         try Self.check(obstacles(in: etcd) + room)
@@ -82,7 +31,7 @@ extension HostFindings {
 
     /// Throws if `join` or `restore` would take a member from the embedded etcd of other servers.
     func checkNoMemberOfEtcd() throws(Refusal) {
-        if unfinished?.isLeavingEtcd == true { throw Self.refusalOfInterruptedLeave }
+        if case .leavingEtcd = state.progress { throw Self.refusalOfInterruptedLeave }
         guard let etcd = k3s.etcd else { return }
         // Files that cannot be read are only set aside.
         if running.contains(.k3s) { try checkEtcdIsKnown(etcd) }

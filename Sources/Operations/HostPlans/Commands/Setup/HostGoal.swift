@@ -12,6 +12,7 @@ struct HostGoal {
 
     let request: SetupRequest
     let host: HostFindings
+    let state: HostState
     let situation: HostSituation
     var member: MemberSettings
     let location: String
@@ -27,6 +28,7 @@ struct HostGoal {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try Self.checkURLs(of: given)
+        let state = host.state
         let situation = try HostSituation(given, on: host)
         let inherited = situation.isInherited ? host.recoveryFile(.inheritance) : given.key
         var request = given
@@ -38,9 +40,7 @@ struct HostGoal {
                 "this member is of a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
         }
         // The servers that have left etcd are about to join, so the Leases stay on disk.
-        let hasShrunk =
-            situation == .onEtcd && host.k3s.cluster?.etcdOrigin == .shrunk
-            || host.unfinished == .importingEtcd(isShared: true)
+        let hasShrunk = situation == .onEtcd && host.k3s.cluster?.etcdOrigin == .shrunk || state.awaitsServers
         let awaitsOthers = hasShrunk && request.address.map(MemberURL.isLoopback) != true
         var member = try MemberSettings(request, isShared: request.isGrowing || hasOthers || awaitsOthers, on: host)
         member.claim(inherited?.settings ?? Settings())
@@ -64,6 +64,7 @@ struct HostGoal {
         self.k3sSettings = k3sSettings
         self.request = request
         self.host = host
+        self.state = state
         self.situation = situation
         self.member = member
         self.location = location
@@ -111,9 +112,7 @@ struct HostGoal {
     var servesK3s: Bool { if case .nothing = service { false } else { true } }
     var keepsLeasesInMemory: Bool { if case .single(true) = service { true } else { false } }
     /// True until the store has noted that its data come from k3s' etcd.
-    var takesEtcd: Bool {
-        situation == .onEtcd || situation == .interrupted && host.unfinished?.isImportingEtcd == true
-    }
+    var takesEtcd: Bool { situation == .onEtcd || situation == .interrupted && state.progress == .importedEtcd }
     var isNewLocation: Bool { location != host.record?.backupLocation || request.backupLocation != nil }
 
     var leasesLeaveMemory: Bool {
@@ -135,7 +134,7 @@ struct HostGoal {
         record.recoveryFile = HostFile.recovery.rawValue
         record.k3sToken = recovery.k3sToken
         record.invitation = situation == .restored ? "" : host.record?.invitation ?? ""
-        if case .joined(let invitation) = host.unfinished { record.invitation = invitation }
+        if case .joined(let invitation) = state.progress { record.invitation = invitation }
         return host.writing(.record, record.text)
     }
 

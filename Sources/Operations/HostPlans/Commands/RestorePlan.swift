@@ -72,7 +72,9 @@ extension HostPlan {
         rest.address = request.address
         rest.isGrowing = listed.count > 1 && (backup.members.count > 1 || host.store?.others.isEmpty == false)
         // An interrupted restore has left this member alone already.
-        if host.unfinished != nil, host.recoveryFile(.inheritance)?.hadOtherMembers == true { rest.isGrowing = true }
+        if host.state.progress != .idle, host.recoveryFile(.inheritance)?.hadOtherMembers == true {
+            rest.isGrowing = true
+        }
         rest.clusterUID = backup.cluster.uid
         var member = try MemberSettings(rest, isShared: rest.isGrowing, on: host)
         var inheritance = inheritance(request, backup, on: host)
@@ -98,25 +100,29 @@ extension HostPlan {
         let order = RestoreOrder(
             choice: backup.choice, settings: backup.settings, name: member.name, peerURL: member.peerURL,
             ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
-        // The marks of other commands say what their data are, and hold until the restore has replaced those.
-        let keepsMark =
-            [.importing, .emptying, .founding, .left].contains(host.unfinished) || host.unfinished?.isJoining == true
-            || host.unfinished?.isImportingEtcd == true
-        // An earlier command's mark must not meet this one's secrets.
-        plan.steps = host.unfinished?.hasInheritance == true ? [.mark(.changing)] : []
+        var marking: [Step] = [.mark(.restoring(command: request.command(choosing: backup.choice)))]
+        switch host.state.progress {
+        case .importing, .importAbandoned, .importedEtcd, .emptying, .founding, .joining, .left:
+            // These marks say what the store's data is, and hold until the restore has replaced it.
+            marking = []
+        case .joined, .restored:
+            // An earlier command's mark must not meet this one's secrets.
+            plan.steps = [.mark(.changing)]
+        case .idle, .untried, .changing, .adopting, .restoring, .leavingEtcd, .leaving, .returnedToEtcd: break
+        }
         for (path, text) in inheritance.namedAttachments.sorted(by: { $0.key < $1.key })
         where host.attachments[path] == nil {
             plan.steps.append(.writeAttachment(path: path, text: text))
         }
         if let transfer, !isNewServer, !transfer.differing.isEmpty { plan.steps += transfer.folderSteps }
         plan.steps.append(.write(.inheritance, inheritance.text))
-        if !keepsMark { plan.steps.append(.mark(.restoring(command: request.command(choosing: backup.choice)))) }
+        plan.steps += marking
         plan.steps += host.stopping([.k3s, .volatileStore, .martlet])
         if !request.ignoresMembers, !others.isEmpty {
             plan.steps.append(.claimRestore(against: others.map(\.peerURL).distinct))
         }
         plan.steps += placing
-        plan.steps += [.restore(order), .noWayBack, .mark(.restored), .setUp(rest)]
+        plan.steps += [.restore(order), .mark(.restored), .setUp(rest)]
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         return plan
     }

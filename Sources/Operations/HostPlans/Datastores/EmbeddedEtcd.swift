@@ -1,12 +1,40 @@
+// k3s runs its etcd whenever the directory `db/etcd/member/wal` exists, whatever its settings say. So in both directions
+// one rename decides who has the data, and the member is disabled as long as that directory exists.
+
+/// The move from k3s' embedded etcd to the store.
+extension SetupPlanner {
+    /// From here on, the store knows the way back, and the mark need not.
+    static let notingImportOfEtcd: [Step] = [
+        .put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.founding),
+    ]
+
+    mutating func importEtcd() -> [Step] {
+        cluster = host.k3s.cluster
+        let version = host.k3s.versionPrefix
+        plan.tell("k3s", "\(version)on embedded etcd: stop it, import its data, and set them aside. Pods keep running")
+        plan.tell("k3s", "its own snapshots end, also those to S3. Its settings for etcd may stay, and have no effect")
+        var steps: [Step] = [.mark(.importingEtcd(isShared: goal.member.address != nil))]
+        steps += stoppingK3s + goal.recoverySteps + host.disabling([.volatileStore, .martlet])
+        steps += clearingStore() + [.importEtcd, succession]
+        // Without Martlet's settings and without that directory, k3s would found an empty cluster.
+        steps += connectingK3s + [.setAsideEtcd]
+        steps += configuringMember + [.enable(.martlet), .startMember(.clusterInit)] + Self.notingImportOfEtcd
+        return steps + startingServices(enabling: [.enable(.volatileStore)]) + startingK3s
+    }
+
+    /// A block that is set aside with k3s' directory has to be placed again.
+    var blockingEtcd: [Step] {
+        if host.k3s.isEtcdBlocked, k3sDirectory == .kept { return [] }
+        return isFromEtcd || host.k3s.foundsEtcd ? [.blockEtcd] : []
+    }
+}
+
 /// The plans of `leave` that concern k3s' embedded etcd: a server leaves it, or the last member returns the data to it.
 extension HostPlan {
     // MARK: A server leaves etcd
 
-    /// Nil if the host has neither a member of k3s' etcd beside others, nor has begun to remove it.
-    static func leaveEtcd(on host: HostFindings) throws(Refusal) -> HostPlan? {
-        var leaving: UInt64?
-        if case .leavingEtcd(let id) = host.unfinished { leaving = id }
-        guard leaving != nil || host.record == nil && host.unfinished == nil && host.k3s.etcd != nil else { return nil }
+    /// - Parameter leaving: The member that an interrupted command was removing.
+    static func leaveEtcd(resuming leaving: UInt64?, on host: HostFindings) throws(Refusal) -> HostPlan {
         var plan = HostPlan()
         if let etcd = host.k3s.etcd {
             if !etcd.isRemoved { try host.checkEtcdIsKnown(etcd) }
@@ -15,16 +43,17 @@ extension HostPlan {
             if isOut {
                 plan.tell("etcd", "has removed this server. Stop and disable k3s, and set \(host.layout.etcd) aside")
                 plan.question = "Go on?"
-                plan.steps = [.mark(.leavingEtcd(member: leaving ?? etcd.ownID)), .noWayBack]
+                plan.steps = [.mark(.leavingEtcd(member: leaving ?? etcd.ownID)), .retireK3s]
             } else if etcd.others.isEmpty {
-                return stay(on: host)
+                return stay(isResumed: leaving != nil, on: host)
             } else {
                 try plan.removeFromEtcd(etcd, isResumed: leaving != nil, on: host)
             }
         } else {
             plan.tell("etcd", "finish an interrupted `martletctl leave`")
+            plan.steps = [.retireK3s]
         }
-        plan.steps += [.disable(.k3s), .setAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
+        plan.steps += [.setAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
         let next =
             "stopped and disabled. When one server is left, run `martletctl setup` and `martletctl invite` there, and "
             + "its command here"
@@ -51,15 +80,15 @@ extension HostPlan {
         steps = isResumed ? [] : [.saveEtcd(through: endpoints)]
         // A k3s that starts after its removal joins again, or founds an empty cluster. Until then, it must vote.
         steps += [.mark(.leavingEtcd(member: etcd.ownID)), .write(.k3sNoRestart, HostFile.k3sNoRestart.fixedText)]
-        steps += [.keepFromBoot(.k3s)] + (needsStart ? [.noWayBack, .start(.k3s)] : [])
-        steps += [.removeFromEtcd(etcd.ownID, through: endpoints), .noWayBack]
+        steps += [.keepFromBoot(.k3s)] + (needsStart ? [.start(.k3s)] : [])
+        steps += [.removeFromEtcd(etcd.ownID, through: endpoints), .retireK3s]
     }
 
     /// The only member has the cluster, also if it had begun to leave before the others did.
-    private static func stay(on host: HostFindings) -> HostPlan {
+    private static func stay(isResumed: Bool, on host: HostFindings) -> HostPlan {
         var plan = HostPlan()
-        if host.unfinished != nil {
-            plan.steps = [.noWayBack, .remove(.k3sNoRestart), .enable(.k3s), .start(.k3s)]
+        if isResumed {
+            plan.steps = [.remove(.k3sNoRestart), .enable(.k3s), .start(.k3s)]
             plan.steps += [.checkK3s(uid: host.k3s.cluster?.uid), .mark(nil)]
         }
         let text = "this is its only server, so it stays. `martletctl setup` moves its data to Martlet"
@@ -69,7 +98,6 @@ extension HostPlan {
 
     // MARK: The last member returns the data
 
-    /// The folder `db/etcd` appears at once, and the member is off by then. So that folder says who has the data.
     mutating func giveDataToEtcd(on host: HostFindings) throws(Refusal) {
         guard let address = host.etcdAddress else {
             throw Refusal("k3s' etcd needs a network address: connect this host, or give --to sqlite")
@@ -78,7 +106,7 @@ extension HostPlan {
         tell("backups", "Martlet's end, and k3s' own snapshots begin again")
         let name = "\(host.nodeName)-\(host.freshToken.prefix(8))"
         steps += [.disable(.volatileStore), .disable(.martlet)]
-        steps += [.exportEtcd(name: name, peerURL: MemberURL.make(address, port: 2380)), .noWayBack]
+        steps += [.exportEtcd(name: name, peerURL: MemberURL.make(address, port: 2380))]
     }
 }
 

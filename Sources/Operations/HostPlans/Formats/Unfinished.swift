@@ -1,4 +1,6 @@
 /// A command that has begun and not ended. It is the content of `HostFile.unfinished`.
+///
+/// Plans write it, and only `HostState` reads it.
 package enum Unfinished: Equatable, Sendable {
     /// SQLite has the data, and the store may be anything.
     case importing
@@ -72,36 +74,4 @@ package enum Unfinished: Equatable, Sendable {
         case .left: "left"
         }
     }
-
-    /// What has not ended, in words.
-    package var title: String {
-        switch self {
-        case .importing, .importingEtcd, .emptying, .founding, .adopting: "The setup of this host"
-        case .changing: "A change of this host's settings"
-        case .trying: "The trial of this host's backups"
-        case .joining, .joined: "The join of this host"
-        case .restoring, .restored: "A restore on this host"
-        case .leaving, .left, .leavingEtcd, .returning: "The leave of this host"
-        }
-    }
-
-    /// The one command that ends it.
-    package var finishingCommand: String {
-        switch self {
-        case .restoring(let command): command
-        case .leaving, .left, .leavingEtcd, .returning: "martletctl leave"
-        default: "martletctl setup"
-        }
-    }
-
-    var hasInheritance: Bool {
-        switch self {
-        case .joined, .restored: true
-        default: false
-        }
-    }
-
-    var isImportingEtcd: Bool { if case .importingEtcd = self { true } else { false } }
-    var isLeavingEtcd: Bool { if case .leavingEtcd = self { true } else { false } }
-    var isJoining: Bool { if case .joining = self { true } else { false } }
 }

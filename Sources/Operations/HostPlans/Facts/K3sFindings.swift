@@ -77,6 +77,9 @@ package struct K3sFindings: Sendable {
 
     package init() {}
 
+    /// The version and a blank; empty if it is unknown.
+    var versionPrefix: String { version.isEmpty ? "" : version + " " }
+
     /// The setting that counts.
     package func setting(_ name: String) -> Setting? { settings.last { $0.name == name } }
 

@@ -1,4 +1,4 @@
-/// The state in which `setup` finds a host. Each has its plan in `SetupPlanner`.
+/// What `setup` makes of a host's state and the user's choice. Each case has its plan in `SetupPlanner`.
 enum HostSituation: Equatable {
     /// No data are to be kept, so k3s gets an empty store.
     case empty
@@ -19,24 +19,18 @@ enum HostSituation: Equatable {
 
     /// Throws if a cluster would be given up without the user's word, or if data are missing.
     init(_ request: SetupRequest, on host: HostFindings) throws(Refusal) {
-        let isJoining = host.unfinished?.isJoining == true
-        let own: HostSituation = host.k3s.etcd == nil ? .onSQLite : .onEtcd
-        if host.unfinished?.isLeavingEtcd == true || host.hasReturnedToEtcd {
-            throw HostFindings.refusalOfInterruptedLeave
-        }
-        // A k3s that runs on the store has not been reinstalled. So a repeated --afresh gives nothing up.
-        if request.startsAfresh == true, !host.isK3sAttached || own == .onEtcd || host.store == nil || isJoining {
-            guard host.store?.others.isEmpty != false || isJoining else {
+        let state = host.state
+        let ofK3s: HostSituation = host.k3sOwnDatastore.map(Self.importing) ?? .empty
+        switch state.progress {
+        case .leavingEtcd, .returnedToEtcd: throw HostFindings.refusalOfInterruptedLeave
+        case .joining where request.startsAfresh == true: self = ofK3s
+        case _ where request.startsAfresh == true && host.canStartAfresh:
+            guard state.membership != .amongOthers else {
                 throw Refusal("this member has others: run `martletctl leave` before --afresh")
             }
-            self = host.hasK3sOwnData || host.unfinished == .importing && host.k3s.hasSQLite ? own : .empty
-            return
-        }
-        switch host.unfinished {
-        case .importing where host.k3s.hasSQLite: self = .onSQLite
-        case .importingEtcd where own == .onEtcd: self = .onEtcd
-        case .importingEtcd where host.isK3sAttached && host.store != nil: self = .interrupted
-        case .emptying: self = host.hasK3sOwnData ? own : .empty
+            self = state.progress == .importing(.sqlite) ? .onSQLite : ofK3s
+        case .importing(let datastore): self = .importing(datastore)
+        case .emptying: self = ofK3s
         case .founding where !host.hasK3sOwnData: self = .interrupted
         case .joined: self = .joined
         case .restored: self = .restored
@@ -46,8 +40,9 @@ enum HostSituation: Equatable {
         case .joining: self = .interrupted
         case .left: throw HostFindings.refusalOfInterruptedLeave
         case .adopting where host.store != nil: self = host.hasK3sOwnData ? .reinstalled : .interrupted
-        case nil, .trying: self = try Self.choose(request, keeping: .settled, on: host)
-        default: self = try Self.choose(request, keeping: .interrupted, on: host)
+        case .idle, .untried: self = try Self.choose(request, keeping: .settled, on: host)
+        case .changing, .adopting, .founding, .importAbandoned, .importedEtcd, .restoring, .leaving:
+            self = try Self.choose(request, keeping: .interrupted, on: host)
         }
     }
 
@@ -56,54 +51,67 @@ enum HostSituation: Equatable {
     var isImport: Bool { self == .onSQLite || self == .onEtcd }
     var isInherited: Bool { self == .joined || self == .restored }
 
-    /// - Parameter kept: The situation if the store's data stay, and k3s has no others.
+    private static func importing(_ datastore: K3sDatastore) -> HostSituation {
+        datastore == .etcd ? .onEtcd : .onSQLite
+    }
+
+    /// Decides by the holder of the data, where no command under way has decided already.
+    ///
+    /// - Parameter kept: The situation if the store's data stays, and k3s has no other.
     private static func choose(
         _ request: SetupRequest, keeping kept: HostSituation, on host: HostFindings
     ) throws(Refusal) -> HostSituation {
-        let own: HostSituation = host.k3s.etcd == nil ? .onSQLite : .onEtcd
-        guard let store = host.store else {
-            try host.checkNoStoreIsLost()
+        let state = host.state
+        switch state.holder {
+        case .nobody:
             try host.checkK3sDataAreFound()
-            return host.hasK3sOwnData ? own : .empty
-        }
-        // With the block in its place, k3s has only lost Martlet's settings.
-        if host.isK3sAttached || host.k3s.isSQLiteBlocked, own != .onEtcd { return kept }
-        if request.startsAfresh == false { return host.hasK3sOwnData ? .reinstalled : kept }
-        let isAlone = store.others.isEmpty
-        if host.hasK3sOwnData {
-            let isEmpty = store.contents?.keyCount == 0 || store.cluster?.keyCount == 0
+            return .empty
+        case .k3s(let datastore):
+            try host.checkK3sDataAreFound()
+            return importing(datastore)
+        case .formerEtcdPeers: throw host.refusalAfterLeavingEtcd
+        case .lostStore: throw host.refusalOfLostStore
+        case .store: return kept
+        case .both where request.startsAfresh == false: return .reinstalled
+        case .both(let datastore):
+            let isAlone = state.membership == .alone
+            let isEmpty = host.store?.contents?.keyCount == 0 || host.store?.cluster?.keyCount == 0
             guard isAlone, isEmpty else { throw host.refusalOfTwoClusters(isAlone: isAlone) }
             try host.checkK3sDataAreFound()
-            return own
+            return importing(datastore)
+        case .detachedStore where request.startsAfresh == false: return kept
+        case .detachedStore:
+            // The uninstaller of k3s takes Martlet's files in /etc/rancher with it.
+            let wasAttached = host.store?.contents?.hasK3sData ?? (host.record?.k3sToken.isEmpty == false)
+            if !wasAttached { try host.checkK3sDataAreFound() }
+            if wasAttached, state.membership == .alone { throw host.refusalOfRemovedK3s }
+            return kept
         }
-        // The uninstaller of k3s takes Martlet's files in /etc/rancher with it.
-        let wasAttached = store.contents?.hasK3sData ?? (host.record?.k3sToken.isEmpty == false)
-        if !wasAttached { try host.checkK3sDataAreFound() }
-        guard wasAttached, isAlone else { return kept }
-        let situation = "k3s was removed, and the store still has \(host.titleOfStore)"
-        var refusal = Refusal("\(situation). --afresh sets the store's data aside, and --no-afresh gives them to k3s")
-        refusal.offer = Refusal.Offer(question: "\(situation). Set that aside, and start afresh?", startsAfresh: true)
-        throw refusal
     }
 }
 
 extension HostFindings {
-    /// True if an interrupted `leave` has given the store's data to k3s' etcd already.
-    var hasReturnedToEtcd: Bool { unfinished == .returning(.etcd) && k3s.etcd != nil }
+    /// A k3s that runs on the store has not been reinstalled. So a repeated --afresh gives nothing up.
+    fileprivate var canStartAfresh: Bool { state.holder != .store || !isK3sAttached }
 
-    /// For a host whose data directory is empty.
-    fileprivate func checkNoStoreIsLost() throws(Refusal) {
-        if record == nil, !isK3sAttached, k3s.etcd != nil { return }
-        if record == nil, k3s.hadEtcd, k3s.isSQLiteBlocked {
-            throw Refusal(
-                "this server has left k3s' etcd. Run `martletctl setup` and `martletctl invite` on the server that has "
-                    + "stayed, and its command here. To go back to etcd instead: \(wayIntoEtcd(through: nil))")
-        }
-        guard record != nil || k3s.isSQLiteBlocked || isK3sAttached && k3s.token != nil else { return }
-        throw Refusal(
+    fileprivate var refusalAfterLeavingEtcd: Refusal {
+        Refusal(
+            "this server has left k3s' etcd. Run `martletctl setup` and `martletctl invite` on the server that has "
+                + "stayed, and its command here. To go back to etcd instead: \(wayIntoEtcd(through: nil))")
+    }
+
+    fileprivate var refusalOfLostStore: Refusal {
+        Refusal(
             "\(HostPath.data) has lost its data. Mount its disk. If that is lost, run `martletctl invite --replace "
-                + "\(settings[Settings.name] ?? hostName)` on another member, or without one `martletctl restore`. "
+                + "\(memberName)` on another member, or without one `martletctl restore`. "
                 + "`martletctl setup --afresh` begins an empty cluster")
+    }
+
+    fileprivate var refusalOfRemovedK3s: Refusal {
+        let situation = "k3s was removed, and the store still has \(titleOfStore)"
+        var refusal = Refusal("\(situation). --afresh sets the store's data aside, and --no-afresh gives them to k3s")
+        refusal.offer = Refusal.Offer(question: "\(situation). Set that aside, and start afresh?", startsAfresh: true)
+        return refusal
     }
 
     /// Throws if k3s has a cluster that is not where its settings say.

@@ -46,8 +46,6 @@ package struct HostFindings: Sendable {
 
     package init() {}
 
-    package var unfinished: Unfinished? { files[.unfinished].map { Unfinished(text: $0) } }
-
     /// The settings with which the member would start now.
     package var settings: Settings {
         handMade.reduce(ownSettings) { $0.overridden(by: $1.settings) }
@@ -85,6 +83,9 @@ package struct HostFindings: Sendable {
 
     package var memberName: String { settings[Settings.name] ?? hostName }
 
+    /// The name of this host's Node.
+    package var nodeName: String { k3s.setting("node-name")?.value ?? fullHostName.lowercased() }
+
     package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
     /// The location to which the member sends its backups; nil unless a command has made this host.
@@ -106,8 +107,13 @@ package struct HostFindings: Sendable {
 
     package var isK3sAttached: Bool { HostFile.k3sConnections.contains { files[$0] != nil } }
 
-    /// True if k3s has a cluster of its own in SQLite or in its etcd.
-    var hasK3sOwnData: Bool { k3s.etcd != nil || k3s.hasSQLite && !isK3sAttached }
+    /// The datastore in which k3s has a cluster of its own.
+    var k3sOwnDatastore: K3sDatastore? {
+        if k3s.etcd != nil { return .etcd }
+        return k3s.hasSQLite && !isK3sAttached ? .sqlite : nil
+    }
+
+    var hasK3sOwnData: Bool { k3sOwnDatastore != nil }
     var k3sDatastoreName: String { k3s.etcd == nil ? "SQLite" : "etcd" }
 
     /// False if k3s is absent, or is stopped and disabled.

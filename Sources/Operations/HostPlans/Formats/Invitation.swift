@@ -97,7 +97,7 @@ package struct PendingJoin {
     /// Nil unless the host is in a join whose arguments it knows.
     package init?(on host: HostFindings) {
         let fields = Settings(text: host.files[.invitation] ?? "")
-        guard host.unfinished?.isJoining == true, let code = fields["CODE"] else { return nil }
+        guard host.state.progress.isJoining, let code = fields["CODE"] else { return nil }
         self.code = code
         request.name = fields["NAME"]
         request.address = fields["ADDRESS"]

@@ -4,7 +4,7 @@ extension HostPlan {
     /// Nil unless the member has to find the others before anything else can be done.
     static func move(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan? {
         guard host.record != nil, let store = host.store, store.isEnrolled, !store.others.isEmpty,
-            [nil, .changing, .trying].contains(host.unfinished), request.startsAfresh != true
+            host.state.progress.leavesDataAlone, request.startsAfresh != true
         else {
             guard request.movedMembers.isEmpty else { throw Refusal("--moved is for a member of a cluster of several") }
             return nil
@@ -35,7 +35,7 @@ extension HostPlan {
         var rest = request
         rest.movedMembers = []
         // Nothing is undone, because the old address is gone, and the other hosts need this member to find them.
-        plan.steps = member.steps + host.enabling(.martlet) + [.noWayBack, .findMembers(advice: advice), .setUp(rest)]
+        plan.steps = member.steps + host.enabling(.martlet) + [.findMembers(advice: advice), .setUp(rest)]
         return plan
     }
 

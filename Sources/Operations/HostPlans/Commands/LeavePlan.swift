@@ -1,0 +1,188 @@
+import Primitives
+
+/// The plan of `leave`.
+extension HostPlan {
+    /// What k3s has after the command.
+    private enum Remainder {
+        /// Its cluster goes on without this host, or it had none.
+        case nothing
+        /// A cluster in its own datastore. The UID is nil if it cannot be read now.
+        case cluster(uid: String?, in: K3sDatastore)
+    }
+
+    /// - Parameter choice: Where the last member puts the data; nil for where it came from.
+    package static func leave(to choice: K3sDatastore? = nil, on host: HostFindings) throws(Refusal) -> HostPlan {
+        let state = host.state
+        switch state.progress {
+        case .leavingEtcd(let member): return try leaveEtcd(resuming: member, on: host)
+        case .idle where !state.isSetUp:
+            if host.k3s.etcd != nil { return try leaveEtcd(resuming: nil, on: host) }
+            guard host.store == nil else { throw Refusal("`martletctl setup` has not made this host: run it first") }
+            return HostPlan(steps: [.report(Line("store", "this host has none"))])
+        default: try host.checkHandMadeSettings()
+        }
+        var plan = HostPlan()
+        let remainder = try plan.giveUpData(in: state, to: choice, on: host)
+        plan.removeStore(leaving: remainder, on: host)
+        return plan
+    }
+
+    private mutating func giveUpData(in state: HostState, to choice: K3sDatastore?, on host: HostFindings)
+        throws(Refusal) -> Remainder
+    {
+        var own = Remainder.nothing
+        if host.k3s.hasSQLite { own = .cluster(uid: host.k3s.cluster?.uid, in: .sqlite) }
+        if host.k3s.etcd != nil { own = .cluster(uid: host.k3s.cluster?.uid, in: .etcd) }
+        switch (state.progress, state.membership) {
+        case (.left, _), (.returnedToEtcd, _):
+            tell("store", "finish an interrupted `martletctl leave`")
+            return own
+        case (.joining, _) where host.store?.own?.isLearner != false:
+            tell("store", "give up the join. The next one removes this host from `martletctl member list`")
+            guard host.isK3sAttached else { return own }
+            steps = host.disabling([.k3s]) + [.setAsideK3s]
+            return .nothing
+        case (_, .copy):
+            clearCopy(on: host)
+            return host.hasK3sOwnData ? own : .nothing
+        case (_, .amongOthers):
+            try leaveOthers(on: host)
+            return host.hasK3sOwnData ? own : .nothing
+        case (.importing, _), (.importAbandoned, _):
+            discardStore(on: host)
+            return own
+        default:
+            guard host.isK3sAttached || host.k3s.isSQLiteBlocked else {
+                discardStore(on: host)
+                return own
+            }
+            let datastore = try giveDataBack(in: state, to: choice, on: host)
+            return .cluster(uid: host.store?.cluster?.uid, in: datastore)
+        }
+    }
+
+    private mutating func discardStore(on host: HostFindings) {
+        question = "Go on?"
+        tell("store", "stop it, and set \(host.titleOfStore) aside")
+    }
+
+    private mutating func clearCopy(on host: HostFindings) {
+        let original = host.store?.own?.title ?? "a member"
+        tell("store", "this card is a copy of \(original), which stays a member. Set the copy's data aside")
+        if host.hasServerOnStore { tell("k3s", "stop and disable it") }
+        question = "Go on?"
+        steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
+        if !host.hasK3sOwnData { steps.append(.setAsideK3s) }
+    }
+
+    private mutating func leaveOthers(on host: HostFindings) throws(Refusal) {
+        guard let store = host.store else { invariantFailed("a member has a store") }
+        // While the original is silent, a copy cannot be told from a host that has moved.
+        if let own = store.own, let address = host.lostAddress, !host.isOwn(own.peerURL) {
+            throw Refusal(
+                "the member \(own.title) has the address \(address), and this host has not. If this card is a copy, start "
+                    + "the original, and repeat the command. If this host has moved, run `martletctl setup` first")
+        }
+        let voters = store.others.filter { !$0.isLearner }
+        let up = voters.filter { host.answering.contains($0.peerURL) }
+        guard store.hasQuorum, up.count > voters.count / 2 else {
+            let silent = store.others.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
+            throw Refusal(
+                "the other members would have no majority\(silent.isEmpty ? "" : ", because \(silent) cannot vote"). "
+                    + "Start them. Take out one that is lost with `martletctl member remove ID`, or in a cluster of "
+                    + "two with `martletctl invite --replace NAME`")
+        }
+        tell("store", "leave \(store.others.map(\.title).joined(separator: ", ")), and set this host's data aside")
+        if voters.count == 2 { tell("", "Two members stop when either fails. Add another, or let one more leave.") }
+        if host.hasServerOnStore { describeServer(leaving: voters, on: host) }
+        question = "Go on?"
+        steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
+        let endpoints = up.compactMap { MemberURL.host(of: $0.peerURL) }.map { MemberURL.make($0, port: 2379) }
+        steps += store.own.map { [.removeMember($0.id, through: endpoints)] } ?? []
+        // With its directory, this k3s would start a second cluster with the keys of the first.
+        if !host.hasK3sOwnData { steps.append(.setAsideK3s) }
+    }
+
+    private mutating func describeServer(leaving voters: [StoreFindings.Member], on host: HostFindings) {
+        if host.store?.cluster?.etcdOrigin != nil {
+            tell(
+                "k3s",
+                "once the last member has left, this server can join its etcd. Within about 5 minutes, "
+                    + "that needs no drain")
+            tell("to join", host.wayIntoEtcd(through: voters.first))
+        }
+        tell("k3s", "stop and disable it. Its pods keep running, and Kubernetes may start them elsewhere too")
+        tell("", "Drain this node first: k3s kubectl drain \(host.nodeName) --ignore-daemonsets --delete-emptydir-data")
+    }
+
+    /// Returns the datastore that gets the data.
+    private mutating func giveDataBack(in state: HostState, to given: K3sDatastore?, on host: HostFindings)
+        throws(Refusal) -> K3sDatastore
+    {
+        guard host.store != nil else {
+            throw Refusal(
+                "\(HostPath.data) has no data to give to k3s. Mount its disk, or run `martletctl restore` first")
+        }
+        guard state.holder == .store else {
+            throw Refusal(
+                "k3s has \(host.titleOfK3sData) in etcd, and the store has \(host.titleOfStore). Choose one with "
+                    + "`martletctl setup` first")
+        }
+        var choice = given
+        if case .leaving(let earlier) = state.progress { choice = given ?? earlier }
+        if host.store?.cluster?.etcdOrigin != nil || state.progress == .importedEtcd { choice = choice ?? .etcd }
+        question = host.running.contains(.k3s) ? "Stop k3s and go on?" : "Go on?"
+        tell("store", "stop it, and set its data aside")
+        if host.files[.k3sVolatile] != nil {
+            tell("Leases", "those in memory are dropped. Their owners make them again")
+        }
+        steps = [.mark(choice.map { .returning($0) } ?? .leaving)]
+        steps += host.running.contains(.k3s) ? host.enabling(.k3s) + [.stop(.k3s)] : []
+        switch choice {
+        case .etcd: try giveDataToEtcd(on: host)
+        case .sqlite, nil: try giveDataToSQLite(isChosen: choice != nil, on: host)
+        }
+        return choice ?? .sqlite
+    }
+
+    /// The steps that finish every `leave`.
+    private mutating func removeStore(leaving remainder: Remainder, on host: HostFindings) {
+        let hasCluster = if case .cluster = remainder { true } else { false }
+        // After a reboot, k3s may run its etcd with Martlet's settings.
+        if hasCluster, host.k3s.etcd != nil, host.isK3sAttached, host.running.contains(.k3s) {
+            steps += host.enabling(.k3s) + [.stop(.k3s)]
+        }
+        // A k3s that has not started yet still needs the token of its data.
+        let keepsToken = host.k3s.token == nil && hasCluster
+        steps += [.mark(.left)] + host.removing(HostFile.k3sConnections + [.k3sVolatile, .k3sOneServer])
+        steps += host.removing(keepsToken ? [] : [.k3sToken, .k3sEarlierToken, .k3sDropIn])
+        if host.k3s.isSQLiteBlocked { steps.append(.unblockSQLite) }
+        if hasCluster, host.k3s.isEtcdBlocked { steps.append(.unblockEtcd) }
+        // Beside the cluster that goes on without it, this server must not found another.
+        if !hasCluster, host.k3s.foundsEtcd, !host.k3s.joinsEtcd { steps.append(.blockEtcd) }
+        steps += host.disabling([.doctorTimer, .volatileStore, .martlet]) + [.setAsideStore]
+        steps += host.removing([.dropIn, .settings, .inheritance, .invitation, .record])
+        if host.installed.contains(.k3s) { steps += Self.outcomeForK3s(remainder, on: host) }
+        steps += [.report(Line("store", "stopped and disabled. The backups and their key stay")), .mark(nil)]
+    }
+
+    private static func outcomeForK3s(_ remainder: Remainder, on host: HostFindings) -> [Step] {
+        switch remainder {
+        case .cluster(let uid, let datastore) where host.isK3sWanted:
+            return [.start(.k3s), .checkK3s(uid: uid), .report(Line("k3s", "runs on \(datastore.title)"))]
+        case .cluster(_, let datastore):
+            let off = "is disabled, and stays off. To start it on \(datastore.title): systemctl enable --now k3s"
+            return [.report(Line("k3s", off))]
+        case .nothing:
+            let gone =
+                "stopped and disabled. Unless you have drained this node, end its pods with k3s-killall.sh. Only then, "
+                + "on another server: k3s kubectl delete node \(host.nodeName)"
+            return [.report(Line("k3s", gone))]
+        }
+    }
+}
+
+extension HostFindings {
+    /// True if this host has a k3s server whose cluster is the store's.
+    fileprivate var hasServerOnStore: Bool { installed.contains(.k3s) && !hasK3sOwnData }
+}

@@ -1,0 +1,95 @@
+/// The checks at the end of `setup`, and what it tells the user.
+extension SetupPlanner {
+    static let leaseAdvice =
+        "The Leases move to disk, and their revision falls. Afterwards restart the pods that watch Leases, or reboot "
+        + "every node: such pods hang without an error."
+
+    func verification(hasChanges: Bool) -> [Step] {
+        let isImport = goal.situation.isImport
+        let leases = goal.keepsLeasesInMemory ? "; Leases in memory" : ""
+        let store = "\(isImport ? "imported" : "serves"); closed to other users; starts at boot\(leases)"
+        var steps: [Step] = [.checkClosed, .report(Line("store", store))]
+        if runsK3s {
+            let isStopped = !restartsK3s && !host.running.contains(.k3s)
+            let state = restartsK3s ? "restarted" : isStopped ? "started" : "runs"
+            let undo = isImport ? ". To undo: martletctl leave" : ""
+            steps += isStopped ? [.start(.k3s)] : []
+            steps.append(.checkK3s(uid: goal.request.clusterUID ?? cluster?.uid))
+            if isFromEtcd { steps.append(.releaseFinalizers) }
+            steps.append(.report(Line("k3s", "\(state), and its writes arrive here\(undo)")))
+        } else if goal.servesK3s {
+            let off = "is disabled, and stays off. To start it on this store: systemctl enable --now k3s"
+            steps.append(
+                .report(Line("k3s", host.installed.contains(.k3s) ? off : "uses this store once you install it")))
+            let later = "once it runs, repeat `martletctl setup`, which removes etcd's finalizers from the Nodes"
+            if goal.takesEtcd { steps.append(.report(Line("k3s", later))) }
+        }
+        if goal.servesK3s, host.installed.contains(.k3s) { steps.append(.recordServer) }
+        steps += goal.transfer?.advice.map { .report($0) } ?? []
+        if goal.leasesLeaveMemory { steps.append(.report(Line("", Self.leaseAdvice))) }
+        return steps + backupChecks(hasChanges: hasChanges) + advice.map { .report(Line("", $0)) }
+    }
+
+    private func backupChecks(hasChanges: Bool) -> [Step] {
+        let settings = goal.member.effective
+        let leftovers = host.removing([.inheritance, .invitation])
+        // An outage of the location must not keep a cluster from growing, or from coming back.
+        guard goal.situation.isInherited || goal.request.isGrowing else {
+            return (hasChanges ? [.mark(.trying)] : []) + leftovers + [.trialRestore(settings.shared), .mark(nil)]
+        }
+        // A bucket's keys are secrets, which a host that joins gets only with the data.
+        let isUntried = goal.situation.isInherited && settings.hasBucket
+        return [.mark(nil)] + leftovers + (isUntried ? [.checkBucket(settings.shared, mayFail: true)] : [])
+    }
+
+    // MARK: The words
+
+    private var advice: [String] {
+        // A host that joins gets the file of the host that has invited it.
+        if goal.situation == .joined { return [] }
+        let growth =
+            "This member is alone now. For each other host: run `martletctl invite` here, and its command there. Until "
+            + "then, keep k3s and martlet stopped there."
+        let rejoin = "For each server that has left etcd: run `martletctl invite` here now, and its command there."
+        return recoveryAdvice + goal.adviceForOtherHosts
+            + (goal.takesEtcd && goal.member.address != nil ? [rejoin] : [])
+            + (goal.situation == .restored && goal.request.isGrowing ? [growth] : [])
+    }
+
+    private var recoveryAdvice: [String] {
+        let path = HostFile.recovery.rawValue
+        // The backups have k3s' later tokens and keys.
+        guard host.recoveryFile(.identity).map(goal.recovery.outdates) ?? true else {
+            return goal.request.isGrowing || host.files[.recovery] == nil
+                ? [] : ["Keep a copy of \(path) on another machine."]
+        }
+        let content = goal.recovery.k3sToken.isEmpty ? "the backups' key" : "the backups' key and k3s' token"
+        let others = "On the other members, run `martletctl setup --key FILE` with that file."
+        return ["Copy \(path) to another machine. It has \(content)."] + (goal.makesKeyOfCluster ? [others] : [])
+    }
+
+    mutating func describeChanges() {
+        let stopsK3s = restartsK3s && host.running.contains(.k3s)
+        let keepsPods = goal.situation.keepsStore && !host.hasK3sOwnData && goal.situation != .restored
+        if let cluster, cluster.uid != nil, goal.servesK3s {
+            plan.summary.insert(Line("data", "k3s gets \(cluster.title(now: host.now))"), at: 0)
+        }
+        if stopsK3s, keepsPods { plan.tell("k3s", "restart it. Pods keep running") }
+        if restartsMember {
+            let reach = goal.member.address.map { "for the members at \($0)" } ?? "for this host"
+            plan.tell("store", "start it as \(goal.member.name), \(reach), with TLS only")
+        }
+        for (file, names) in goal.member.takenOver {
+            plan.tell("store", "take over \(names.joined(separator: ", ")) from \(file)")
+        }
+        goal.transfer?.describe(in: &plan)
+        if goal.isNewLocation { plan.tell("backups", goal.textOfLocation) }
+        if goal.leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
+        if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, cluster?.uid != nil {
+            plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners make them again")
+        }
+        let replacesData = k3sDirectory == .setAside || !goal.situation.keepsStore && host.store != nil
+        let closesPorts = host.record == nil && host.running.contains(.martlet)
+        if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and go on?" : "Go on?" }
+    }
+}

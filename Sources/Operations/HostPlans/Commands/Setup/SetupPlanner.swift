@@ -1,0 +1,224 @@
+extension HostPlan {
+    /// The plan of `setup`. On a host that has all that is asked for, it only checks.
+    package static func setup(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
+        try host.checkNoCopy()
+        if let plan = try move(request, on: host) { return plan }
+        var planner = SetupPlanner(try HostGoal(request, on: host))
+        return planner.makePlan()
+    }
+}
+
+/// Leads a host from its situation to its goal.
+///
+/// Each situation has one function that lists all its changes in order, from the parts at the end of this file. Those of
+/// the imports are in `Datastores`.
+struct SetupPlanner {
+    /// What becomes of k3s' directory `server`.
+    enum K3sDirectory {
+        case kept
+        /// k3s takes its keys from the store again.
+        case keysSetAside
+        /// It belongs to another cluster.
+        case setAside
+    }
+
+    var goal: HostGoal
+    let host: HostFindings
+    var plan = HostPlan()
+    /// The data that k3s gets; nil if it cannot be read before the member runs.
+    var cluster: ClusterFindings?
+    private(set) var k3sDirectory = K3sDirectory.kept
+    private(set) var restartsMember = true
+    private(set) var restartsK3s = true
+
+    init(_ goal: HostGoal) {
+        self.goal = goal
+        host = goal.host
+    }
+
+    mutating func makePlan() -> HostPlan {
+        let changes: [Step] =
+            switch goal.situation {
+            case .empty: beginEmpty()
+            case .onSQLite: importSQLite()
+            case .onEtcd: importEtcd()
+            case .settled: changeWhatDiffers()
+            case .interrupted: restartAll()
+            case .reinstalled: replaceClusterOfK3s()
+            case .joined, .restored: takeInheritance()
+            }
+        if !changes.isEmpty { describeChanges() }
+        plan.steps = probes + changes + verification(hasChanges: !changes.isEmpty)
+        return plan
+    }
+
+    // MARK: The situations
+
+    private mutating func beginEmpty() -> [Step] {
+        if host.k3s.token != nil || host.k3s.hasSQLite { k3sDirectory = .setAside }
+        if k3sDirectory == .setAside || host.k3s.hasRun { plan.tell("k3s", "begin an empty cluster. All its pods end") }
+        var steps: [Step] = [.mark(.emptying)] + stoppingK3s + goal.recoverySteps
+        steps += clearingStore() + [succession]
+        steps += connectingK3s + [.mark(.founding)]
+        steps += configuringMember + host.enabling(.martlet) + [.startMember(.clusterInit)]
+        return steps + startingServices(enabling: host.enabling(.volatileStore)) + startingK3s
+    }
+
+    private mutating func changeWhatDiffers() -> [Step] {
+        keepStore()
+        restartsMember = memberNeedsStart
+        restartsK3s = k3sDirectory != .kept || !(goal.k3sConnection + goal.k3sAdditions).isEmpty
+        return changingSettings(under: markOfChange)
+    }
+
+    private mutating func restartAll() -> [Step] {
+        keepStore()
+        // These two marks say that the store is new, which stays true until the command has finished.
+        return switch goal.state.progress {
+        case .founding: changingSettings(under: .founding)
+        case .importedEtcd: changingSettings(under: .importingEtcd(isShared: goal.state.awaitsServers))
+        default: changingSettings(under: markOfChange)
+        }
+    }
+
+    private mutating func replaceClusterOfK3s() -> [Step] {
+        keepStore()
+        restartsMember = memberNeedsStart || goal.state.progress != .idle
+        return changingSettings(under: markOfChange)
+    }
+
+    private mutating func takeInheritance() -> [Step] {
+        keepStore()
+        if k3sDirectory == .kept, host.k3s.token != nil { k3sDirectory = .keysSetAside }
+        restartsMember = memberNeedsStart
+        guard case .joined(let invitation) = goal.state.progress else { return changingSettings(under: .restored) }
+        return changingSettings(under: .joined(invitation: invitation))
+    }
+
+    /// k3s gets the store's data. Its directory is set aside if it belongs to another cluster.
+    private mutating func keepStore() {
+        cluster = host.store?.cluster
+        let token = goal.recovery.k3sToken
+        if host.hasK3sOwnData {
+            plan.tell("k3s", "set \(host.titleOfK3sData) aside. Pods that the store's data lack end")
+            k3sDirectory = .setAside
+        } else if let own = host.k3s.token, !token.isEmpty, own != token {
+            plan.tell("k3s", "set its token and its keys aside, and give it those of the store's data")
+            k3sDirectory = .setAside
+        }
+    }
+
+    /// The changes on a host that keeps its store. Empty if it has all that it needs.
+    private func changingSettings(under mark: Unfinished) -> [Step] {
+        var steps: [Step] = stoppingK3s + goal.recoverySteps + connectingK3s
+        steps += configuringMember + host.enabling(.martlet) + (restartsMember ? [startOfKeptMember] : [])
+        steps += goal.takesEtcd ? Self.notingImportOfEtcd : []
+        steps += startingServices(enabling: host.enabling(.volatileStore)) + startingK3s
+        return steps.isEmpty ? [] : [.mark(mark)] + steps
+    }
+
+    /// After `--no-afresh`, a plain `setup` must finish the work without asking for the choice again.
+    private var markOfChange: Unfinished {
+        let isDetached = !host.isK3sAttached || host.hasK3sOwnData
+        if goal.request.startsAfresh == false, isDetached { return .adopting }
+        return goal.state.progress == .adopting ? .adopting : .changing
+    }
+
+    private var memberNeedsStart: Bool {
+        !goal.member.steps.isEmpty || host.store?.contents == nil || host.store?.isEnrolled != true
+    }
+
+    /// The advice of `restore`, `leave` and `join` disables k3s. Otherwise a k3s that is off is meant to stay off.
+    var runsK3s: Bool {
+        if host.isK3sWanted { return true }
+        guard host.installed.contains(.k3s) else { return false }
+        if goal.situation.isInherited { return true }
+        return goal.state.progress.isJoining || goal.state.progress == .leaving(to: nil)
+    }
+
+    var isFromEtcd: Bool { goal.takesEtcd || cluster?.etcdOrigin != nil }
+
+    // MARK: The parts
+
+    /// The steps that can fail for reasons outside this host come first.
+    private var probes: [Step] {
+        var steps: [Step] = []
+        let (settings, isInherited) = (goal.member.effective, goal.situation.isInherited)
+        if goal.isNewLocation || isInherited, !settings.hasBucket {
+            // Trouble with the next backups must not keep a restored cluster down.
+            steps.append(.prepareFolder(goal.location, mayFail: isInherited))
+        }
+        if goal.isNewLocation, settings.hasBucket, goal.newAttachments.isEmpty, !isInherited {
+            steps.append(.checkBucket(settings.shared, mayFail: false))
+        }
+        let (notify, heartbeat) = (goal.request.notifyURL ?? "", goal.request.heartbeatURL ?? "")
+        if !notify.isEmpty || !heartbeat.isEmpty {
+            steps.append(.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat))
+        }
+        return steps
+    }
+
+    /// A repetition sees by its start at boot that k3s is meant to run.
+    var stoppingK3s: [Step] { restartsK3s && host.running.contains(.k3s) ? host.enabling(.k3s) + [.stop(.k3s)] : [] }
+
+    mutating func clearingStore() -> [Step] {
+        if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
+        return host.stopping([.volatileStore, .martlet]) + [.setAsideStore] + goal.member.placeNewStore(in: &plan)
+    }
+
+    /// Without the old store, only the location knows what `--afresh` gives up.
+    var succession: Step {
+        let isLost = goal.request.startsAfresh == true && host.store == nil
+        return .giveUpHistories(alsoAt: isLost ? goal.member.effective.shared : nil)
+    }
+
+    /// The token is recorded before k3s' directory goes, and before k3s can start on the store.
+    var connectingK3s: [Step] {
+        var steps: [Step] = goal.recordSteps
+        switch k3sDirectory {
+        case .kept: break
+        case .keysSetAside: steps.append(.setAsideK3sKeys)
+        case .setAside: steps.append(.setAsideK3s)
+        }
+        steps += goal.transfer?.steps ?? []
+        return steps + goal.tokenSteps(keepingFolder: k3sDirectory != .setAside) + goal.k3sConnection
+    }
+
+    var configuringMember: [Step] {
+        var steps: [Step] = goal.newAttachments.sorted { $0.key < $1.key }.map { .writeAttachment(path: $0, text: $1) }
+        steps += host.disabling([.backupTimer] + (goal.keepsLeasesInMemory ? [] : [.volatileStore]))
+        return steps + goal.member.steps
+    }
+
+    private var startOfKeptMember: Step {
+        guard let store = host.store, store.isEnrolled else { return .startMember(.clusterInit) }
+        let hasMoved = goal.member.peerURL != host.settings[Settings.peerURL]
+        return hasMoved && !store.others.isEmpty ? .startMemberAtNewAddress : .startMember(nil)
+    }
+
+    /// What needs the running member: the store for the Leases, the backups' public key, and the doctor's timer.
+    ///
+    /// - Parameter enabling: The steps that make the store for the Leases start at boot.
+    func startingServices(enabling: [Step]) -> [Step] {
+        var steps: [Step] = []
+        if goal.keepsLeasesInMemory {
+            steps += enabling
+            if restartsK3s || !host.running.contains(.volatileStore) { steps.append(.startVolatileStore) }
+        } else if goal.takesEtcd || host.store?.contents?.hasVolatileMark ?? goal.situation.keepsStore {
+            steps.append(.delete(key: HostKey.volatileMark))
+        }
+        if goal.makesKeyOfCluster { steps.append(.put(key: HostKey.recipient, value: host.freshKey.recipient)) }
+        steps += host.enabling(.doctorTimer)
+        if host.installed.contains(.doctorTimer), !host.running.contains(.doctorTimer) {
+            steps.append(.start(.doctorTimer))
+        }
+        return steps
+    }
+
+    var startingK3s: [Step] {
+        var steps: [Step] = goal.k3sAdditions
+        // Before k3s is installed, its directory may yet become a symlink. `record-server` blocks SQLite then.
+        if goal.servesK3s, host.installed.contains(.k3s) { steps += blockingSQLite + blockingEtcd }
+        return steps + (runsK3s && restartsK3s ? host.enabling(.k3s) + [.start(.k3s)] : [])
+    }
+}

@@ -1,0 +1,32 @@
+/// The move from k3s' SQLite to the store.
+extension SetupPlanner {
+    /// SQLite has the cluster until the mark says `founding`, so a repetition before that imports it again.
+    mutating func importSQLite() -> [Step] {
+        cluster = host.k3s.cluster
+        plan.tell("k3s", "\(host.k3s.versionPrefix)on SQLite: stop it, and import its data. Pods keep running")
+        var steps: [Step] = [.mark(.importing)] + stoppingK3s + goal.recoverySteps
+        steps += clearingStore() + [.importSQLite, succession]
+        steps += connectingK3s + [.mark(.founding)]
+        steps += configuringMember + host.enabling(.martlet) + [.startMember(.clusterInit)]
+        return steps + startingServices(enabling: host.enabling(.volatileStore)) + startingK3s
+    }
+
+    /// A block that is set aside with k3s' directory has to be placed again.
+    var blockingSQLite: [Step] { host.k3s.isSQLiteBlocked && k3sDirectory == .kept ? [] : [.blockSQLite] }
+}
+
+/// The move back.
+extension HostPlan {
+    /// - Parameter isChosen: True if the user has asked for SQLite.
+    mutating func giveDataToSQLite(isChosen: Bool, on host: HostFindings) throws(Refusal) {
+        try host.checkSQLiteLibrary()
+        try host.checkWayToSQLite(isChosen: isChosen)
+        tell("k3s", "stop it, and give it \(host.titleOfStore) in SQLite. Pods keep running")
+        if isChosen, host.k3s.asksForEtcd || host.store?.cluster?.etcdOrigin != nil {
+            steps += host.writing(.k3sSQLite, HostFile.k3sSQLite.fixedText)
+        }
+        // A store's file is complete only after its member has started and stopped in order.
+        steps += host.store?.contents == nil ? [.startMember(nil)] : []
+        steps += [.stop(.volatileStore), .stop(.martlet), .exportSQLite] + host.removing(HostFile.k3sConnections)
+    }
+}

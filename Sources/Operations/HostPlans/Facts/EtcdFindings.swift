@@ -1,0 +1,54 @@
+import Primitives
+
+/// The embedded etcd of this host's k3s.
+package struct EtcdFindings: Sendable {
+    /// Why neither etcd nor its files have told anything; nil if one of them has.
+    package var problem: String?
+    /// True if a majority has confirmed the members.
+    package var hasQuorum = false
+    package var ownID: UInt64 = 0
+    package var others: [StoreFindings.Member] = []
+    /// True if the cluster has removed this member.
+    package var isRemoved = false
+    /// The other members that do not serve.
+    package var silent: [UInt64] = []
+    package var alarms: [String] = []
+    /// The Nodes that run with `disable-etcd` or `disable-apiserver`, each with that setting.
+    package var partialServers: [(node: String, setting: String)] = []
+    /// The size of the store's file.
+    package var sizeBytes: UInt64 = 0
+    /// The room on the disk of k3s' data, and on that of a new store.
+    package var freeBytes = UInt64.max
+    package var freeBytesForStore = UInt64.max
+
+    package init() {}
+}
+
+/// A datastore that k3s has built in.
+package enum K3sDatastore: String, CaseIterable, Sendable {
+    case sqlite, etcd
+
+    package var title: String { self == .etcd ? "its embedded etcd" : "SQLite" }
+}
+
+/// The values of `HostKey.etcdOrigin`.
+package enum EtcdOrigin: String, Sendable {
+    /// A server has left etcd, and waits to join the store.
+    case shrunk
+    /// `setup` has taken the data from etcd.
+    case imported
+}
+
+extension StoreFindings.Member {
+    /// k3s names a member of its etcd after the Node, and appends a dash and eight digits.
+    var nodeName: String { name.dropLast(8).hasSuffix("-") ? String(name.dropLast(9)) : title }
+
+    package var clientURL: String { MemberURL.make(MemberURL.host(of: peerURL) ?? "", port: 2379) }
+}
+
+extension K3sFindings {
+    /// True if k3s, without data and without a datastore's endpoint, would make or join an embedded etcd.
+    var asksForEtcd: Bool { foundsEtcd || joinsEtcd }
+    package var foundsEtcd: Bool { handMade("cluster-init")?.isOn == true }
+    var joinsEtcd: Bool { handMade("server")?.isOn == true && handMadeToken != nil }
+}

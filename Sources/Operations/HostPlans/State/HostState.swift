@@ -1,0 +1,150 @@
+/// Who holds this host's cluster, and how far a command has come. All commands and `doctor` decide by it.
+///
+/// It is the only reader of the unfinished mark. A mark is written before the step that it announces, so the state
+/// compares it with the files to tell on which side of that step the command stopped.
+package struct HostState: Equatable, Sendable {
+    /// Where the data is, according to the files.
+    package enum Holder: Equatable, Sendable {
+        case nobody
+        /// k3s has the cluster in its own datastore, and no store exists.
+        case k3s(K3sDatastore)
+        /// This server has left k3s' etcd, and waits to join the store.
+        case formerEtcdPeers
+        /// The host was set up, but its data directory is empty.
+        case lostStore
+        /// k3s uses the store, or has only lost the settings for it.
+        case store
+        /// k3s neither uses the store nor has data of its own. It may not be installed.
+        case detachedStore
+        /// The store and k3s' own datastore each have data.
+        case both(K3sDatastore)
+    }
+
+    /// The place of this host's member in its cluster.
+    package enum Membership: Equatable, Sendable {
+        case noMember
+        case alone
+        case amongOthers
+        /// The disk is a copy of a member that runs elsewhere.
+        case copy
+    }
+
+    /// The command that is under way.
+    package enum Progress: Equatable, Sendable {
+        case idle
+        /// Everything runs, but no trial restore has passed.
+        case untried
+        /// The services may run with other settings than their files contain.
+        case changing
+        /// As `changing`, and the user has chosen the store's data over that of a reinstalled k3s.
+        case adopting
+        /// The store is to be given up for an empty one.
+        case emptying
+        /// The store is new, and may not exist yet.
+        case founding
+        /// k3s' datastore still has the cluster, and the store may contain anything.
+        case importing(K3sDatastore)
+        /// SQLite has disappeared during its import, for example because k3s was uninstalled.
+        case importAbandoned
+        /// etcd is set aside, and the store has not yet noted where its data came from.
+        case importedEtcd
+        case joining(invitation: String)
+        /// The member votes, and `HostFile.inheritance` has the secrets.
+        case joined(invitation: String)
+        /// The store has its old data, or already the backup. The command restores the same moment again.
+        case restoring(command: String)
+        /// The store has the backup, and `HostFile.inheritance` has the secrets.
+        case restored
+        /// This member of k3s' etcd is being removed from it.
+        case leavingEtcd(member: UInt64)
+        /// The store still has the data. The datastore is nil unless it was chosen.
+        case leaving(to: K3sDatastore?)
+        /// k3s' etcd has the data again, although the mark does not say so yet.
+        case returnedToEtcd
+        /// k3s or the other members have the data, and only settings are left.
+        case left
+    }
+
+    package let holder: Holder
+    package let membership: Membership
+    package let progress: Progress
+    /// True if `setup`, `join` or `restore` has written the host's record.
+    package let isSetUp: Bool
+    /// True while the data of an etcd is imported whose other servers are about to join.
+    let awaitsServers: Bool
+
+    init(_ host: HostFindings) {
+        let mark = host.files[.unfinished].map { Unfinished(text: $0) }
+        holder = Self.holder(of: host)
+        membership = host.store.map { $0.isCopy ? .copy : $0.others.isEmpty ? .alone : .amongOthers } ?? .noMember
+        progress = Self.progress(mark, k3s: host.k3s)
+        isSetUp = host.files[.record] != nil
+        awaitsServers = mark == .importingEtcd(isShared: true)
+    }
+
+    private static func holder(of host: HostFindings) -> Holder {
+        let (k3s, isSetUp) = (host.k3s, host.files[.record] != nil)
+        guard host.store == nil else {
+            // k3s prefers its etcd to any setting.
+            if k3s.etcd != nil { return .both(.etcd) }
+            if host.isK3sAttached || k3s.isSQLiteBlocked { return .store }
+            return k3s.hasSQLite ? .both(.sqlite) : .detachedStore
+        }
+        if !isSetUp, !host.isK3sAttached, k3s.etcd != nil { return .k3s(.etcd) }
+        if !isSetUp, k3s.hadEtcd, k3s.isSQLiteBlocked { return .formerEtcdPeers }
+        if isSetUp || k3s.isSQLiteBlocked { return .lostStore }
+        if host.isK3sAttached, k3s.token != nil { return .lostStore }
+        return host.k3sOwnDatastore.map { .k3s($0) } ?? .nobody
+    }
+
+    private static func progress(_ mark: Unfinished?, k3s: K3sFindings) -> Progress {
+        switch mark {
+        case nil: .idle
+        case .trying: .untried
+        case .changing: .changing
+        case .adopting: .adopting
+        case .emptying: .emptying
+        case .founding: .founding
+        case .importing: k3s.hasSQLite ? .importing(.sqlite) : .importAbandoned
+        case .importingEtcd: k3s.etcd != nil ? .importing(.etcd) : .importedEtcd
+        case .joining(let invitation): .joining(invitation: invitation)
+        case .joined(let invitation): .joined(invitation: invitation)
+        case .restoring(let command): .restoring(command: command)
+        case .restored: .restored
+        case .leavingEtcd(let member): .leavingEtcd(member: member)
+        case .leaving: .leaving(to: nil)
+        case .returning(.etcd) where k3s.etcd != nil: .returnedToEtcd
+        case .returning(let datastore): .leaving(to: datastore)
+        case .left: .left
+        }
+    }
+}
+
+extension HostState.Progress {
+    /// What has not finished, in words, and the one command that finishes it. Nil if no command is under way.
+    package var unfinishedWork: (title: String, command: String)? {
+        switch self {
+        case .idle: nil
+        case .untried: ("The trial of this host's backups", "martletctl setup")
+        case .changing: ("A change of this host's settings", "martletctl setup")
+        case .adopting, .emptying, .founding, .importing, .importAbandoned, .importedEtcd:
+            ("The setup of this host", "martletctl setup")
+        case .joining, .joined: ("The join of this host", "martletctl setup")
+        case .restoring(let command): ("A restore on this host", command)
+        case .restored: ("A restore on this host", "martletctl setup")
+        case .leavingEtcd, .leaving, .returnedToEtcd, .left: ("The leave of this host", "martletctl leave")
+        }
+    }
+
+    /// True if the services run with the settings of their files.
+    package var isSettled: Bool { self == .idle || self == .untried }
+
+    /// True unless a command is replacing the store's data or changing its members.
+    var leavesDataAlone: Bool { isSettled || self == .changing }
+
+    var isJoining: Bool { if case .joining = self { true } else { false } }
+}
+
+extension HostFindings {
+    package var state: HostState { HostState(self) }
+}

@@ -1,0 +1,35 @@
+extension Step {
+    /// What a step does to the host. It decides to which of a plan's four lists the step belongs.
+    enum Effect {
+        /// It finds an obstacle before anything depends on it, and leaves nothing that has to be undone.
+        case probes
+        /// `WayBack` can undo it, because no k3s and no other member has seen its result.
+        case reversible
+        /// k3s or another member may act on its result at once, or after a reboot.
+        case irreversible
+        /// It examines, completes or reports the outcome of a host that serves.
+        case verifies
+    }
+
+    /// The switch has no default, so that every new step has to be classified.
+    var effect: Effect {
+        switch self {
+        case .tryFolder, .prepareFolder, .checkBucket, .sendTestMessage, .tryJoin:
+            .probes
+        case .start(.k3s), .retireK3s, .blockSQLite, .blockEtcd, .exportEtcd, .removeFromEtcd:
+            .irreversible
+        case .startMember(.join), .startMember(.forceNewCluster), .startMemberAtNewAddress, .findMembers, .awaitVote,
+            .removeMember, .restore, .setUp:
+            .irreversible
+        case .mark, .write, .remove, .takeOver, .install, .makeFolder, .writeAttachment, .fetchSecrets, .put, .delete:
+            .reversible
+        case .enable, .disable, .keepFromBoot, .stop, .start, .startMember, .startVolatileStore, .claimRestore:
+            .reversible
+        case .setAsideStore, .placeStore, .setAsideK3s, .setAsideK3sKeys, .setAsideManifests, .setAsideEtcd, .saveEtcd,
+            .importSQLite, .importEtcd, .exportSQLite, .unblockSQLite, .unblockEtcd, .giveUpHistories:
+            .reversible
+        case .checkClosed, .checkK3s, .releaseFinalizers, .recordServer, .trialRestore, .invite, .report:
+            .verifies
+        }
+    }
+}
