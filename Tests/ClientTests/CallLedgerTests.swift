@@ -27,7 +27,7 @@ import ToolSupport
     }
 
     private static func finding(
-        _ problem: String, rule: String = "disk-space", _ severity: Finding.Severity = .warning,
+        _ problem: String, rule: Rule = .diskSpace, _ severity: Finding.Severity = .warning,
         of member: String = "pi1"
     ) -> Finding {
         Finding(severity, rule, problem, why: "It hurts.", remedy: "Run:", command: "mend", member: member)
@@ -50,7 +50,7 @@ import ToolSupport
     @Test("a restart, a slow card, elections and notes cause no message, and nothing for the disk")
     func quiet() {
         var timer = Timer()
-        let down = Self.finding("pi2 does not answer.", rule: "member-down", .critical)
+        let down = Self.finding("pi2 does not answer.", rule: .memberDown, .critical)
         #expect(timer.run(down) + timer.run(down) + timer.run() + timer.run() + timer.run(down) == [])
         for rule in CallLedger.quietRules { #expect(timer.announce(Self.finding("Slow.", rule: rule)) == []) }
         #expect(timer.announce(Self.finding("Noted.", .note)) == [])
@@ -76,7 +76,7 @@ import ToolSupport
             let messages = timer.run { coverage in
                 coverage.isWhole = reason != 0
                 coverage.silentNames = reason == 1 ? ["pi1"] : []
-                coverage.skippedRules = reason == 2 ? ["disk-space"] : []
+                coverage.skippedRules = reason == 2 ? [.diskSpace] : []
             }
             #expect(messages == [])
         }

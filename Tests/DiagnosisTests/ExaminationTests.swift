@@ -22,6 +22,11 @@ struct ExaminationTests {
         return examination.findings
     }
 
+    @Test(arguments: [1, 3]) func aHistoryThatWentOnElsewhereIsCriticalForAMemberWithoutPeers(size: Int) {
+        let found = findings(size: size, isSetUp: true) { $0.report?.backups.otherBranch = "2 files" }
+        #expect(found.map(\.rule) == ["backup-forked"] && found[0].severity == (size == 1 ? .critical : .warning))
+    }
+
     private func rules(size: Int = 3, _ change: (inout ObservedMember) -> Void) -> [String] {
         findings(size: size, change).map(\.rule)
     }

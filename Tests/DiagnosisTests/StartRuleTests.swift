@@ -19,7 +19,7 @@ struct StartRuleTests {
         #expect(examination.findings.contains { $0.rule == "stranger-dials" } != hasJoined)
     }
 
-    private func findings(answering: Int, rivals: [Rival] = []) -> [Finding] {
+    private func findings(answering: Int, rivals: [Rival] = [], besideK3s: [String] = []) -> [Finding] {
         var cluster = ClusterReport()
         cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
         var report = MemberReport()
@@ -29,6 +29,7 @@ struct StartRuleTests {
         for index in 0..<3 { cluster.members[index].answers = index < answering }
         var examination = Examination(cluster)
         examination.isSetUp = true
+        examination.silentBesideK3s = besideK3s
         examination.checkCluster()
         return examination.findings
     }
@@ -38,6 +39,11 @@ struct StartRuleTests {
         let rival = Rival(name: "copy", place: "https://copy:2380", kinship: "descendant")
         let finding = try #require(findings(answering: 3, rivals: [rival]).first { $0.rule == "cluster-split" })
         #expect(finding.severity == .critical && finding.problem.hasPrefix("m1 and copy at https://copy:2380"))
+    }
+
+    @Test(arguments: [[], ["3"]]) func aSilentMemberBesideItsK3sMayBeAnOldImage(besideK3s: [String]) throws {
+        let finding = try #require(findings(answering: 2, besideK3s: besideK3s).first { $0.isOf(.quorumAtRisk) })
+        #expect(finding.consequence.contains("disk image from before it had peers") == !besideK3s.isEmpty)
     }
 
     @Test func aMemberThatIsCutOffIsNotToldToReplaceTheMajority() throws {

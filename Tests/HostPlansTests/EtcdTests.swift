@@ -24,7 +24,7 @@ import Testing
         End(served: served, k3sFiles: files, peerURL: nil, recipients: nil)
     }
 
-    private static func three(_ change: (inout EtcdFindings) -> Void) -> ModelHost {
+    static func three(_ change: (inout EtcdFindings) -> Void) -> ModelHost {
         oneOfThree.changed { host in
             var etcd = host.found.k3s.etcd ?? EtcdFindings()
             change(&etcd)
@@ -85,7 +85,7 @@ import Testing
         (Situation("leave beside a silent member", three { $0.silent = [2] }, .leave), "delete node pi2"),
         (Situation("a learner", three { $0.others[1].isLearner = true }, .setup()), "pi-3 does not vote"),
         (Situation("no majority in etcd", three { $0.hasQuorum = false }, .leave), "no majority"),
-        (Situation("an alarm", three { $0.alarms = ["NOSPACE"] }, .setup()), "NOSPACE"),
+        (Situation("an alarm", three { $0.alarms = ["CORRUPT"] }, .setup()), "CORRUPT"),
         (Situation("no room", three { $0.freeBytesForStore = 1 << 20 }, .setup()), "1 MiB free"),
         (
             Situation("split roles", three { $0.partialServers = [("pi4", "disable-etcd")] }, .setup()),

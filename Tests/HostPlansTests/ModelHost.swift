@@ -150,13 +150,16 @@ struct ModelHost: Sendable {
     }
 
     /// Carries out steps until `limit` are done.
-    mutating func run(_ steps: [Step], limit: Int = .max) throws {
+    ///
+    /// - Parameter observer: Gets the host after each step.
+    mutating func run(_ steps: [Step], limit: Int = .max, observer: (ModelHost) -> Void = { _ in }) throws {
         for step in steps where done.count < limit {
-            if case .setUp(let request) = step {
-                try run(try HostPlan.setup(request, on: found).steps, limit: limit)
+            if case .setUp(let request, _) = step {
+                try run(try HostPlan.setup(request, on: found).steps, limit: limit, observer: observer)
             } else {
                 done.append(step)
                 apply(step)
+                observer(self)
             }
         }
     }
@@ -213,7 +216,7 @@ struct ModelHost: Sendable {
         case .setAsideK3s, .setAsideK3sKeys:
             aside += [sqlite.take()].compactMap { $0 }
             giveEtcd(nil)
-            if step == .setAsideK3s { found.k3s.token = nil }
+            if case .setAsideK3s = step { found.k3s.token = nil }
             found.k3s.hasSQLite = false
             found.k3s.isSQLiteBlocked = false
         case .importSQLite: replaceStore(by: sqlite)

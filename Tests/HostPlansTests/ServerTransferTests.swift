@@ -85,6 +85,7 @@ import Testing
         arguments: [
             ("service-cidr", "10.43.0.0/16"), ("cluster-cidr", "10.244.0.0/16"), ("disable", "coredns"),
             ("secrets-encryption", "true"), ("kube-apiserver-arg", "audit-policy-file=/other"), ("agent-token", "mine"),
+            ("supervisor-metrics", "true"),
         ])
     func contradiction(_ name: String, _ value: String) throws {
         let host = ModelHost.onSQLite.changed { $0.set(name, value) }
@@ -106,6 +107,17 @@ import Testing
         let k3s = try run(try restore(on: host), on: host).found.k3s
         #expect(
             k3s.list("service-cidr") == ["10.96.0.0/16"] && k3s.list("disable").sorted() == ["servicelb", "traefik"])
+    }
+
+    @Test func theUsersFilesInTheDirectoriesOfK3sStayAndComeBack() throws {
+        let host = ModelHost.onSQLite.changed { $0.found.k3s.usersFiles = ["tls/oidc.crt"] }
+        #expect(try run(try restore(on: host), on: host).done.contains(.setAsideK3s(keeping: ["tls/oidc.crt"])))
+        let tls = HostLayout().k3sServer + "/tls"
+        var record = ServerRecord()
+        (record.files, record.passedDirectories) = ([.init(.policy, tls + "/oidc.crt", [1])], ["/srv/a"])
+        #expect(ServerRecord(text: record.text) == record)
+        let steps = ServerTransfer(record: record, host: ModelHost.bare.found, takesManifests: true).steps
+        #expect(steps == [.makeFolder(tls), .makeFolder("/srv/a"), .install(path: tls + "/oidc.crt", [1])])
     }
 
     @Test func noFileIsOverwritten() throws {

@@ -1,6 +1,7 @@
 import Diagnosis
 import Foundation
 import HostPlans
+import Kine
 import Testing
 
 @testable import Doctor
@@ -53,6 +54,10 @@ import Testing
         try root.write("/etc/rancher/k3s/config.yaml.d/1.yaml", "disable: b\n")
         try root.write("/etc/rancher/k3s/config.yaml.d/2.yaml", "disable+:\n  - c\n")
         #expect(try k3s().list("disable") == ["b", "c", "d"])
+        try root.write("/etc/rancher/k3s/config.yaml.d/2.yaml", "disable+: c\nnode-name: pi\ndisable+: [e]\n")
+        #expect(try k3s().list("disable") == ["b", "c", "e", "d"])
+        try root.write("/etc/rancher/k3s/config.yaml.d/2.yaml", "disable+: c\ndisable: f\ndisable+: e\n")
+        #expect(try k3s().list("disable") == ["f", "e", "d"])
     }
 
     @Test func aMaskedUnitOrAnAgentIsNoServer() throws {
@@ -101,10 +106,37 @@ import Testing
 
     @Test func anUnfinishedCommandIsTheOneFindingAndHoldsTheHeartbeatBack() throws {
         try root.write(HostFile.unfinished.rawValue, Unfinished.leaving.text)
-        var verdict = Verdict(findings: [Finding(.critical, "unreachable", "", why: "", remedy: "", command: "other")])
+        var verdict = Verdict(findings: [Finding(.critical, .unreachable, "", why: "", remedy: "", command: "other")])
         HostVisit(OwnHost(root: root.path)).run(&verdict)
         #expect(
             verdict.findings.map(\.command) == ["martletctl leave"] && verdict.findings.allSatisfy(CallLedger.calls))
+    }
+
+    @Test func theAdviceOnAHostWithoutAStoreFollowsItsState() throws {
+        try root.install(k3sFlags: "--cluster-init")
+        let layout = HostLayout()
+        func finding() -> Finding {
+            let own = OwnHost(root: root.path)
+            #expect(own.isUnused)
+            return HostVisit.withoutStore(own.state.holder, hasRunK3s: true)
+        }
+        try root.write(layout.sqlite)
+        try root.write(HostFile.k3sSQLite.rawValue, HostFile.k3sSQLite.fixedText)
+        #expect(finding().severity == .warning && finding().consequence.contains("in SQLite"))
+        _ = try KineBlock.place(at: root.path + layout.sqlite)
+        #expect(finding().command == "martletctl join CODE" && !finding().remedy.contains("--afresh"))
+        try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
+        #expect(!OwnHost(root: root.path).isUnused)
+    }
+
+    @Test func aMetricsPortThatFailsIsAFinding() {
+        var host = HostFindings()
+        host.addresses = ["fd00::1"]
+        host.files[.metricsSocket] = "[Socket]\nListenStream=127.0.0.1:2381\nListenStream=[fd00::1]:2381\n"
+        #expect(HostVisit.metricsPort(of: host, isListening: true) == nil)
+        #expect(HostVisit.metricsPort(of: host, isListening: false)?.command.hasPrefix("systemctl restart") == true)
+        host.addresses = ["10.0.0.9"]
+        #expect(HostVisit.metricsPort(of: host, isListening: true)?.command == "martletctl setup")
     }
 
     @Test(

@@ -61,6 +61,37 @@ import Testing
         #expect(visit.findings.last?.problem.contains("10.96.0.0/16 here, and 10.43.0.0/16 on another") == true)
     }
 
+    @Test("a named file is saved whatever its name or place, unless it is k3s' own", arguments: [false, true])
+    func namedFiles(encrypts: Bool) throws {
+        let server = HostLayout().k3sServer
+        try root.install(k3sFlags: "--secrets-encryption=\(encrypts) --token-file \(server)/cred/my-token")
+        try root.write(
+            HostPath.k3sSettings,
+            """
+            kube-apiserver-arg:
+              - oidc-ca-file=tls/oidc-ca.crt
+              - client-ca-file=\(server)/tls/client-ca.crt
+              - encryption-provider-config=\(server)/cred/encryption-config.json
+              - audit-policy-file=/srv/a/../audit
+            """)
+        try root.write(
+            HostPath.k3sRegistries,
+            "# ca_file: /srv/old\ntls:\n  ca_file: /srv/ca.cer\n  cert_file: '/srv/my cert'\n  key_file: my.key\n")
+        let inServer = [
+            "tls/oidc-ca.crt", "tls/client-ca.crt", "cred/encryption-config.json", "cred/my-token", "tls/x",
+        ]
+        let others = ["/srv/a/x", "/srv/audit", "/srv/old", "/srv/ca.cer", "/srv/my cert", "/etc/rancher/k3s/my.key"]
+        for path in inServer.map({ "\(server)/\($0)" }) + others { try root.write(path, "x") }
+
+        let kept = ["tls/oidc-ca.crt"] + (encrypts ? [] : ["cred/encryption-config.json"])
+        let saved = ServerRecord(text: try record().text)
+        let ofRegistry = [HostPath.k3sRegistries, "/srv/ca.cer", "/srv/my cert", "/etc/rancher/k3s/my.key"]
+        #expect(saved.files.map(\.path) == kept.map { "\(server)/\($0)" } + ["/srv/audit"] + ofRegistry)
+        #expect(saved.passedDirectories == ["/srv/a"] && saved.leftOut.isEmpty)
+        let named = NamedFiles(of: try HostLook.files(root: root.path), root: root.path)
+        #expect(named.inServer == kept + ["cred/my-token"])
+    }
+
     @Test func onlyThePrivateKeyMakesARecordThatCounts() throws {
         var record = ServerRecord()
         record.tokens = ["secret"]

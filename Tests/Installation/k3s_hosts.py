@@ -2,6 +2,7 @@
 import base64
 import os
 import shutil
+import threading
 from pathlib import Path
 
 from hosts import Host, address
@@ -57,6 +58,8 @@ LIST = "k3s kubectl get configmaps --output=name --request-timeout=20s"
 K3S_FILES = "/etc/rancher /var/lib/rancher /etc/systemd/system/k3s.service*"
 MARTLET_FILES = ("/etc/martlet /var/lib/martlet* /etc/systemd/system/martlet.service.d /usr/local/lib/systemd "
                  "/root/martlet-recovery.key")
+# Hosts may be created side by side.
+MAKING_KEYS = threading.Lock()
 
 
 def make_etcd_keys(folder: Path) -> None:
@@ -80,8 +83,9 @@ class K3sHost(Host):
         self.profile = "export HOME=/root"
         sqlite = shutil.which("sqlite3")
         keys = case.folder / "etcd-keys"
-        if not keys.exists():
-            make_etcd_keys(keys)
+        with MAKING_KEYS:
+            if not keys.exists():
+                make_etcd_keys(keys)
         run(f"""
             ip -n {name} route add default via 10.0.0.5
             cp {sqlite} {self.root}/usr/bin

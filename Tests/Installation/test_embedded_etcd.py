@@ -6,7 +6,7 @@ import unittest
 
 from hosts import NAMES, address
 from k3s_hosts import REAL_K3S, UID, K3sHost
-from support import blocks
+from support import blocks, run
 from test_outcomes import BREAK_SERVICE, DOCTOR
 from test_walk import BACKUPS, K3S_SETTINGS, STORE, HostCase, marked
 from waiting import eventually
@@ -113,6 +113,38 @@ class EmbeddedEtcd(HostCase):
         self.assertNotIn("may lack", self.command(host, restore))
         host.run("sed -i /^ETCD_BACKUP/d /etc/default/martlet; systemctl start martlet")
         self.assertEqual(host.run(f"{STORE} get /last --print-value-only"), "write")
+
+    @is_long
+    def test_copy_dead_server_and_damaged_log(self) -> None:
+        first, second = self.start_servers(2)
+        copy = K3sHost(self, NAMES[2], self.nas)
+        for host in [first, copy]:
+            host.power_off()
+        run(f"cd {first.root}; cp -a --parents etc/systemd/system/k3s.service* var/lib/rancher {copy.root}")
+        copy.boot(self, "Basic System")
+        self.assertIn("start the original", self.refused(copy, LEAVE))
+        first.boot(self, "Basic System")
+        first.await_write()
+        self.assertIn("is a copy", self.command(copy, LEAVE))
+        self.assertIn("has left k3s' etcd", self.refused(copy, DOCTOR))
+        self.expect_on_etcd(first, 2)
+
+        second.power_off()
+        [reset] = re.findall(r"^ +(systemctl stop k3s; .*)", self.refused(first, SETUP), re.M)
+        self.command(first, reset)
+        self.expect_on_etcd(first, 1)
+
+        snapshot = f"{SERVER}/db/snapshots/etcd-snapshot-1"
+        first.run(f"""
+            systemctl stop writer; mkdir -p {SERVER}/db/snapshots; {ETCD} snapshot save {snapshot}; systemctl stop k3s
+            printf damage | dd of=$(ls {SERVER}/db/etcd/member/wal/*.wal) bs=1 seek=200 conv=notrunc
+        """)
+        self.assertIn("#if-etcd-is-in-trouble", self.refused(first, SETUP))
+        reset, move = re.findall(r"^  (systemctl .*)", self.refused(first, f"martletctl restore {snapshot}"), re.M)
+        self.command(first, reset)
+        self.command(first, move + " --yes")
+        first.start_writer()
+        self.expect_on_store(first)
 
     @is_long
     def test_one_server_with_kills(self) -> None:

@@ -28,6 +28,12 @@ struct AddressVisit {
         }
     }
 
+    /// It waits only a second, because the host may be off.
+    static func connects(to text: String, _ global: any ClientOptions) async -> Bool {
+        guard let url = try? ServerURL(text) else { return false }
+        return await failure(of: url, on: global.eventLoops.next(), timeout: .seconds(1)) == nil
+    }
+
     private static func failure(of url: ServerURL, on loop: any EventLoop, timeout: TimeAmount) async -> String? {
         do {
             let channel = try await OutgoingChannel.connect(to: url.address, on: loop, timeout: timeout) { _ in }

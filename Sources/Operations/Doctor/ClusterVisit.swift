@@ -39,7 +39,7 @@ package struct ClusterVisit {
         let (unreached, split) = (try await endpoints, try await comparison)
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
         // A host's only endpoint needs no second finding.
-        if host == nil || !verdict.findings.contains(where: { $0.rule == "unreachable" }) {
+        if host == nil || !verdict.findings.contains(where: { $0.isOf(.unreachable) }) {
             verdict.findings.insert(contentsOf: unreached, at: critical)
         }
         // It comes first, because all other findings are about one of the clusters only.
@@ -72,9 +72,11 @@ package struct ClusterVisit {
     private func judge(_ sight: Sight) async -> Verdict {
         let cluster = OwnCertificate(global)?.left(outOf: sight.cluster) ?? sight.cluster
         let addresses = await AddressVisit(cluster, global)
+        let servers = await respondingServers(ofSilentMembersIn: cluster)
         func findings(_ usage: UsageReport?) -> [Finding] {
             var examination = Examination(cluster, usage: usage, isEtcd: sight.isEtcd)
             examination.isSetUp = host?.record != nil
+            examination.silentBesideK3s = servers
             examination.checkCluster()
             examination.checkRecordedURLs(failures: addresses.failures, reached: addresses.reached)
             OwnCertificate(global)?.check(&examination)
@@ -84,13 +86,13 @@ package struct ClusterVisit {
             subject: "Cluster \(cluster.id): \(cluster.answering) of \(cluster.members.count) members answer.",
             findings: findings(nil), notChecked: sight.notChecked)
         // Reading all keys is worth its cost only to explain a full store.
-        if verdict.findings.contains(where: { $0.rule == "quota" }) {
+        if verdict.findings.contains(where: { $0.isOf(.quota) }) {
             do { verdict.findings = findings(try await global.usage(through: sight.client)) } catch {
                 verdict.notChecked.append("the contents of the store (\(error))")
             }
         }
         // Without a leader, reads would only wait for their timeout.
-        verdict.coverage.isWhole = !verdict.findings.contains { ["quorum-lost", "no-leader"].contains($0.rule) }
+        verdict.coverage.isWhole = !verdict.findings.contains { $0.isOf(.quorumLost) || $0.isOf(.noLeader) }
         verdict.coverage.silentNames = cluster.members.filter { !$0.answers }.map(\.title)
         if verdict.coverage.isWhole {
             do { try await checkKubernetes(sight, &verdict) } catch {
@@ -102,6 +104,22 @@ package struct ClusterVisit {
             verdict.notChecked.append("\(member.name), which has no console")
         }
         return verdict
+    }
+
+    /// The IDs of the silent members whose host takes connections at k3s' port, and none at the peer port.
+    private func respondingServers(ofSilentMembersIn cluster: ClusterReport) async -> [String] {
+        let silent = cluster.members.filter { !$0.answers }
+        guard !silent.isEmpty, host?.record != nil, let k3s = host?.k3s else { return [] }
+        let port = k3s.setting("https-listen-port").flatMap { Int($0.value) } ?? 6443
+        var found: [String] = []
+        for member in silent {
+            guard let peerURL = member.peerURLs.first, let address = MemberURL.host(of: peerURL),
+                await AddressVisit.connects(to: MemberURL.make(address, port: port), global),
+                await !AddressVisit.connects(to: peerURL, global)
+            else { continue }
+            found.append(member.id)
+        }
+        return found
     }
 
     /// Applies the rules that need the store's keys.
@@ -149,7 +167,7 @@ package struct ClusterVisit {
 
     private func repairing(_ progress: String) -> Finding {
         Finding(
-            .critical, "repairing", progress, why: "It neither votes nor serves until it has another member's store.",
+            .critical, .repairing, progress, why: "It neither votes nor serves until it has another member's store.",
             remedy: "Start the other members if they are stopped. Its log says what each has answered:",
             command: "journalctl -u martlet -n 20")
     }
@@ -192,20 +210,12 @@ package struct ClusterVisit {
         var examination = Examination(ClusterReport())
         OwnCertificate(global)?.check(&examination)
         if let host, host.isUnused {
-            // `leave` has set the data of such a k3s aside, so a plain `setup` would refuse.
-            let hasLeft: Bool = host.k3s.map { $0.hasRun && !$0.hasSQLite && $0.etcd == nil } == true
-            examination.add(
-                .critical, "unreachable", "This host has no store, and does not start one at boot.",
-                why: "Martlet was not set up here, or the host has left its cluster. A k3s here does not use Martlet.",
-                remedy:
-                    "To examine another host's store, give --endpoints. To join a cluster, run martletctl invite on "
-                    + "a member. " + (hasLeft ? "martletctl setup --afresh begins an empty one." : "This sets one up:"),
-                command: hasLeft ? "" : "martletctl setup")
-            return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
+            let finding = HostVisit.withoutStore(host.state.holder, hasRunK3s: host.k3s?.hasRun == true)
+            return Verdict(subject: "No endpoint gives a report.", findings: examination.findings + [finding])
         }
         if host != nil {
             examination.add(
-                .critical, "unreachable", "The member of this host does not answer: \(error).",
+                .critical, .unreachable, "The member of this host does not answer: \(error).",
                 why: "It is stopped, has lost its files, or waits for a majority of its cluster.",
                 remedy: "If it is stopped, run systemctl start martlet. Start the other members too. After a restore "
                     + "on another host, run martletctl invite there instead. Its log names the cause:",
@@ -213,7 +223,7 @@ package struct ClusterVisit {
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
         }
         examination.add(
-            .critical, "unreachable", "The cluster cannot be examined: \(error).",
+            .critical, .unreachable, "The cluster cannot be examined: \(error).",
             why: "Either the endpoints or credentials are wrong, or the members do not serve clients.",
             remedy: "Read the member's log with journalctl -u martlet. A member with --listen-metrics-urls answers "
                 + "there even without a quorum, so try that URL on its host:",

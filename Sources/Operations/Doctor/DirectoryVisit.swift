@@ -129,7 +129,7 @@ package struct DirectoryVisit {
         let hasOwnAuthority = state.members.contains { !$0.key.isEmpty }
         if state.removed.contains(identity.memberID) {
             examination.add(
-                .critical, "member-removed", "The member was removed from its cluster.", why: "It refuses to start.",
+                .critical, .memberRemoved, "The member was removed from its cluster.", why: "It refuses to start.",
                 remedy: "Add it again with this command at a running member, and start it with an empty data "
                     + "directory and the token or the settings that the command prints:",
                 command: hasOwnAuthority
@@ -137,31 +137,31 @@ package struct DirectoryVisit {
         }
         if try LostLog(in: logDirectory, files).isRecovering() {
             examination.add(
-                .warning, "recovering", "The member has lost its log, and has not recovered yet.",
+                .warning, .recovering, "The member has lost its log, and has not recovered yet.",
                 why: "It may lack acknowledged writes, and does not vote.",
                 remedy: "Start it and the other members:", command: "systemctl start martlet")
         }
         if try StartMarkers(in: logDirectory, files).has(.displaced) {
             examination.add(
-                .critical, "displaced", "The member has founded a cluster beside one that knows it from before.",
+                .critical, .displaced, "The member has founded a cluster beside one that knows it from before.",
                 why: "Its disk was empty or not mounted. It refuses to start, and keeps the writes that it has taken.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
         if try StartMarkers(in: logDirectory, files).has(.superseded) {
             examination.add(
-                .critical, "superseded", "The member's cluster has been restored on another host.",
+                .critical, .superseded, "The member's cluster has been restored on another host.",
                 why: "It refuses to start beside the restored cluster, and keeps its files.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
         if try StartMarkers(in: logDirectory, files).has(.outgrown) {
             examination.add(
-                .critical, "outgrown", "The member's files are an old image from when it was alone.",
+                .critical, .outgrown, "The member's files are an old image from when it was alone.",
                 why: "It refuses to start beside the cluster that has come from them, and keeps its files.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
         if let fault = store.opening.catalogFault {
             examination.add(
-                .warning, "unusable-catalog", "The store's catalog cannot be used: \(fault).",
+                .warning, .unusableCatalog, "The store's catalog cannot be used: \(fault).",
                 why: "No data is lost, but the start reads all records. The disk may be failing.",
                 remedy: "Start the member, which writes the catalog again. If this finding stays, replace the member:",
                 command: "martletctl member \(hasOwnAuthority ? "replace" : "remove") \(identity.memberID)")
@@ -215,14 +215,14 @@ package struct DirectoryVisit {
     }
 
     private func damagedStore(_ detail: String) -> Verdict {
-        damage("damaged-store", "The store is damaged: \(detail).")
+        damage(.damagedStore, "The store is damaged: \(detail).")
     }
 
     private func damagedLog(_ detail: String) -> Verdict {
-        damage("damaged-log", "The log cannot be used: \(detail).")
+        damage(.damagedLog, "The log cannot be used: \(detail).")
     }
 
-    private func damage(_ rule: String, _ problem: String) -> Verdict {
+    private func damage(_ rule: Rule, _ problem: String) -> Verdict {
         func quoted(_ path: String) -> String {
             "'" + path.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#) + "'"
         }

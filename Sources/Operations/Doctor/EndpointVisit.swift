@@ -20,7 +20,7 @@ enum EndpointVisit {
             guard let reason = await check.value else { continue }
             findings.append(
                 Finding(
-                    .warning, "endpoint-unreachable", "The endpoint \(endpoint) cannot be reached: \(reason).",
+                    .warning, .endpointUnreachable, "The endpoint \(endpoint) cannot be reached: \(reason).",
                     why: "Clients that use it fail, or wait before they try another.",
                     remedy: "Check that its member runs, and that this host has access and the right TLS files. "
                         + "Compare it with the members' client URLs:",

@@ -7,8 +7,8 @@ import Transport
 /// k3s that uses it. They are warnings on a host that `setup` made, because it has promised all that. Elsewhere they are
 /// notes, because the operator may have other means, and scripts rely on the exit code.
 struct HostChecks {
-    static let rules =
-        ["no-backup", "open-port", "not-enabled", "k3s-elsewhere"] + ServerVisit.rules + LocationChecks.rules
+    static let rules: [Rule] =
+        [.noBackup, .openPort, .notEnabled, .k3sElsewhere] + ServerVisit.rules + LocationChecks.rules
 
     let cluster: ClusterReport
     /// Nil unless the examined endpoints lead to this host's service.
@@ -29,7 +29,7 @@ struct HostChecks {
         let locations = cluster.members.map { $0.report?.flags.first { $0.name == "backup-to" }?.value }
         guard locations.allSatisfy({ $0 == "none" }), !isEnabled("martlet-backup.timer") else { return nil }
         return Finding(
-            severity, "no-backup", "No member makes backups.",
+            severity, .noBackup, "No member makes backups.",
             why: "Unless another job saves snapshots, a dead disk or a wrong deletion loses the cluster's objects.",
             remedy:
                 "Give the members --backup-to, with a folder on another disk or a bucket as LOCATION. Under systemd, "
@@ -44,7 +44,7 @@ struct HostChecks {
         }
         guard !open.isEmpty else { return nil }
         return Finding(
-            severity, "open-port", open.joined(separator: "; ") + ".",
+            severity, .openPort, open.joined(separator: "; ") + ".",
             why: "Every local user, every pod on the host's network and whoever else reaches such a port can read and "
                 + "change the Secrets.",
             remedy: "Let --listen-client-urls and --listen-peer-urls name only sockets, or https URLs that demand a "
@@ -58,7 +58,7 @@ struct HostChecks {
         let units = (["martlet"] + (needsVolatile ? ["martlet-volatile"] : [])).filter { !isEnabled($0 + ".service") }
         guard !units.isEmpty else { return nil }
         return Finding(
-            severity, "not-enabled", "This host does not start \(units.joined(separator: " and ")) at boot.",
+            severity, .notEnabled, "This host does not start \(units.joined(separator: " and ")) at boot.",
             why: "After the next power cut, Kubernetes lacks this store.", remedy: "Run this as root:",
             command: "systemctl enable " + units.joined(separator: " "))
     }
@@ -67,7 +67,7 @@ struct HostChecks {
         guard let host, let k3s else { return nil }
         if k3s.etcd != nil {
             return Finding(
-                severity, "k3s-elsewhere", "The k3s of this host has an embedded etcd, which it prefers to this store.",
+                severity, .k3sElsewhere, "The k3s of this host has an embedded etcd, which it prefers to this store.",
                 why: "The two need the same ports, and that etcd is not in this store's backups.",
                 remedy: "This shows both clusters, and lets you choose one:", command: "martletctl setup")
         }
@@ -78,7 +78,7 @@ struct HostChecks {
         let origin = k3s.endpoints.isEmpty ? nil : k3s.setting("datastore-endpoint")?.origin
         let cause = origin.map { "\($0) names another datastore" } ?? "it has no datastore-endpoint"
         return Finding(
-            severity, "k3s-elsewhere", "The k3s of this host is not set to use this store: \(cause).",
+            severity, .k3sElsewhere, "The k3s of this host is not set to use this store: \(cause).",
             why: k3s.isSQLiteBlocked && origin == nil
                 ? "It does not start, because its data are in this store."
                 : "Its objects are not in this store, and so not in this store's backups.",

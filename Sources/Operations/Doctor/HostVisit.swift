@@ -12,13 +12,13 @@ package struct HostVisit {
         // While a command runs, the host is as its plan has said.
         guard !HostLock.isTaken else {
             return verdict.skip(
-                ["unfinished", "k3s-down", "restore-blocked", "address-lost", "backup-edited"],
+                [.unfinished, .k3sDown, .restoreBlocked, .addressLost, .backupEdited, .metricsPort],
                 "this host, which a command is changing")
         }
         if let unfinished = Self.unfinished(own.state.progress) {
             // These follow from it, and their remedies would lead elsewhere.
-            let effects = ["unreachable", "endpoint-unreachable"] + HostChecks.rules + VolatileVisit.rules
-            verdict.findings.removeAll { effects.contains($0.rule) }
+            let effects: [Rule] = [.unreachable, .endpointUnreachable] + HostChecks.rules + VolatileVisit.rules
+            verdict.findings.removeAll { effects.contains(where: $0.isOf) }
             verdict.coverage.skippedRules.formUnion(effects)
             return verdict.findings.insert(unfinished, at: 0)
         }
@@ -34,13 +34,18 @@ package struct HostVisit {
         if isWanted, verdict.coverage.isWhole, (try? UnitState(.k3s))?.isFailing(now: LedgerFiles.now) == true {
             verdict.add([Self.k3sDown])
         }
-        if let obstacle { verdict.add([obstacle]) }
+        if let host, host.files[.metricsSocket] != nil, verdict.coverage.isWhole {
+            let isListening = (try? UnitState(.metricsSocket))?.isActive != false
+            verdict.add([Self.metricsPort(of: host, isListening: isListening)].compactMap { $0 })
+        }
+        // A missing key has a finding of its own, with the remedy.
+        if host?.canReadOwnBackups != false, let obstacle { verdict.add([obstacle]) }
     }
 
     private static func unfinished(_ progress: HostState.Progress) -> Finding? {
         guard let work = progress.unfinishedWork else { return nil }
         return Finding(
-            progress == .untried ? .warning : .critical, "unfinished", "\(work.title) has not ended.",
+            progress == .untried ? .warning : .critical, .unfinished, "\(work.title) has not ended.",
             why: progress == .untried
                 ? "Nothing shows that a restore would work."
                 : "k3s may be stopped, or may not come back after a reboot.",
@@ -54,7 +59,7 @@ package struct HostVisit {
             " If the other hosts have new addresses too, run it on each, and on one of them add --moved NAME=ADDRESS,... "
             + "with the names and new addresses of the others."
         return Finding(
-            isServing ? .warning : .critical, "address-lost",
+            isServing ? .warning : .critical, .addressLost,
             "This host has the new address \(new), and its member still has \(old).",
             why:
                 "The other members look for it at the old address. A card that was copied from another host looks the same.",
@@ -66,7 +71,7 @@ package struct HostVisit {
     static func editedBackups(of host: HostFindings) -> Finding? {
         guard host.canReadOwnBackups else {
             return Finding(
-                .warning, "backup-edited", "The member's settings encrypt the backups for a key that this host lacks.",
+                .warning, .backupEdited, "The member's settings encrypt the backups for a key that this host lacks.",
                 why: "Neither this host nor its recovery file can restore them.",
                 remedy: "Take your change of \(Settings.recipients) back, or give the file of that key:",
                 command: "martletctl setup --key FILE")
@@ -76,15 +81,60 @@ package struct HostVisit {
             return nil
         }
         return Finding(
-            .warning, "backup-edited",
+            .warning, .backupEdited,
             "The member's settings send the backups to \(location), and the recovery file names \(recorded).",
             why: "On a new machine, that file leads to old backups.",
             remedy: "This tries the new location, and writes a new recovery file:", command: "martletctl setup")
     }
 
+    static func metricsPort(of host: HostFindings, isListening: Bool) -> Finding? {
+        let why = "k3s has etcd-expose-metrics, so a monitor may scrape that port. The store itself is not affected."
+        if let old = MetricsPort.addresses(on: host).first(where: { !host.addresses.contains($0) }) {
+            return Finding(
+                .warning, .metricsPort, "The metrics are offered at \(old), which is not an address of this host.",
+                why: why, remedy: "If the address has changed for good, this moves them:", command: "martletctl setup")
+        }
+        guard !isListening else { return nil }
+        return Finding(
+            .warning, .metricsPort, "Port \(MetricsPort.number) could not be opened for the metrics.", why: why,
+            remedy: "Stop the program that `ss -ltnp` shows at that port, and run:",
+            command: "systemctl restart \(Unit.metricsSocket.rawValue)")
+    }
+
+    /// The finding on a host that has no store and starts none.
+    static func withoutStore(_ holder: HostState.Holder, hasRunK3s: Bool) -> Finding {
+        let problem = "This host has no store, and does not start one at boot."
+        let elsewhere = "To examine another host's store, give --endpoints."
+        let joining = "run martletctl invite on a member, and the command that it prints here:"
+        switch holder {
+        case .formerEtcdPeers:
+            return Finding(
+                .critical, .unreachable, "This server has left k3s' etcd, and has not joined the store yet.",
+                why: "Its k3s is off, and Kubernetes evicts its pods after about five minutes.",
+                remedy: "Finish martletctl setup on the server that has stayed. Then \(joining)",
+                command: "martletctl join CODE")
+        case .k3s(let datastore):
+            return Finding(
+                .warning, .unreachable, problem,
+                why: "k3s keeps its cluster in \(datastore.title), so Martlet neither serves it nor backs it up.",
+                remedy: "If that is intended, nothing needs to be done. \(elsewhere) This moves k3s to Martlet:",
+                command: "martletctl setup")
+        default:
+            // `leave` has set the data of such a k3s aside, so a plain `setup` would refuse.
+            let way =
+                hasRunK3s
+                ? "martletctl setup --afresh begins an empty cluster. To join one, \(joining)"
+                : "To join a cluster, run martletctl invite on a member. This sets one up:"
+            return Finding(
+                .critical, .unreachable, problem,
+                why: "Martlet was not set up here, or the host has left its cluster. A k3s here does not use Martlet.",
+                remedy: "\(elsewhere) \(way)", command: hasRunK3s ? "martletctl join CODE" : "martletctl setup")
+        }
+    }
+
     private static var k3sDown: Finding {
         Finding(
-            .critical, "k3s-down", "The k3s of this host is enabled, but does not stay up.",
+            .critical, .k3sDown, "The k3s of this host is enabled, but does not stay up.",
             why: "This host serves no Kubernetes API, and does not manage its pods.",
             remedy: "If it is meant to stay off, disable it. Otherwise this starts it, or shows why it ends:",
             command: "martletctl setup")
@@ -93,14 +143,12 @@ package struct HostVisit {
     /// What would make `restore` refuse.
     var obstacle: Finding? {
         do {
-            let host = try HostLook.files(root: own.root)
-            try host.checkHandMadeSettings()
-            try host.checkHandMadeToken(against: host.k3s.token ?? "")
+            try HostLook.filesAndDisks(root: own.root).checkRestore()
             return nil
         } catch {
             let reason = "\(error)".split(separator: "\n").map { $0.drop { $0 == " " } }.joined(separator: " ")
             return Finding(
-                .warning, "restore-blocked", "martletctl restore would refuse on this host: \(reason).",
+                .warning, .restoreBlocked, "martletctl restore would refuse on this host: \(reason).",
                 why:
                     "So would setup, invite and leave. On the day that you need them, you would have to mend this first.",
                 remedy: "Mend it now, and check with:", command: "martletctl restore --rehearse")

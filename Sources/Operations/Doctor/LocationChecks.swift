@@ -4,7 +4,7 @@ import HostPlans
 
 /// The rules for the disk that has this host's backups. They do not touch the location, which may hang.
 struct LocationChecks {
-    static let rules = ["backup-on-card", "backup-split"]
+    static let rules: [Rule] = [.backupOnCard, .backupSplit]
 
     let record: HostRecord
     let mounts: MountTable
@@ -20,7 +20,7 @@ struct LocationChecks {
         }
         let isListed = mounts.missingMount(of: location) != nil
         return Finding(
-            .warning, "backup-on-card",
+            .warning, .backupOnCard,
             "\(point) is not mounted, so the backups in \(location) do not reach their disk.",
             why: "They fail, or they lie on this host's own disk and die with it.",
             remedy: isListed ? "Mount it:" : "Add it to /etc/fstab, so that it is there after a boot, and mount it:",
@@ -30,7 +30,7 @@ struct LocationChecks {
     private var displacement: Finding? {
         guard !record.meantLocation.isEmpty else { return nil }
         return Finding(
-            .warning, "backup-on-card",
+            .warning, .backupOnCard,
             "Since a restore, the backups go to \(location), and not to \(record.meantLocation).",
             why: "They lie on this host's own disk, and die with it.",
             remedy: "Make that location usable, or name another one, which may also be the present one:",
@@ -42,7 +42,7 @@ struct LocationChecks {
         let paths = [location, record.backupMount].filter { !$0.isEmpty }
         guard memberCount > 1, paths.allSatisfy(mounts.isOfThisHost) else { return nil }
         return Finding(
-            .note, "backup-split",
+            .note, .backupSplit,
             "The members share no backup location: \(HostPlan.textOfSplitBackups(in: location)).",
             why: "A restore finds only a part of the moments on each host, and those of a dead host are lost.",
             remedy: "Run this on every host, with one network folder or bucket as LOCATION:",

@@ -3,7 +3,7 @@ import RemoteStore
 
 /// Looks for objects that the API server of a store cannot decode.
 struct ObjectVisit {
-    static let rule = "undecodable-object"
+    static let rule = Rule.undecodableObject
     private static let pageObjects = 200
     /// The doctor reads no more than this, so that it stays quick on a large store.
     private static let bytesMax = 128 << 20

@@ -6,7 +6,7 @@ import HostPlans
 
 /// The rules for the servers' records: a restore must find k3s' token, and all servers must share some settings.
 struct ServerVisit {
-    static let rules = ["recovery-file-stale", "k3s-settings-differ", "server-record-incomplete"]
+    static let rules: [Rule] = [.recoveryFileStale, .k3sSettingsDiffer, .serverRecordIncomplete]
 
     let host: HostFindings
     /// The authentic records of the present members.
@@ -30,7 +30,7 @@ struct ServerVisit {
     private var token: Finding? {
         guard !hasSavedToken else { return nil }
         return Finding(
-            .critical, Self.rules[0], "Neither the backups nor the recovery file have the token of k3s' data.",
+            .critical, .recoveryFileStale, "Neither the backups nor the recovery file have the token of k3s' data.",
             why: "On a new machine, k3s cannot read a restored store without that token.",
             remedy: "Save it from a server whose k3s runs. After a rotation, that is the one on which you rotated:",
             command: "martletctl setup")
@@ -53,7 +53,7 @@ struct ServerVisit {
         }
         guard !problems.isEmpty else { return nil }
         return Finding(
-            .warning, Self.rules[1], "Settings of k3s contradict each other: \(problems.joined(separator: "; ")).",
+            .warning, .k3sSettingsDiffer, "Settings of k3s contradict each other: \(problems.joined(separator: "; ")).",
             why: "Servers that differ give out addresses of other networks, remove each other's components, or cannot "
                 + "read each other's Secrets.",
             remedy:
@@ -67,9 +67,10 @@ struct ServerVisit {
             return nil
         }
         return Finding(
-            .note, Self.rules[2], "The backups lack these files of k3s: \(paths.joined(separator: ", ")).",
+            .note, .serverRecordIncomplete, "The backups lack these files of k3s: \(paths.joined(separator: ", ")).",
             why:
-                "They are programs, or do not fit into \(Wording.bytes(ServerRecord.filesBytesMax)) beside the others.",
+                "They are programs, cannot be read, or do not fit into \(Wording.bytes(ServerRecord.filesBytesMax)) "
+                + "beside the others.",
             remedy: "Keep a copy with the recovery file. This shows what a new machine would get:",
             command: "martletctl restore --rehearse")
     }

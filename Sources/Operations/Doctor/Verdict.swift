@@ -17,7 +17,7 @@ package struct Verdict: Report {
         /// True if the cluster has a leader, so that all rules could apply.
         var isWhole = false
         var silentNames: [String] = []
-        var skippedRules: Set<String> = []
+        var skippedRules: Set<Rule> = []
     }
 
     package var hasProblem: Bool { findings.contains { $0.severity != .note } }
@@ -43,7 +43,7 @@ package struct Verdict: Report {
     }
 
     /// Notes that some rules were not applied.
-    mutating func skip(_ rules: [String], _ what: String) {
+    mutating func skip(_ rules: [Rule], _ what: String) {
         coverage.skippedRules.formUnion(rules)
         notChecked.append(what)
     }

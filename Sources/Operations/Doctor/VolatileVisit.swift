@@ -10,7 +10,7 @@ import Transport
 
 /// Asks the volatile store, and looks for signs that more than a single server uses it.
 struct VolatileVisit {
-    static let rules = ["volatile-store-shared", "volatile-store-down", "volatile-store-fails"]
+    static let rules: [Rule] = [.volatileStoreShared, .volatileStoreDown, .volatileStoreFails]
     private static let pageNodes = 100
 
     let store: ObjectStore

@@ -54,12 +54,25 @@ package enum EtcdLook {
             } catch { etcd.problem = "\(error)" }
         }
         etcd.silent = etcd.others.filter { !served.contains($0.clientURL) }.map(\.id)
+        let reached = HostNetwork.answering(etcd.others.filter { !etcd.silent.contains($0.id) }.map(\.peerURL))
+        etcd.unreached = etcd.others.filter { !reached.contains($0.peerURL) }.map(\.id)
+        etcd.whereabouts = await whereabouts(of: etcd, layout)
+        let member = HostFiles.resolved(layout.etcd) + "/member"
+        etcd.innerMount = MountTable().points.first { ($0 + "/").hasPrefix(member + "/") }
         // k3s writes this file when its member learns of the removal.
         if HostFiles.exists(layout.etcd + "/tombstone") { etcd.isRemoved = true }
         etcd.sizeBytes = UInt64((try? SystemFileSystem().size(layout.etcd + "/member/snap/db")) ?? 0)
         etcd.freeBytes = DiskLook.freeBytes(at: layout.k3sServer)
         etcd.freeBytesForStore = DiskLook.freeBytes(at: host.disks.folderBesideK3s ?? HostPath.data)
         host.k3s.etcd = etcd
+    }
+
+    /// The files of a copied disk name the original's member, which a removal would take out of the cluster.
+    private static func whereabouts(of etcd: EtcdFindings, _ layout: HostLayout) async -> EtcdFindings.Whereabouts {
+        guard !etcd.others.isEmpty, let address = etcd.ownAddress, !HostNetwork.leadsHere(address) else { return .here }
+        guard HostNetwork.listens(address, port: 2379) else { return .unknown }
+        let status = try? await withClient([MemberURL.make(address, port: 2379)], of: layout) { try await $0.status() }
+        return status?.header.memberID == etcd.ownID ? .elsewhere : .unknown
     }
 
     private static func readFiles(_ layout: HostLayout, into etcd: inout EtcdFindings) throws -> ClusterFindings? {
@@ -95,6 +108,7 @@ package enum EtcdLook {
 extension EtcdFindings {
     fileprivate mutating func list(_ members: [StoreFindings.Member]) {
         isRemoved = !members.contains { $0.id == ownID }
+        ownAddress = members.first { $0.id == ownID }.flatMap { MemberURL.host(of: $0.peerURL) }
         others = members.filter { $0.id != ownID }
     }
 }

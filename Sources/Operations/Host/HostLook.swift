@@ -20,6 +20,9 @@ package enum HostLook {
         folders: [String?] = [], key: RecoveryFile? = nil, readsStoppedStore: Bool = false
     ) async throws -> HostFindings {
         var host = try files()
+        let saved = SetupRequest(savedOn: host)
+        let key = key ?? saved.key
+        let folders = folders + [saved.backupLocation].filter { $0 != host.record?.backupLocation }
         var active: Set<Unit> = []
         for unit in host.installed {
             let state = try UnitState(unit)
@@ -78,8 +81,11 @@ package enum HostLook {
         host.addresses = HostNetwork.addresses
         host.now = Int64(UTCTime.now)
         host.k3s = try K3sLook.findings(root: root)
+        host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
+            HostNetwork.addresses(of: $0.value).first
+        }
         for file in HostFile.allCases { host.files[file] = try HostFiles.read(root + host.layout.path(file)) }
-        for file in [HostFile.identity, .recovery, .inheritance] {
+        for file in [HostFile.identity, .recovery, .inheritance, .request] {
             host.keys[file] = try host.files[file].map { try keys(in: $0, of: file.rawValue) }
         }
         for unit in Unit.allCases where ServiceSettings(unit.rawValue, root: root).hasUnit {
@@ -89,6 +95,13 @@ package enum HostLook {
             if ServiceSettings.isEnabled(unit.rawValue, root: root) { host.enabled.insert(role) }
         }
         try addService(ServiceSettings(Unit.martlet.rawValue, root: root), to: &host)
+        return host
+    }
+
+    /// The findings on which a restore's refusals depend, as far as they need neither systemd nor the member.
+    package static func filesAndDisks(root: String = "") throws -> HostFindings {
+        var host = try files(root: root)
+        if root.isEmpty { host.disks = DiskLook.findings(host.layout) }
         return host
     }
 
@@ -108,6 +121,8 @@ package enum HostLook {
         for path in (record?.files ?? []).map({ $0.path(on: layout) }) {
             // What cannot be read is still there, and so is not overwritten.
             host.note(file: path, HostFiles.exists(path) ? (try? HostFiles.bytes(path)) ?? [] : nil)
+            let inServer = NamedFiles.usersPaths(of: path, in: layout.k3sServer, k3s: host.k3s)
+            host.k3s.usersFiles = (host.k3s.usersFiles + inServer).distinct
         }
     }
 
@@ -145,9 +160,7 @@ package enum HostLook {
             host.k3s.version = String(try K3sLook.release(of: program).dropFirst().prefix { $0.isNumber || $0 == "." })
         }
         if serves { host.k3s.hasRun = true }
-        host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
-            HostNetwork.addresses(of: $0.value).first
-        }
+        host.k3s.usersFiles = NamedFiles(of: host).inServer
         guard host.k3s.hasSQLite, !host.isK3sAttached || host.state.progress != .idle else { return }
         // k3s may write the file meanwhile.
         for _ in 0..<3 where host.k3s.cluster == nil {

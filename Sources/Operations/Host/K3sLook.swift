@@ -32,6 +32,7 @@ package enum K3sLook {
         k3s.settings = variables + (try fileSettings(k3s.settingsFile, root: root)) + flags
         for index in k3s.settings.indices where k3s.settings[index].name.hasSuffix("token-file") {
             let path = k3s.settings[index].value
+            if path.hasPrefix("/") { k3s.tokenFiles.append(path) }
             k3s.settings[index].values = [path.isEmpty ? "" : try HostFiles.read(root + path) ?? ""]
         }
         var layout = HostLayout()
@@ -101,21 +102,31 @@ package enum K3sLook {
         }
         return try ([main] + more.map { "\(main).d/\($0)" }).flatMap { path -> [K3sFindings.Setting] in
             let bytes = try HostFiles.bytes(root + path) ?? []
-            let members: [YAMLNode.Member]
-            do { members = try YAMLNode.documents(in: try YAMLNode.text(decoding: bytes)).first?.members() ?? [] } catch
-            {
+            let entries: [(name: String, value: YAMLNode)]
+            do { entries = try Self.entries(in: bytes) } catch {
                 throw CommandError.failure("k3s cannot read \(path): \(error)")
             }
-            return members.map { member in
-                let appends = member.name.hasSuffix("+")
-                let name = String(member.name.dropLast(appends ? 1 : 0))
-                let values = (member.value.elements ?? [member.value]).compactMap(\.text).filter { !$0.isEmpty }
+            return entries.map { entry in
+                let appends = entry.name.hasSuffix("+")
+                let name = String(entry.name.dropLast(appends ? 1 : 0))
+                let values = (entry.value.elements ?? [entry.value]).compactMap(\.text).filter { !$0.isEmpty }
                 var setting = K3sFindings.Setting(origin: path, name: shortFlags[name] ?? name, values: values)
                 setting.appends = appends
                 setting.isOwn = own.contains(path)
                 return setting
             }
         }
+    }
+
+    /// k3s takes a file's entries one by one, so a key that is repeated with `+` appends each of its values.
+    private static func entries(in bytes: [UInt8]) throws -> [(name: String, value: YAMLNode)] {
+        guard let mapping = try YAMLNode.documents(in: try YAMLNode.text(decoding: bytes)).first else { return [] }
+        let members = try mapping.members() ?? []
+        let written: [(name: String, value: YAMLNode)] = (mapping.entries ?? []).compactMap { entry in
+            members.first { $0.name == entry.key.text }.map { ($0.name, entry.value) }
+        }
+        let merged = members.filter { member in !written.contains { $0.name == member.name } }
+        return merged.map { ($0.name, $0.value) } + written
     }
 
     // MARK: The program

@@ -47,6 +47,8 @@ package struct MountTable {
         self.init(mountInfo: text("/proc/self/mountinfo"), fstab: text("/etc/fstab"))
     }
 
+    package var points: [String] { mounts.map(\.point) }
+
     /// True if a backup location is a folder that no other host can have.
     package func isOfThisHost(_ location: String) -> Bool {
         location.hasPrefix("/") && mount(of: location)?.isOfThisHost == true

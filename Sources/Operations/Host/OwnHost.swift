@@ -45,12 +45,12 @@ package struct OwnHost {
     /// True before `setup` and after `leave`.
     package var isUnused: Bool {
         let service = self.service
-        guard record == nil, service.hasUnit, service.setting("data-dir").isEmpty,
-            service.setting("config-file").isEmpty,
-            !ServiceSettings.isEnabled("martlet.service", root: root),
-            k3s?.endpoints.isEmpty ?? true
-        else { return false }
-        return Glibc.access(root + "/var/lib/martlet/member", F_OK) != 0 && errno == ENOENT
+        let host = HostLook.outline(root: root)
+        guard !host.state.isSetUp, host.state.membership == .noMember, !host.isK3sAttached, service.hasUnit else {
+            return false
+        }
+        return service.setting("data-dir").isEmpty && service.setting("config-file").isEmpty
+            && !ServiceSettings.isEnabled("martlet.service", root: root) && !serves(host.k3s.endpoints)
     }
 
     package var recordedAccess: Access? {

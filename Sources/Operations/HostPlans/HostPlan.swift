@@ -5,6 +5,7 @@
 // Invariants:
 // - A plan is refused before its first step, or not at all.
 // - After any prefix of a plan, the same command reaches the same end. `Unfinished` records what the files cannot show.
+// - The user's flags outlast an interruption (`HostFile.request`). Consents do not.
 // - No step deletes data.
 // - k3s uses Martlet exactly while `HostFile.k3sTLS` exists. So an import writes that file last, and an export removes
 //   it only afterwards.
@@ -41,6 +42,13 @@ package struct HostPlan: Equatable, Sendable {
     private var verifyStart: Int {
         let earliest = steps.lastIndex { $0.effect == .irreversible } ?? steps.startIndex
         return steps[earliest...].firstIndex { $0.effect == .verifies } ?? steps.endIndex
+    }
+
+    /// The steps in words, with those of the second half of `join` and `restore`.
+    package func texts(on layout: HostLayout) -> [String] {
+        steps.flatMap { step -> [Step] in
+            if case .setUp(_, let expected) = step, !expected.isEmpty { expected } else { [step] }
+        }.compactMap { $0.text(on: layout) }
     }
 
     mutating func tell(_ topic: String, _ text: String) { summary.append(Line(topic, text)) }

@@ -32,10 +32,10 @@ package enum Step: Equatable, Sendable {
     case setAsideStore
     /// Makes `HostPath.data` a link to this folder.
     case placeStore(String)
-    /// Moves k3s' data, keys and tokens. The user's files stay.
-    case setAsideK3s
-    /// k3s then takes them from the store. It ends if its own are newer, as after a restore to before a rotation.
-    case setAsideK3sKeys
+    /// Moves k3s' data, keys and tokens, except these files of the user's.
+    case setAsideK3s(keeping: [String])
+    /// k3s then takes its keys from the store. It exits if its own are newer, as after a restore to before a rotation.
+    case setAsideK3sKeys(keeping: [String])
     /// Names in k3s' folder `manifests`.
     case setAsideManifests([String])
     /// Writes a file for root alone, unless the path has one.
@@ -88,8 +88,8 @@ package enum Step: Equatable, Sendable {
     case awaitVote
     case fetchSecrets(Invitation)
     case removeMember(UInt64, through: [String])
-    /// Looks at the host again, and carries out the plan of `setup`.
-    case setUp(SetupRequest)
+    /// Looks at the host again, and runs the plan of `setup`. `expected` has its steps, if they can be foreseen.
+    case setUp(SetupRequest, expected: [Step])
     case report(Line)
 }
 
@@ -114,10 +114,10 @@ extension Step {
         case .startVolatileStore: "start the store for the Leases"
         case .setAsideStore: "set \(HostPath.data) aside"
         case .placeStore(let folder): "make \(HostPath.data) a link to \(folder)"
-        case .setAsideK3s: "set db, cred, tls and the tokens in \(layout.k3sServer) aside"
+        case .setAsideK3s(let kept): "set db, cred, tls and the tokens in \(layout.k3sServer) aside" + Self.except(kept)
         case .blockSQLite: "keep k3s from starting on \(layout.sqlite)"
         case .unblockSQLite: "let k3s start on \(layout.sqlite) again"
-        case .setAsideK3sKeys: "set db, cred and tls in \(layout.k3sServer) aside"
+        case .setAsideK3sKeys(let kept): "set db, cred and tls in \(layout.k3sServer) aside" + Self.except(kept)
         case .setAsideManifests(let names): "set \(names.joined(separator: ", ")) in \(layout.manifests) aside"
         case .install(let path, _): "write \(path)"
         case .makeFolder(let path): "make the folder \(path)"
@@ -152,5 +152,9 @@ extension Step {
         case .removeMember: "remove this member from the cluster"
         case .setUp: "go on as `martletctl setup` does"
         }
+    }
+
+    private static func except(_ paths: [String]) -> String {
+        paths.isEmpty ? "" : ", except " + paths.joined(separator: ", ")
     }
 }

@@ -85,10 +85,7 @@ package struct HostCommand {
         try lock()
         var host = try await HostLook.findings(folders: [request.location])
         let backup = try BackupLook.findings(request, on: host)
-        try HostLook.addFiles(of: backup.server, to: &host)
-        for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
-            host.folders[path] = BackupFolders.findings(path)
-        }
+        try Self.addFindings(for: backup, to: &host)
         host.answering = HostNetwork.answering(host.otherMembers(besides: backup).map(\.peerURL))
         let plan: HostPlan
         do throws(Refusal) { plan = try HostPlan.restore(request, from: backup, on: host) } catch {
@@ -96,6 +93,13 @@ package struct HostCommand {
             throw error
         }
         try await carryOut(plan, on: host)
+    }
+
+    private static func addFindings(for backup: BackupFindings, to host: inout HostFindings) throws {
+        try HostLook.addFiles(of: backup.server, to: &host)
+        for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
+            host.folders[path] = BackupFolders.findings(path)
+        }
     }
 
     /// Restores into a scratch folder, and says what is there. It needs neither systemd nor root.
@@ -110,7 +114,8 @@ package struct HostCommand {
         }
         // A host that only rehearses need not be able to restore.
         if canRestore, host.record != nil {
-            try HostLook.addFiles(of: backup.server, to: &host)
+            // The other members may run during a rehearsal, so only they are not looked for.
+            try addFindings(for: backup, to: &host)
             do { _ = try HostPlan.restore(request, from: backup, on: host) } catch {
                 throw CommandError.failure("the backup is sound, but `martletctl restore` would refuse here: \(error)")
             }
@@ -138,7 +143,7 @@ package struct HostCommand {
     private func carryOut(_ plan: HostPlan, on host: HostFindings) async throws {
         Self.show(plan.summary)
         guard !isDryRun else {
-            let texts = plan.steps.compactMap { $0.text(on: host.layout) }
+            let texts = plan.texts(on: host.layout)
             for text in ["The steps:"] + texts.map({ "  " + $0 }) { Line("", text).print() }
             return
         }

@@ -10,22 +10,32 @@ import ToolSupport
 
 /// The steps that move data.
 extension StepRunner {
-    /// `db` goes first: with its stamp there, an old k3s would make new keys and not fetch the store's.
-    static let k3sKeys = ["db", "cred", "tls"]
-    /// The token goes last, because a repetition sees by it that the folder is of another cluster.
-    static let k3sTokens = ["agent-token", "node-token", "token"]
-
     func setAsideStore() throws {
         for folder in [HostPath.data, layout.log] where !folder.isEmpty { try setAside(folder, topic: "store") }
         // Its Leases are those of the old data.
         SystemFileSystem().removeTree("/run/martlet-volatile")
     }
 
-    /// - Parameter topic: Nil to say nothing.
-    func setAside(_ folder: String, names: [String]? = nil, topic: String?) throws {
-        let aside = try SetAside(folder, names: names)
+    func setAside(_ folder: String, names: [String]? = nil, topic: String) throws {
+        note(try SetAside(folder, names: names), topic: topic)
+    }
+
+    /// - Parameters:
+    ///   - directory: Relative to k3s' directory `server`.
+    ///   - topic: Nil to say nothing.
+    func setAsideOfK3s(_ names: [String], in directory: String = "", keeping kept: [String] = [], topic: String?) throws
+    {
+        // The store and its backups may be on a disk that one of k3s' directories leads to.
+        let mounts = MountTable().points + [HostPath.data, layout.log].map(HostFiles.resolved) + backupDirectories
+        note(
+            try SetAside(server: layout.k3sServer, directory: directory, names: names, kept: kept, mounts: mounts),
+            topic: topic)
+    }
+
+    private func note(_ aside: SetAside, topic: String?) {
         onFailure(aside.undo)
-        if let target = aside.target, let topic { Line(topic, "the old data are in \(target)").print() }
+        guard let topic, !aside.targets.isEmpty else { return }
+        Line(topic, "the old data are in \(aside.targets.joined(separator: " and "))").print()
     }
 
     func placeStore(in folder: String) throws {

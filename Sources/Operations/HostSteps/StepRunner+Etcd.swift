@@ -15,6 +15,7 @@ import ToolSupport
 extension StepRunner {
     /// k3s may have to start first, and its etcd needs several seconds for an election.
     private static let removalSeconds = 120
+    private static let alarmSeconds = 120
     private static let patchSeconds = 30
     private static let finalizerPrefix = "wrangler.cattle.io/managed-etcd"
     private static let snapshotRecords = "/registry/k3s.cattle.io/etcdsnapshotfiles/"
@@ -34,6 +35,20 @@ extension StepRunner {
         // systemd leaves the files alone in a folder that the service owns already.
         try SystemFileSystem().giveContentsToOwner(of: HostPath.data)
         Line("store", "\(HostPath.data) has etcd's store and log, at revision \(result.currentRevision).").print()
+    }
+
+    /// A store that was imported from a full etcd has its alarm, until the member has seen that its own quota has room.
+    func put(_ key: String, _ value: String) async throws {
+        try await StoreAccess.withClient { client in
+            guard try await poll(forSeconds: Self.alarmSeconds, { try await client.isFull() ? nil : true }) == true
+            else {
+                throw CommandError.failure(
+                    "the data does not fit into the store's quota. Raise ETCD_QUOTA_BACKEND_BYTES in "
+                        + "/etc/default/martlet"
+                )
+            }
+            try await client.set(key, to: Array(value.utf8))
+        }
     }
 
     func exportEtcd(name: String, peerURL: String) throws {
@@ -58,7 +73,7 @@ extension StepRunner {
         try HostFiles.remove(folder + "/tombstone")
         try EtcdBlock.lift(on: layout)
         onFailure { [layout] in try EtcdBlock.place(on: layout) }
-        try setAside(folder, names: ["member"], topic: "k3s")
+        try setAsideOfK3s(["member"], in: "db/etcd", topic: "k3s")
         try Program.run(["sync", "--file-system", part])
         try files.rename(part + "/member", to: folder + "/member")
         try files.syncDirectory(folder)
@@ -83,7 +98,10 @@ extension StepRunner {
             do {
                 try await EtcdLook.withClient(endpoints, of: layout, seconds: 10) { client in
                     guard try await client.memberList().members.contains(where: { $0.id == id }) else { return }
-                    try await client.set(HostKey.etcdOrigin, to: Array(EtcdOrigin.shrunk.rawValue.utf8))
+                    // A full etcd refuses the note. Without it, `invite` restarts the last server's k3s once more.
+                    if try await !client.isFull() {
+                        try await client.set(HostKey.etcdOrigin, to: Array(EtcdOrigin.shrunk.rawValue.utf8))
+                    }
                     let status = try await client.status()
                     if status.leader == id {
                         // That spares the others an election. The removal works without it too.
@@ -155,5 +173,11 @@ extension StepRunner {
         }
         defer { if !missing.isEmpty { _ = try? Program.attempt(["rmdir"] + missing) } }
         _ = try BackupFolders.prepare(path)
+    }
+}
+
+extension EtcdClient {
+    fileprivate func isFull() async throws -> Bool {
+        try await alarm(Etcdserverpb_AlarmRequest()).alarms.contains { $0.alarm == .nospace }
     }
 }

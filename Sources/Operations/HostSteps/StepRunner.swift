@@ -26,6 +26,8 @@ final class StepRunner {
     /// The journal's lines of earlier times are not of this run.
     let beginning = UTCTime.now
     let layout: HostLayout
+    /// The backup directories that the command knows. They are not resolved, because a share may hang.
+    let backupDirectories: [String]
     /// Nil once the command can only go forward.
     private(set) var wayBack: WayBack?
     /// The sockets of `Step.claimRestore`.
@@ -33,6 +35,7 @@ final class StepRunner {
 
     init(on host: HostFindings) {
         layout = host.layout
+        backupDirectories = host.folders.keys.sorted() + [host.backupLocation].compactMap { $0 }
         wayBack = WayBack(host)
     }
 
@@ -86,10 +89,10 @@ final class StepRunner {
         case .mark(let mark?): try HostFiles.write(mark.text, to: HostFile.unfinished.rawValue, isSecret: false)
         case .write(let file, let text):
             try HostFiles.write(text, to: layout.path(file), isSecret: file.isSecret)
-            if file.isDropIn { try Program.run(["systemctl", "daemon-reload"]) }
+            if file.isOfSystemd { try Program.run(["systemctl", "daemon-reload"]) }
         case .remove(let file):
             try HostFiles.remove(layout.path(file))
-            if file.isDropIn { try Program.run(["systemctl", "daemon-reload"]) }
+            if file.isOfSystemd { try Program.run(["systemctl", "daemon-reload"]) }
         case .takeOver(let names, let file): try HostFiles.takeOver(names, in: file)
         case .enable(let unit): try Units.setStartAtBoot(unit, true)
         case .disable(let unit):
@@ -110,8 +113,9 @@ final class StepRunner {
             try await startAndWait(.volatileStore, seconds: Self.startSeconds)
         case .setAsideStore: try setAsideStore()
         case .placeStore(let folder): try placeStore(in: folder)
-        case .setAsideK3s: try setAside(layout.k3sServer, names: Self.k3sKeys + Self.k3sTokens, topic: "k3s")
-        case .setAsideK3sKeys: try setAside(layout.k3sServer, names: Self.k3sKeys, topic: nil)
+        case .setAsideK3s(let kept):
+            try setAsideOfK3s(K3sServerFiles.ofCluster + K3sServerFiles.tokens, keeping: kept, topic: "k3s")
+        case .setAsideK3sKeys(let kept): try setAsideOfK3s(K3sServerFiles.ofCluster, keeping: kept, topic: nil)
         case .setAsideManifests(let names): try setAside(layout.manifests, names: names, topic: "k3s")
         case .install(let path, let content):
             if !HostFiles.exists(path) { try HostFiles.write(content, to: path, isSecret: true) }
@@ -123,8 +127,11 @@ final class StepRunner {
         case .blockSQLite: _ = try KineBlock.place(at: layout.sqlite)
         case .unblockSQLite: try KineBlock.lift(at: layout.sqlite)
         case .keepFromBoot(let unit): try Units.setStartAtBoot(unit, false)
-        case .importEtcd: try importEtcd()
-        case .setAsideEtcd: try setAside(layout.k3sServer + "/db", names: ["etcd"], topic: "etcd")
+        case .importEtcd:
+            do { try importEtcd() } catch {
+                throw CommandError.failure("\(error). If etcd's files are damaged, see \(HostPath.etcdTrouble)")
+            }
+        case .setAsideEtcd: try setAsideOfK3s(["etcd"], in: "db", topic: "etcd")
         case .blockEtcd: try EtcdBlock.place(on: layout)
         case .unblockEtcd: try EtcdBlock.lift(on: layout)
         case .exportEtcd(let name, let peerURL):
@@ -145,8 +152,7 @@ final class StepRunner {
         case .writeAttachment(let path, let text):
             try HostFiles.write(text, to: path, isSecret: true)
             try Program.run(["chown", HostFiles.serviceUser + ":", path])
-        case .put(let key, let value):
-            try await StoreAccess.withClient { _ = try await $0.set(key, to: Array(value.utf8)) }
+        case .put(let key, let value): try await put(key, value)
         case .delete(let key): try await StoreAccess.withClient { try await $0.remove(key) }
         case .sendTestMessage(let notifyURL, let heartbeatURL):
             if !notifyURL.isEmpty { try await Receiver(notifyURL, flag: "--notify").postTest() }
@@ -160,7 +166,7 @@ final class StepRunner {
         case .awaitVote: try await awaitVote()
         case .fetchSecrets(let invitation): try await fetchSecrets(invitation)
         case .removeMember(let id, let endpoints): try await removeMember(id, through: endpoints)
-        case .setUp(let request): try await run(try HostPlan.setup(request, on: try await HostLook.findings()))
+        case .setUp(let request, _): try await run(try HostPlan.setup(request, on: try await HostLook.findings()))
         case .report(let line): line.print()
         }
     }

@@ -87,6 +87,7 @@ package struct BackupLook {
                 "this host knows no backups. As root, give their location and the recovery file: martletctl restore "
                     + "LOCATION --key FILE")
         }
+        try checkNoSnapshotOfK3s(at: location)
         backup.choice.location = location
         var settings = backup.settings
         settings[Settings.location] = location
@@ -124,6 +125,21 @@ package struct BackupLook {
             }
         saved.describe(in: &backup, later: later ?? [], files: files, on: host)
         return backup
+    }
+
+    /// People whose etcd is in trouble offer k3s' own snapshots, which have neither the server's settings nor its
+    /// token.
+    private static func checkNoSnapshotOfK3s(at location: String) throws {
+        guard location.hasPrefix("/") else { return }
+        let isFile = HostFiles.exists(location) && !HostFiles.exists(location + "/.")
+        let names = isFile ? [String(location.split(separator: "/").last ?? "")] : HostFiles.names(in: location)
+        let prefixes = ["etcd-snapshot-", "on-demand-", "etcd-before-leave"]
+        guard !names.isEmpty, names.allSatisfy({ prefixes.contains(where: $0.hasPrefix) }) else { return }
+        let file = isFile ? Settings.shellWord(location) : "FILE"
+        throw CommandError.failure(
+            "\(location) is no backup of Martlet, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
+                + "cluster:\n  systemctl stop k3s; k3s server --cluster-reset --cluster-reset-restore-path=\(file)\n"
+                + "  systemctl start k3s; martletctl setup\nThe details are in \(HostPath.etcdTrouble)")
     }
 
     /// Nil unless the members had no common location. A local copy of a share's backups is whole.

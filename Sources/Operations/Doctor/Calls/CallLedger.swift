@@ -9,7 +9,7 @@ import ToolSupport
 /// clock of one boot: the wall clock may be wrong, and may jump.
 struct CallLedger: Report, Equatable {
     /// A slow card causes these, and only a new disk ends them.
-    static let quietRules: Set<String> = ["slow-disk", "frequent-elections"]
+    static let quietRules: Set<Rule> = [.slowDisk, .frequentElections]
     private static let outboxMessagesMax = 100
     /// ntfy turns a longer message into an attachment.
     private static let messageBytesMax = 3900
@@ -50,7 +50,9 @@ struct CallLedger: Report, Equatable {
         field("lastScan", &lastScan)
     }
 
-    static func calls(_ finding: Finding) -> Bool { finding.severity != .note && !quietRules.contains(finding.rule) }
+    static func calls(_ finding: Finding) -> Bool {
+        finding.severity != .note && !quietRules.contains(where: finding.isOf)
+    }
 
     /// The part that must outlive a reboot. It changes only with a message.
     var lasting: CallLedger {
@@ -70,7 +72,8 @@ struct CallLedger: Report, Equatable {
 
     /// Reading all objects is the only costly check, so the timer does it once an hour while it finds nothing.
     func isScanDue(now: Double) -> Bool {
-        entries.contains { $0.rule == ObjectVisit.rule } || now - (lastScan ?? -.infinity) >= Self.scanIntervalSeconds
+        entries.contains { $0.rule == ObjectVisit.rule.rawValue }
+            || now - (lastScan ?? -.infinity) >= Self.scanIntervalSeconds
     }
 
     /// Puts the messages that are due into the outbox, and returns them.
@@ -132,6 +135,6 @@ struct CallLedger: Report, Equatable {
 extension Verdict.Coverage {
     /// True if the verdict would have the entry's finding if that were still there.
     fileprivate func covers(_ entry: CallLedger.Entry) -> Bool {
-        isWhole && !skippedRules.contains(entry.rule) && !silentNames.contains(entry.member)
+        isWhole && !skippedRules.contains { $0.rawValue == entry.rule } && !silentNames.contains(entry.member)
     }
 }

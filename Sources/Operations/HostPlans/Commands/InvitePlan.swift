@@ -45,7 +45,7 @@ extension HostPlan {
         var request = SetupRequest()
         request.isGrowing = true
         request.address = address
-        var plan = try setup(request, on: after)
+        var plan = try setupWithoutSaving(request, on: after)
         // A host that is ready for others needs no check of its k3s.
         if !plan.steps.contains(where: { $0 == .mark(.changing) }) { plan.steps = [] }
         if !forcing.isEmpty {
@@ -63,6 +63,7 @@ extension HostPlan {
         let invitation = Step.invite(replacing: forcing.isEmpty ? lost.first?.id : nil, seconds: seconds)
         plan.steps = forcing + plan.steps.filter { $0 != .mark(nil) } + [invitation]
         if state.progress != .idle || plan.steps.count > 1 { plan.steps.append(.mark(nil)) }
+        plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
         return plan
     }
 

@@ -8,6 +8,11 @@ extension HostPlan {
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()
         var request = request
+        // A join with a new code keeps the flags of the first one.
+        if let earlier = PendingJoin(on: host) { request = request.completed(by: earlier.request) }
+        if host.state.holder == .formerEtcdPeers {
+            request.address = request.address ?? SetupRequest(savedOn: host).address
+        }
         request.clusterUID = invitation.cluster?.uid
         switch host.state.progress {
         case .joined(invitation.id): return try setup(request, on: host)
@@ -28,7 +33,7 @@ extension HostPlan {
         if invitation.names.contains(host.settings[Settings.name] ?? "") {
             request.name = request.name ?? host.hostName
             if !host.hasOwnSettings, host.lostAddress == nil {
-                request.address = request.address ?? host.addresses.first
+                request.address = request.address ?? host.nodeAddress
             }
         }
         var member = try MemberSettings(request, isShared: true, on: host)
@@ -56,6 +61,7 @@ extension HostPlan {
             plan.tell("data", "k3s gets \(cluster.title(now: host.now))")
         }
         transfer?.describe(in: &plan)
+        if let metrics = member.metrics { plan.summary.append(metrics.summary) }
         plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
             // While the mark names another command, a repetition sets the old data aside.
@@ -76,7 +82,11 @@ extension HostPlan {
         plan.steps += member.steps + [.enable(.martlet), .startMember(.join(token: invitation.token))]
         plan.steps.append(.awaitVote)
         plan.steps += [.fetchSecrets(invitation), .mark(.joined(invitation: invitation.id))]
-        plan.steps += [.delete(key: invitation.storeKey), .setUp(request)]
+        plan.steps.append(.delete(key: invitation.storeKey))
+        // `HostFile.invitation` has the flags of this command, and those of an earlier one must not outlast it.
+        plan.save(SetupRequest(), on: host)
+        let secrets = invitation.expectedSecrets(on: host)
+        try plan.goOnAsSetup(request, with: invitation.expectedStore, secrets: secrets, on: host)
         return plan
     }
 
@@ -108,5 +118,29 @@ extension HostPlan {
             throw Refusal("no member answers at \(urls): open the ports 2379 and 2380 between the hosts")
         }
         try host.checkPorts()
+    }
+}
+
+/// What a code lets a host expect of its cluster.
+extension Invitation {
+    fileprivate var expectedStore: StoreFindings {
+        var store = StoreFindings()
+        store.others = zip(names, peerURLs).map { StoreFindings.Member(id: 0, name: $0, peerURL: $1) }
+        (store.hasQuorum, store.isEnrolled, store.cluster) = (true, true, cluster)
+        store.contents = StoreFindings.Contents()
+        store.contents?.hasK3sData = tokenHint != nil
+        return store
+    }
+
+    /// The code has no secret, so placeholders stand for the key, the token and a bucket.
+    fileprivate func expectedSecrets(on host: HostFindings) -> RecoveryFile {
+        var file = RecoveryFile()
+        let recipient = Settings.recipients(in: settings[Settings.recipients]).first ?? host.freshKey.recipient
+        file.keys = [RecoveryFile.Key(secret: host.freshKey.secret, recipient: recipient)]
+        file.settings = Settings([Settings.location: "s3://", Settings.recipients: recipient]).overridden(by: settings)
+        let own = host.k3s.token.flatMap { Self.hint(of: $0) == tokenHint ? $0 : nil }
+        file.k3sToken = host.k3s.handMadeSecret ?? own ?? host.freshToken
+        file.server = server
+        return file
     }
 }

@@ -24,6 +24,7 @@ extension HostPlan {
         var plan = HostPlan()
         let remainder = try plan.giveUpData(in: state, to: choice, on: host)
         plan.removeStore(leaving: remainder, on: host)
+        plan.save(SetupRequest(), on: host)
         return plan
     }
 
@@ -40,7 +41,7 @@ extension HostPlan {
         case (.joining, _) where host.store?.own?.isLearner != false:
             tell("store", "give up the join. The next one removes this host from `martletctl member list`")
             guard host.isK3sAttached else { return own }
-            steps = host.disabling([.k3s]) + [.setAsideK3s]
+            steps = host.disabling([.k3s]) + [.setAsideK3s(keeping: host.k3s.usersFiles)]
             return .nothing
         case (_, .copy):
             clearCopy(on: host)
@@ -72,7 +73,7 @@ extension HostPlan {
         if host.hasServerOnStore { tell("k3s", "stop and disable it") }
         question = "Go on?"
         steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
-        if !host.hasK3sOwnData { steps.append(.setAsideK3s) }
+        if !host.hasK3sOwnData { steps.append(.setAsideK3s(keeping: host.k3s.usersFiles)) }
     }
 
     private mutating func leaveOthers(on host: HostFindings) throws(Refusal) {
@@ -100,19 +101,18 @@ extension HostPlan {
         let endpoints = up.compactMap { MemberURL.host(of: $0.peerURL) }.map { MemberURL.make($0, port: 2379) }
         steps += store.own.map { [.removeMember($0.id, through: endpoints)] } ?? []
         // With its directory, this k3s would start a second cluster with the keys of the first.
-        if !host.hasK3sOwnData { steps.append(.setAsideK3s) }
+        if !host.hasK3sOwnData { steps.append(.setAsideK3s(keeping: host.k3s.usersFiles)) }
     }
 
     private mutating func describeServer(leaving voters: [StoreFindings.Member], on host: HostFindings) {
-        if host.store?.cluster?.etcdOrigin != nil {
-            tell(
-                "k3s",
-                "once the last member has left, this server can join its etcd. Within about 5 minutes, "
-                    + "that needs no drain")
-            tell("to join", host.wayIntoEtcd(through: voters.first))
-        }
+        let drain = "k3s kubectl drain \(host.nodeName) --ignore-daemonsets --delete-emptydir-data"
         tell("k3s", "stop and disable it. Its pods keep running, and Kubernetes may start them elsewhere too")
-        tell("", "Drain this node first: k3s kubectl drain \(host.nodeName) --ignore-daemonsets --delete-emptydir-data")
+        guard host.mayReturnToEtcd else { return tell("", "Drain this node first: \(drain)") }
+        tell(
+            "k3s",
+            "once the last member has left, this server can join its etcd. Within about 5 minutes, that needs no drain")
+        tell("to join", host.wayIntoEtcd(through: voters.first))
+        tell("", "If this host leaves for good, drain its node first: \(drain)")
     }
 
     /// Returns the datastore that gets the data.
@@ -161,6 +161,7 @@ extension HostPlan {
         // Beside the cluster that goes on without it, this server must not found another.
         if !hasCluster, host.k3s.foundsEtcd, !host.k3s.joinsEtcd { steps.append(.blockEtcd) }
         steps += host.disabling([.doctorTimer, .volatileStore, .martlet]) + [.setAsideStore]
+        steps += host.removingMetricsPort
         steps += host.removing([.dropIn, .settings, .inheritance, .invitation, .record])
         if host.installed.contains(.k3s) { steps += Self.outcomeForK3s(remainder, on: host) }
         steps += [.report(Line("store", "stopped and disabled. The backups and their key stay")), .mark(nil)]
@@ -169,20 +170,38 @@ extension HostPlan {
     private static func outcomeForK3s(_ remainder: Remainder, on host: HostFindings) -> [Step] {
         switch remainder {
         case .cluster(let uid, let datastore) where host.isK3sWanted:
+            let others = "On each server that has left before, one after another: systemctl enable --now k3s"
+            let hadOthers = host.settings[Settings.peerURL].flatMap(MemberURL.host).map(MemberURL.isLoopback) == false
             return [.start(.k3s), .checkK3s(uid: uid), .report(Line("k3s", "runs on \(datastore.title)"))]
+                + (datastore == .etcd && hadOthers ? [.report(Line("next", others))] : [])
         case .cluster(_, let datastore):
             let off = "is disabled, and stays off. To start it on \(datastore.title): systemctl enable --now k3s"
             return [.report(Line("k3s", off))]
+        case .nothing where host.state.membership == .copy:
+            // The Node may be the original's.
+            return [.report(Line("k3s", "stopped and disabled. Stop the copy's pods with k3s-killall.sh"))]
         case .nothing:
             let gone =
-                "stopped and disabled. Unless you have drained this node, end its pods with k3s-killall.sh. Only then, "
-                + "on another server: k3s kubectl delete node \(host.nodeName)"
-            return [.report(Line("k3s", gone))]
+                "you have drained this node, stop its pods with k3s-killall.sh. Only then, on another server: k3s "
+                + "kubectl delete node \(host.nodeName)"
+            guard host.mayReturnToEtcd else { return [.report(Line("k3s", "stopped and disabled. Unless \(gone)"))] }
+            let way = host.wayIntoEtcd(through: host.store?.others.first { !$0.isLearner })
+            return [
+                .report(Line("k3s", "stopped and disabled. Its pods keep running")),
+                .report(
+                    Line(
+                        "next", "To go back to etcd, run `martletctl leave` on the other servers, and then here: \(way)"
+                    )),
+                .report(Line("next", "Only if this host leaves for good: unless \(gone)")),
+            ]
         }
     }
 }
 
 extension HostFindings {
+    /// True if the cluster came from k3s' etcd. Once the store is set aside, only k3s' settings tell.
+    fileprivate var mayReturnToEtcd: Bool { store?.cluster.map { $0.etcdOrigin != nil } ?? k3s.asksForEtcd }
+
     /// True if this host has a k3s server whose cluster is the store's.
     fileprivate var hasServerOnStore: Bool { installed.contains(.k3s) && !hasK3sOwnData }
 }

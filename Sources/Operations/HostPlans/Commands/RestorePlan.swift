@@ -70,6 +70,7 @@ extension HostPlan {
         let others = host.otherMembers(besides: backup)
         var rest = SetupRequest()
         rest.address = request.address
+        rest.keepsK3sSettings = request.keepsK3sSettings
         rest.isGrowing = listed.count > 1 && (backup.members.count > 1 || host.store?.others.isEmpty == false)
         // An interrupted restore has left this member alone already.
         if host.state.progress != .idle, host.recoveryFile(.inheritance)?.hadOtherMembers == true {
@@ -122,7 +123,14 @@ extension HostPlan {
             plan.steps.append(.claimRestore(against: others.map(\.peerURL).distinct))
         }
         plan.steps += placing
-        plan.steps += [.restore(order), .mark(.restored), .setUp(rest)]
+        plan.steps += [.restore(order), .mark(.restored)]
+        plan.save(rest, on: host)
+        var restored = StoreFindings()
+        restored.cluster = backup.cluster
+        var after = host
+        // Trouble with the next backups must not keep a restored cluster down.
+        for path in after.folders.keys { after.folders[path]?.problem = nil }
+        try plan.goOnAsSetup(rest, with: restored, secrets: inheritance, on: after)
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         return plan
     }
@@ -260,6 +268,15 @@ extension HostPlan {
 }
 
 extension HostFindings {
+    /// Throws what `restore` would throw for a backup of the data that this host has now.
+    package func checkRestore() throws(Refusal) {
+        var backup = BackupFindings()
+        backup.location = backupLocation ?? HostPath.localBackups
+        backup.hasK3sData = k3s.token != nil
+        backup.k3sToken = k3s.token
+        _ = try HostPlan.restore(RestoreRequest(), from: backup, on: self)
+    }
+
     /// The members that a restore on this host leaves behind, according to the backup and the store.
     package func otherMembers(besides backup: BackupFindings) -> [StoreFindings.Member] {
         let original = store?.isCopy == true ? [store?.own].compactMap { $0 } : []

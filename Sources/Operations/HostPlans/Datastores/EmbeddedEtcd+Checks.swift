@@ -7,25 +7,34 @@ extension HostFindings {
     private static let logBytes: UInt64 = 64 << 20
 
     /// Throws unless the store can take the data of k3s' etcd now. With several members, the refusal has the commands.
-    func checkImportOfEtcd(_ request: SetupRequest, location: Step?) throws(Refusal) {
+    ///
+    /// - Parameter probes: The steps that try the request, before the first server leaves.
+    func checkImportOfEtcd(_ request: SetupRequest, probes: [Step]) throws(Refusal) {
         guard let etcd = k3s.etcd else { return }
         if etcd.isRemoved { throw Refusal("the other servers have removed this one from etcd: run `martletctl leave`") }
+        if etcd.whereabouts == .elsewhere {
+            throw Refusal("this disk is a copy of another server of k3s' etcd: `martletctl leave` clears only the copy")
+        }
         // An interrupted import may keep k3s restarting. The step itself refuses several members.
         if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
         let needed = Self.importFactor * etcd.sizeBytes + Self.logBytes
         let room = Self.lackOfRoom(etcd.freeBytesForStore, needed, on: disks.folderBesideK3s ?? HostPath.data)
         try Self.check(obstacles(in: etcd) + room)
         guard !etcd.others.isEmpty else { return }
-        let setup = ["martletctl", "setup"] + (request.backupLocation.map { ["--backup-to", $0] } ?? [])
         let names = etcd.others.map(\.nodeName).sorted()
         var commands = names.reversed().map { "\($0)# martletctl leave" }
-        commands.append("\(nodeName)# " + setup.map(Settings.shellWord).joined(separator: " "))
+        commands.append("\(nodeName)# \(request.command)")
         commands += names.map { "\(nodeName)# martletctl invite    # and its command on \($0)" }
+        if let address = request.address, let proven = provenAddress, address != proven {
+            commands.append(
+                "The other servers reach this one at \(proven). First make sure that they reach \(address) too, or "
+                    + "leave out --address")
+        }
         var refusal = Refusal(
             "k3s' etcd has \(names.count + 1) members, and nothing was changed. It is ready for the move. "
                 + "Install Martlet on every server, and run these commands without a break:"
                 + commands.map { "\n  " + $0 }.joined())
-        refusal.checks = location.map { [$0] } ?? []
+        refusal.checks = probes
         throw refusal
     }
 
@@ -33,6 +42,7 @@ extension HostFindings {
     func checkNoMemberOfEtcd() throws(Refusal) {
         if case .leavingEtcd = state.progress { throw Self.refusalOfInterruptedLeave }
         guard let etcd = k3s.etcd else { return }
+        if let obstacle = etcd.obstacleOfMount { throw Refusal(obstacle) }
         // Files that cannot be read are only set aside.
         if running.contains(.k3s) { try checkEtcdIsKnown(etcd) }
         guard !etcd.others.isEmpty else { return }
@@ -47,22 +57,54 @@ extension HostFindings {
     func checkEtcdIsKnown(_ etcd: EtcdFindings) throws(Refusal) {
         guard let problem = etcd.problem else { return }
         let remedy = running.contains(.k3s) ? "Wait until k3s has started, or stop it" : "Start k3s"
-        throw Refusal("k3s' etcd cannot be read: \(problem). \(remedy), and repeat the command")
+        throw Refusal(
+            "k3s' etcd cannot be read: \(problem). \(remedy), and repeat the command. If k3s does not start because "
+                + "etcd's files are damaged, see \(HostPath.etcdTrouble)")
     }
 
     /// What could stop the move halfway.
     func obstacles(in etcd: EtcdFindings) -> [String] {
-        if !etcd.others.isEmpty, !etcd.hasQuorum { return ["k3s' etcd has no majority: start k3s on all servers"] }
+        if etcd.whereabouts == .unknown {
+            return [
+                "etcd knows this server at \(etcd.ownAddress ?? ""), which is not this host's address. If this disk "
+                    + "is a copy, start the original. If this host has moved, take it out on another server: k3s "
+                    + "kubectl delete node \(nodeName)"
+            ]
+        }
+        if !etcd.others.isEmpty, !etcd.hasQuorum { return [wayToMajority(without: etcd.others)] }
         var found = etcd.others.filter { $0.isLearner || etcd.silent.contains($0.id) }.map {
             "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not answer in etcd"). "
                 + "Wait for its k3s, or take it out: k3s kubectl delete node \($0.nodeName)"
         }
-        found += etcd.alarms.map { "etcd has the alarm \($0). Mend its cause, and restart k3s" }
+        // The members will have etcd's addresses and ports.
+        found += etcd.others.filter { etcd.unreached.contains($0.id) && !etcd.silent.contains($0.id) }.map {
+            "this host cannot connect to \($0.nodeName) at \($0.peerURL). Open the ports 2379 and 2380 in both "
+                + "directions"
+        }
+        // A full etcd can still be read and lose members, and the store has a quota of its own.
+        found += etcd.alarms.filter { $0 != EtcdFindings.fullAlarm }.map {
+            "etcd has the alarm \($0). Fix its cause and restart k3s, or see \(HostPath.etcdTrouble)"
+        }
+        found += [etcd.obstacleOfMount].compactMap { $0 }
         return found
             + etcd.partialServers.map {
                 "\($0.node) runs with \($0.setting), which needs embedded etcd. Remove that setting there, and restart "
                     + "k3s. If the machine is gone: k3s kubectl delete node \($0.node)"
             }
+    }
+
+    private func wayToMajority(without others: [StoreFindings.Member]) -> String {
+        // A command in a shell lacks the flags and variables of k3s' unit.
+        let ofUnit = ["config", "data-dir", "node-name", "node-ip", "flannel-iface"].compactMap(k3s.handMade)
+            .filter { $0.source != .file }.map { Settings.shellWord("--\($0.name)=\($0.value)") }
+        let reset = (["k3s", "server", "--cluster-reset"] + ofUnit).joined(separator: " ")
+        let server = k3s.handMade("server").map { ", remove `server` from \($0.origin)" } ?? ""
+        return
+            "k3s' etcd has no majority: start k3s on all servers. If "
+            + "\(others.map(\.nodeName).joined(separator: " or ")) is lost for good, make this server the only "
+            + "member. Stop k3s on all servers\(server), and run this here:\n"
+            + "    systemctl stop k3s; \(reset); systemctl start k3s\n"
+            + "  Then repeat this command. Writes that this server has not received are lost"
     }
 
     static func lackOfRoom(_ free: UInt64, _ needed: UInt64, on folder: String) -> [String] {
@@ -75,9 +117,20 @@ extension HostFindings {
             "nothing was changed, because the move could stop halfway:" + obstacles.map { "\n  " + $0 }.joined())
     }
 
-    /// The address that k3s gives its member of etcd.
+    /// The address that k3s gives its member of etcd. It takes `node-ip` even if no interface has that address.
     var etcdAddress: String? {
-        let given = k3s.list("node-ip").flatMap { $0.split(separator: ",") }.map(\.trimmed)
-        return given.first ?? k3s.interfaceAddress ?? addresses.first
+        k3s.list("node-ip").flatMap { $0.split(separator: ",") }.first?.trimmed ?? nodeAddress
+    }
+
+    /// The address at which the other servers reach this host's etcd today; nil without one, or if it is outdated.
+    var provenAddress: String? { k3s.etcd?.ownAddress.flatMap { addresses.contains($0) ? $0 : nil } }
+}
+
+extension EtcdFindings {
+    fileprivate var obstacleOfMount: String? {
+        innerMount.map {
+            "a disk is mounted at \($0), so etcd's data cannot be set aside at once. Stop k3s, and move the data so "
+                + "that the disk is mounted at the directory `etcd` or above it"
+        }
     }
 }

@@ -1,5 +1,5 @@
-// k3s runs its etcd whenever the directory `db/etcd/member/wal` exists, whatever its settings say. So in both directions
-// one rename decides who has the data, and the member is disabled as long as that directory exists.
+// k3s runs its etcd whenever the directory `db/etcd/member/wal` exists, whatever its settings say. So in both
+// directions one rename decides who has the data, and the member is disabled as long as that directory exists.
 
 /// The move from k3s' embedded etcd to the store.
 extension SetupPlanner {
@@ -13,6 +13,9 @@ extension SetupPlanner {
         let version = host.k3s.versionPrefix
         plan.tell("k3s", "\(version)on embedded etcd: stop it, import its data, and set them aside. Pods keep running")
         plan.tell("k3s", "its own snapshots end, also those to S3. Its settings for etcd may stay, and have no effect")
+        if host.k3s.etcd?.alarms.contains(EtcdFindings.fullAlarm) == true {
+            plan.tell("etcd", "is full. The store takes writes again if the data fits into its own quota")
+        }
         var steps: [Step] = [.mark(.importingEtcd(isShared: goal.member.address != nil))]
         steps += stoppingK3s + goal.recoverySteps + host.disabling([.volatileStore, .martlet])
         steps += clearingStore() + [.importEtcd, succession]
@@ -44,6 +47,11 @@ extension HostPlan {
                 plan.tell("etcd", "has removed this server. Stop and disable k3s, and set \(host.layout.etcd) aside")
                 plan.question = "Go on?"
                 plan.steps = [.mark(.leavingEtcd(member: leaving ?? etcd.ownID)), .retireK3s]
+            } else if etcd.whereabouts == .elsewhere {
+                plan.tell("etcd", "this disk is a copy of the server at \(etcd.ownAddress ?? ""), which stays a member")
+                plan.tell("k3s", "stop and disable it, and set \(host.layout.etcd) aside")
+                plan.question = "Go on?"
+                plan.steps = [.mark(.leavingEtcd(member: etcd.ownID)), .retireK3s]
             } else if etcd.others.isEmpty {
                 return stay(isResumed: leaving != nil, on: host)
             } else {
@@ -55,15 +63,15 @@ extension HostPlan {
         }
         plan.steps += [.setAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
         let next =
-            "stopped and disabled. When one server is left, run `martletctl setup` and `martletctl invite` there, and "
-            + "its command here"
+            "stopped and disabled. Go on with the commands that `martletctl setup` prints on the server that stays. "
+            + "The last is `martletctl invite`, whose command you run here"
         plan.steps += [.remove(.k3sNoRestart), .mark(nil), .report(Line("k3s", next))]
         return plan
     }
 
     private mutating func removeFromEtcd(_ etcd: EtcdFindings, isResumed: Bool, on host: HostFindings) throws(Refusal) {
         // After a reboot, the other of two members needs this one for the majority that removes it.
-        let needsStart = isResumed && !etcd.hasQuorum
+        let needsStart = isResumed && !etcd.hasQuorum && etcd.whereabouts == .here
         if !needsStart {
             let room = HostFindings.lackOfRoom(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
             try HostFindings.check(host.obstacles(in: etcd) + room)
@@ -78,6 +86,10 @@ extension HostPlan {
         question = "Go on?"
         let endpoints = etcd.others.filter { !$0.isLearner }.map(\.clientURL)
         steps = isResumed ? [] : [.saveEtcd(through: endpoints)]
+        // `join` must use the address at which the others reach this server, even if k3s' settings do not show it.
+        var joining = SetupRequest()
+        joining.address = host.provenAddress == host.nodeAddress ? nil : host.provenAddress
+        steps += joining.savedText.map { host.writing(.request, $0) } ?? host.removing([.request])
         // A k3s that starts after its removal joins again, or founds an empty cluster. Until then, it must vote.
         steps += [.mark(.leavingEtcd(member: etcd.ownID)), .write(.k3sNoRestart, HostFile.k3sNoRestart.fixedText)]
         steps += [.keepFromBoot(.k3s)] + (needsStart ? [.start(.k3s)] : [])

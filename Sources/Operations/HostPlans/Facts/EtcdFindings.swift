@@ -2,17 +2,33 @@ import Primitives
 
 /// The embedded etcd of this host's k3s.
 package struct EtcdFindings: Sendable {
+    /// Whether the member that the files describe is this host's.
+    package enum Whereabouts: Sendable {
+        case here
+        /// Another host responds as this member, so this disk is a copy.
+        case elsewhere
+        /// This host lacks the member's address, and nothing responds there. It has moved, or its disk is a copy.
+        case unknown
+    }
+
     /// Why neither etcd nor its files have told anything; nil if one of them has.
     package var problem: String?
     /// True if a majority has confirmed the members.
     package var hasQuorum = false
     package var ownID: UInt64 = 0
+    /// The address at which the other members reach this one; nil if it is unknown.
+    package var ownAddress: String?
+    package var whereabouts = Whereabouts.here
     package var others: [StoreFindings.Member] = []
     /// True if the cluster has removed this member.
     package var isRemoved = false
     /// The other members that do not serve.
     package var silent: [UInt64] = []
+    /// The other members whose peer port takes no connection from this host.
+    package var unreached: [UInt64] = []
     package var alarms: [String] = []
+    /// A mount point at or below the directory `member`, which keeps that directory from being set aside.
+    package var innerMount: String?
     /// The Nodes that run with `disable-etcd` or `disable-apiserver`, each with that setting.
     package var partialServers: [(node: String, setting: String)] = []
     /// The size of the store's file.
@@ -22,6 +38,9 @@ package struct EtcdFindings: Sendable {
     package var freeBytesForStore = UInt64.max
 
     package init() {}
+
+    /// The alarm of an etcd that has reached its quota.
+    package static let fullAlarm = "NOSPACE"
 }
 
 /// A datastore that k3s has built in.

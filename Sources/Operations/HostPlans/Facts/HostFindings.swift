@@ -86,6 +86,15 @@ package struct HostFindings: Sendable {
     /// The name of this host's Node.
     package var nodeName: String { k3s.setting("node-name")?.value ?? fullHostName.lowercased() }
 
+    /// The address that k3s uses for its Node and its etcd, and so the one at which the other servers reach this host.
+    var nodeAddress: String? {
+        let given = k3s.list("node-ip").flatMap { $0.split(separator: ",") }.map(\.trimmed)
+        return given.first(where: addresses.contains) ?? k3s.interfaceAddress ?? addresses.first
+    }
+
+    /// False for an IP address that is not this host's. A name is not looked up.
+    func mayHave(_ address: String) -> Bool { !MemberURL.isNumeric(address) || addresses.contains(address) }
+
     package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
     /// The location to which the member sends its backups; nil unless a command has made this host.

@@ -68,6 +68,11 @@ package struct K3sFindings: Sendable {
     package var interfaceAddress: String?
     /// The user's own files in k3s' folder `manifests`, by their paths from there.
     package var manifests: [String] = []
+    /// The files that the settings `token-file` and `agent-token-file` name.
+    package var tokenFiles: [String] = []
+    /// The user's files in k3s' directories `db`, `cred` and `tls`, by their paths from `server`. A setting of this
+    /// host, or of a server whose settings it is to get, names each.
+    package var usersFiles: [String] = []
     /// True if k3s serves, or has left its kubeconfig.
     package var hasRun = false
     /// The UID that a k3s without Martlet has told; nil if it was not asked, or has not answered.

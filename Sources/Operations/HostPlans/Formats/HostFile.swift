@@ -11,6 +11,11 @@ package enum HostFile: String, CaseIterable, Sendable {
     /// The arguments of a `join` that has not ended.
     case invitation = "/etc/martlet/invitation"
     case unfinished = "/etc/martlet/unfinished"
+    /// The flags of the unfinished command.
+    case request = "/etc/martlet/request"
+    /// The two units of `MetricsPort`.
+    case metricsSocket = "/usr/local/lib/systemd/system/martlet-metrics.socket"
+    case metricsProxy = "/usr/local/lib/systemd/system/martlet-metrics.service"
     case k3sTLS = "/etc/rancher/k3s/config.yaml.d/martlet-tls.yaml"
     case k3sOneServer = "/etc/rancher/k3s/config.yaml.d/martlet-one-server.yaml"
     case k3sVolatile = "/etc/rancher/k3s/config.yaml.d/martlet-volatile.yaml"
@@ -40,11 +45,13 @@ package enum HostFile: String, CaseIterable, Sendable {
     package var isSecret: Bool {
         ![
             .dropIn, .unfinished, .k3sDropIn, .k3sTLS, .k3sOneServer, .k3sVolatile, .k3sShared, .k3sSQLite,
-            .k3sNoRestart,
+            .k3sNoRestart, .metricsSocket, .metricsProxy,
         ].contains(self)
     }
 
-    package var isDropIn: Bool { self == .dropIn || self == .k3sDropIn || self == .k3sNoRestart }
+    package var isOfSystemd: Bool {
+        [.dropIn, .k3sDropIn, .k3sNoRestart, .metricsSocket, .metricsProxy].contains(self)
+    }
 
     /// The content of a file that is the same on all hosts. Those for k3s have the lines of
     /// `manifests/deploy/k3s`, which the tarball lacks.
@@ -138,6 +145,7 @@ package enum HostPath {
     /// The package has the manual there, and the tarball in its folder `docs`.
     private static let pages = "/usr/share/martlet/docs/"
     static let moves = pages + "getting-started/k3s-migration.md"
+    package static let etcdTrouble = moves + "#if-etcd-is-in-trouble"
     package static let manual = pages + "reference/by-hand.md"
 }
 
@@ -183,6 +191,7 @@ package enum Unit: String, CaseIterable, Sendable {
     case volatileStore = "martlet-volatile.service"
     case doctorTimer = "martlet-doctor.timer"
     case backupTimer = "martlet-backup.timer"
+    case metricsSocket = "martlet-metrics.socket"
     case k3s = "k3s.service"
     case k3sAgent = "k3s-agent.service"
 }

@@ -100,7 +100,7 @@ package struct PendingJoin {
         guard host.state.progress.isJoining, let code = fields["CODE"] else { return nil }
         self.code = code
         request.name = fields["NAME"]
-        request.address = fields["ADDRESS"]
+        request.address = fields["ADDRESS"].flatMap { host.mayHave($0) ? $0 : nil }
         request.keepsK3sSettings = fields["KEEP"] != nil
     }
 

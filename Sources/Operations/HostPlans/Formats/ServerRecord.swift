@@ -57,6 +57,8 @@ package struct ServerRecord: Equatable, Sendable {
     package var files: [File] = []
     /// The paths of the files that are too large, or are programs.
     package var leftOut: [String] = []
+    /// The directories that the path of a file leaves again by `..`. That path works only if they exist.
+    package var passedDirectories: [String] = []
 
     package init() {}
 
@@ -73,6 +75,7 @@ package struct ServerRecord: Equatable, Sendable {
             case "program": programStamp = first
             case "token": tokens.append(first)
             case "left-out": leftOut.append(first)
+            case "directory" where Self.isPlain(first, .policy): passedDirectories.append(first)
             case "setting": settings[first] = Array(texts.dropFirst())
             case "file" where texts.count >= 3:
                 guard let role = File.Role(rawValue: first), Self.isPlain(texts[1], role) else { continue }
@@ -91,6 +94,7 @@ package struct ServerRecord: Equatable, Sendable {
         let head = [("name", name), ("node", nodeName), ("release", release), ("program", programStamp)]
         var lines: [String] = head.filter { !$0.1.isEmpty }.map { line($0.0, [$0.1]) }
         lines += tokens.map { line("token", [$0]) } + leftOut.map { line("left-out", [$0]) }
+        lines += passedDirectories.map { line("directory", [$0]) }
         lines += settings.sorted { $0.key < $1.key }.map { line("setting", [$0.key] + $0.value) }
         lines += files.map { line("file", [$0.role.rawValue, $0.path, $0.checksum], $0.content) }
         return lines.joined()

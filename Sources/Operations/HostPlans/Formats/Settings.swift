@@ -121,7 +121,7 @@ package struct Settings: Equatable, Sendable {
 
     /// The text as one word of a shell's command.
     package static func shellWord(_ text: String) -> String {
-        if text.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.:,@=+".contains($0) }) { return text }
+        if !text.isEmpty, text.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.:,@=+".contains($0) }) { return text }
         return "'" + text.map { $0 == "'" ? #"'\''"# : "\($0)" }.joined() + "'"
     }
 

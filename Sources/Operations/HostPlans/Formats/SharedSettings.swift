@@ -1,7 +1,8 @@
 import Primitives
 
 /// The settings of k3s that all servers of a cluster must have alike. k3s itself compares some of them, but only with
-/// its embedded etcd. Source: "Critical Configuration Values" in k3s' manual.
+/// its embedded etcd. Source: `CriticalControlArgs` in k3s' package `config`, and "Critical Configuration Values" in
+/// its manual.
 package struct SharedSettings: Equatable, Sendable {
     static let agentToken = "agent-token"
     package static let encryption = "secrets-encryption"
@@ -17,8 +18,7 @@ package struct SharedSettings: Equatable, Sendable {
     ]
     private static let switches = [
         encryption, "disable-cloud-controller", "disable-helm-controller", "disable-kube-proxy",
-        "disable-network-policy",
-        "embedded-registry", "flannel-external-ip", "flannel-ipv6-masq",
+        "disable-network-policy", "embedded-registry", "flannel-external-ip", "flannel-ipv6-masq", "supervisor-metrics",
     ]
     private static let arguments = [
         "kube-apiserver-arg", "kube-controller-manager-arg", "kube-scheduler-arg", "kube-cloud-controller-manager-arg",
@@ -145,6 +145,9 @@ extension K3sFindings {
     }
 
     package var handMadeShared: SharedSettings { SharedSettings(combined { !$0.isOwn }) }
+
+    /// True if k3s creates and manages the key for the Secrets.
+    package var encryptsSecrets: Bool { setting(SharedSettings.encryption)?.isOn == true }
 
     /// Those that `join` or `restore` has given this server.
     package var inheritedShared: SharedSettings { SharedSettings(combined(where: isOfSharedFile)) }

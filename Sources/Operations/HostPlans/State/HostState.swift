@@ -91,7 +91,10 @@ package struct HostState: Equatable, Sendable {
             return k3s.hasSQLite ? .both(.sqlite) : .detachedStore
         }
         if !isSetUp, !host.isK3sAttached, k3s.etcd != nil { return .k3s(.etcd) }
-        if !isSetUp, k3s.hadEtcd, k3s.isSQLiteBlocked { return .formerEtcdPeers }
+        // A server that was removed by the others, or was a copy, has saved no snapshot.
+        if !isSetUp, k3s.isSQLiteBlocked, k3s.hadEtcd || k3s.asksForEtcd && !host.isK3sAttached {
+            return .formerEtcdPeers
+        }
         if isSetUp || k3s.isSQLiteBlocked { return .lostStore }
         if host.isK3sAttached, k3s.token != nil { return .lostStore }
         return host.k3sOwnDatastore.map { .k3s($0) } ?? .nobody

@@ -24,7 +24,7 @@ struct ConsentOptions: ParsableArguments {
 struct AddressOption: ParsableArguments {
     @Option(
         help:
-            "This host's name or address for the other members; k3s' node-ip, or that of the default route, unless given."
+            "This host's name or address for the other members; the address that k3s uses, unless given."
     )
     var address: String?
 }
@@ -107,6 +107,7 @@ struct SetupCommand: AsyncParsableCommand {
             request.name = name
             request.address = network.address
             request.key = try key.map(HostCommand.readKey)
+            request.keyPath = key
             request.movedMembers = moved?.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed) ?? []
             request.startsAfresh = afresh
             request.keepsK3sSettings = k3s.keeps

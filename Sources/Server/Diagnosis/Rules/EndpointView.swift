@@ -30,7 +30,7 @@ package struct EndpointView: Sendable {
             for other in views[(index + 1)...] {
                 guard let evidence = one.difference(from: other) else { continue }
                 return Finding(
-                    .critical, "clusters-differ",
+                    .critical, .clustersDiffer,
                     "The endpoints \(one.endpoint) and \(other.endpoint) belong to different clusters: \(evidence).",
                     why: "A client that has both writes to either, and each cluster lacks the writes of the other.",
                     remedy: "Decide which cluster has the data that you want. Stop the members of the other, and let "

@@ -51,7 +51,7 @@ extension Examination {
         }
         add(
             left < Limits.certificateCriticalSeconds ? .critical : .warning,
-            folder == nil ? "client-certificate-ends" : "certificate-ends", "The certificate of \(owner) \(end).",
+            folder == nil ? .clientCertificateEnds : .certificateEnds, "The certificate of \(owner) \(end).",
             why: "A client with an expired certificate cannot connect. A wrong clock has the same effect.",
             remedy: remedy, command: command)
     }
@@ -59,7 +59,7 @@ extension Examination {
     private mutating func checkRenewal(_ member: ObservedMember, _ report: MemberReport) {
         guard !report.access.renewalFault.isEmpty else { return }
         add(
-            .warning, "renewal-fails", "\(member.title) cannot renew its certificates: \(report.access.renewalFault).",
+            .warning, .renewalFails, "\(member.title) cannot renew its certificates: \(report.access.renewalFault).",
             why: "Its certificates will expire, and it may not start again.",
             remedy: "If a file is damaged, put back a copy of it. If its folder cannot be written, make it writable. "
                 + "The member's log has the details:",
@@ -125,7 +125,7 @@ extension Examination {
         let unknown = Set(dialled.filter { $0.contains(":") }).subtracting(known)
         guard silent.count == 1, unknown.count == 1, let url = unknown.first else { return }
         add(
-            .warning, "peer-url-dead", "\(silent[0].title) does not answer, but another member is connected to \(url).",
+            .warning, .peerURLDead, "\(silent[0].title) does not answer, but another member is connected to \(url).",
             why: "That URL is not recorded, so only a member with --moved-members dials it.",
             remedy: "If it is the new URL of \(silent[0].title), record it:",
             command: "martletctl member update \(silent[0].id) --peer-urls=\(Self.word(url, otherwise: "URL"))")
@@ -156,7 +156,7 @@ extension Examination {
             ? "The learner should not become a voter until the others reach it there"
             : "Two members with this problem cannot connect to each other"
         add(
-            .warning, "peer-url-dead", "The recorded peer URL of \(member.title), \(url), does not work.",
+            .warning, .peerURLDead, "The recorded peer URL of \(member.title), \(url), does not work.",
             why: "\(evidence). \(effect).", remedy: remedy, command: command)
     }
 
@@ -182,13 +182,13 @@ extension Examination {
             )
             let advice = isForeign(url, to: member) ? Self.newAddress : restart
             add(
-                reachesClients ? .warning : .note, "client-url-dead",
+                reachesClients ? .warning : .note, .clientURLDead,
                 "The recorded client URL of \(member.title), \(url), takes no connection from this host: \(reason).",
                 why: "Commands with --cluster, and clients that follow the list of members, fail there.",
                 remedy: advice.remedy, command: advice.command)
         }
         let problem = "The recorded peer URL of \(member.title), "
-        guard !findings.contains(where: { $0.rule == "peer-url-dead" && $0.member == member.title }) else { return }
+        guard !findings.contains(where: { $0.isOf(.peerURLDead) && $0.member == member.title }) else { return }
         for url in member.peerURLs where !isDialled(url, of: member) {
             guard let reason = failures[url] else { continue }
             if hasMoved(member) || isForeign(url, to: member) && cluster.members.count > 1 {
@@ -200,7 +200,7 @@ extension Examination {
                 )
                 let advice = isForeign(url, to: member) ? Self.newAddress : update
                 add(
-                    .note, "peer-url-dead", problem + "\(url), takes no connection from this host: \(reason).",
+                    .note, .peerURLDead, problem + "\(url), takes no connection from this host: \(reason).",
                     why: "Other members may be unable to dial it there.", remedy: advice.remedy,
                     command: advice.command)
             }
@@ -215,13 +215,13 @@ extension Examination {
         if report.leader.isEmpty || report.appliedIndex == 0 && newest.appliedIndex > 0 {
             let state = report.appliedIndex == 0 ? "has no data yet" : "follows no leader"
             add(
-                .warning, "member-apart", "\(member.title) answers, but \(state).",
+                .warning, .memberApart, "\(member.title) answers, but \(state).",
                 why: "It gets no new writes, and its clients wait.",
                 remedy: "Unless it has just started, read the reason on its host:",
                 command: "journalctl -u \(service) -n 100")
         } else if member.isLearner, report.access.hasOwnAuthority {
             add(
-                .warning, "learner-waits", "\(member.title) has joined, but does not vote yet.",
+                .warning, .learnerWaits, "\(member.title) has joined, but does not vote yet.",
                 why: "It does not count for the quorum, and further members cannot join until it votes.",
                 remedy: "It votes when it has caught up and the others have dialled it. Its log says what is missing:",
                 command: "journalctl -u \(service) -n 100")

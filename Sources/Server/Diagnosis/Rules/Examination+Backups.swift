@@ -9,7 +9,7 @@ extension Examination {
         let backups = report.backups
         if !backups.withheldFor.isEmpty {
             add(
-                .critical, "backup-withheld",
+                .critical, .backupWithheld,
                 "\(member.title) writes no backups: it lacks the --backup-recipient of \(backups.withheldFor).",
                 why: "Its backups would have the cluster's Secrets in clear text.",
                 remedy: "Give it the same --backup-recipient as the other members, and run on its host:",
@@ -17,7 +17,7 @@ extension Examination {
         }
         if backups.withheldFor.isEmpty, !backups.unknownRecipients.isEmpty {
             add(
-                .critical, "backup-withheld",
+                .critical, .backupWithheld,
                 "\(member.title) writes no backups: its file member/backup-peers cannot be read, and "
                     + "\(backups.unknownRecipients) may have a --backup-recipient.",
                 why: "Its backups could have the cluster's Secrets in clear text.",
@@ -30,14 +30,16 @@ extension Examination {
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
             let others = backups.otherHistories.isEmpty ? "" : " remove another history with `backup remove`,"
             add(
-                .warning, "backup-place-full", "The backup location of \(member.title) is full.",
+                .warning, .backupPlaceFull, "The backup location of \(member.title) is full.",
                 why: "No new backup is saved. The location needs room for one more snapshot than it keeps.",
                 remedy: "Give the location more room,\(others) or lower \(flags) and run on the member's host:",
                 command: "systemctl restart \(service)")
         }
-        if !backups.otherBranch.isEmpty {
+        if !backups.otherBranch.isEmpty, cluster.members.count == 1 {
+            addOutdatedImage(member, backups)
+        } else if !backups.otherBranch.isEmpty {
             add(
-                .warning, "backup-forked",
+                .warning, .backupForked,
                 "The backup location of \(member.title) has backups with changes that the member lacks: "
                     + "\(backups.otherBranch).",
                 why: "A clone of the member uses the same location, or the member has started from an old copy of its "
@@ -50,12 +52,31 @@ extension Examination {
         if !backups.otherHistories.isEmpty { checkOtherHistories(member, backups) }
     }
 
+    /// A member that is alone has no peer that could stop it, so only the backups show that its history went on
+    /// elsewhere.
+    private mutating func addOutdatedImage(_ member: ObservedMember, _ backups: BackupReport) {
+        let replacing = isSetUp ? "martletctl invite --replace \(member.title)" : "martletctl member replace"
+        add(
+            .critical, .backupForked,
+            "The backup location of \(member.title) has backups with changes that the member lacks: "
+                + "\(backups.otherBranch).",
+            why:
+                "Its history has gone on elsewhere. The member has started from an old copy of its disk, or a clone "
+                + "of it runs. It may serve as a second cluster beside the real one, and a restore may take the "
+                + "data of either.",
+            remedy: "If the cluster has grown since that copy, stop this host, and run \(replacing) on another. "
+                + "If a clone runs, stop it or give it another --backup-to. Restore those backups if you want "
+                + "their data. Otherwise move them away: their names have that file's chain number or term (-t). "
+                + "This lists the backups\(location.hint):",
+            command: "martletctl backup list\(location.word)")
+    }
+
     private mutating func checkOtherHistories(_ member: ObservedMember, _ backups: BackupReport) {
         let text = "The backup location of \(member.title) has backups of another history: \(backups.otherHistories)."
         guard backups.mayHaveLostData else {
             let id = backups.otherHistoryIDs.count == 1 ? backups.otherHistoryIDs[0] : "ID"
             add(
-                .note, "backup-other-history", text,
+                .note, .backupOtherHistory, text,
                 why:
                     "They stay until you remove them, and a restore may need --history to choose between the histories.",
                 remedy: "If they belong to a cluster that still runs, leave them. Otherwise this shows what a removal "
@@ -64,7 +85,7 @@ extension Examination {
             return
         }
         add(
-            .warning, "backup-other-history", text,
+            .warning, .backupOtherHistory, text,
             why: "The member may have started empty after it lost its data, or its disk is not mounted.",
             remedy:
                 "If those are the data that you want, restore them with \(isSetUp ? "restore" : "snapshot restore") --history. "

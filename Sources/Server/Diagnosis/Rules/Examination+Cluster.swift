@@ -9,7 +9,9 @@ extension Examination {
             silent.map { $0.title }.joined(separator: ", ") + (silent.count == 1 ? " does" : " do")
             + " not answer; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
         let links = silent.compactMap { member in brokenLinks.first { $0.to.id == member.id } }
-        let reasons = links.map { " " + $0.text }.joined()
+        let reasons =
+            links.map { " " + $0.text }.joined()
+            + silent.filter { silentBesideK3s.contains($0.id) }.map(Self.textOfFirstImage).joined()
         let refusal = links.first(where: \.isRefusal).map(advice)
         guard answering >= needed else {
             // If all members answer, the finding about their recovery says it all.
@@ -23,21 +25,21 @@ extension Examination {
                 : "Check the network first: the members that do not answer may run. If their data is lost, "
                     + "\(wayAlone(without: silent))."
             return add(
-                .critical, "quorum-lost", problem,
+                .critical, .quorumLost, problem,
                 why: "Writes and linearizable reads fail until \(needed) members reach each other." + reasons,
                 remedy: refusal?.remedy ?? "\(advice) If they are stopped, run on their hosts:",
                 command: refusal?.command ?? "systemctl start \(service)")
         }
         if cluster.newest?.leader == "" {
             add(
-                .critical, "no-leader", "The cluster has no leader.", why: "Writes and linearizable reads fail.",
+                .critical, .noLeader, "The cluster has no leader.", why: "Writes and linearizable reads fail.",
                 remedy: "Look for refused peer connections and stalled disks in the members' logs:",
                 command: "journalctl -u \(service) -n 100")
         }
         let repairs = cluster.members.flatMap { $0.report?.peerRepairs ?? [] }
         if silent.count == 1, let repair = repairs.first(where: { $0.member == silent[0].id }) {
             add(
-                .warning, "repairing",
+                .warning, .repairing,
                 "\(silent[0].title) repairs its store, and has received \(Wording.bytes(repair.receivedBytes)).",
                 why: "It neither votes nor serves until it has another member's store.",
                 remedy: "It serves again by itself. Look for errors of the disk on its host:",
@@ -52,14 +54,21 @@ extension Examination {
                 : "If its disk is lost, \(replacement(of: first)). Otherwise run on its host:"
             let command = isUnstarted ? "martletctl member remove \(first.id)" : "systemctl restart \(service)"
             add(
-                isAtRisk ? .critical : .warning, isAtRisk ? "quorum-at-risk" : "member-down", problem,
+                isAtRisk ? .critical : .warning, isAtRisk ? .quorumAtRisk : .memberDown, problem,
                 why: why + reasons, remedy: refusal?.remedy ?? remedy, command: refusal?.command ?? command)
         } else if voters == 2 {
             let third: (remedy: String, command: String) = thirdVoter
             add(
-                .warning, "quorum-at-risk", "The cluster has two voting members.",
+                .warning, .quorumAtRisk, "The cluster has two voting members.",
                 why: "The failure of either stops all writes.", remedy: third.remedy, command: third.command)
         }
+    }
+
+    /// A member from before `invite` listens only on loopback, so the others cannot tell it that it is outdated.
+    private static func textOfFirstImage(of member: ObservedMember) -> String {
+        " The k3s of \(member.title) responds, and its member does not. If that host was started from a disk image "
+            + "from before it had peers, it serves a second cluster with old data: stop k3s there, and replace the "
+            + "member."
     }
 
     private func wayAlone(without silent: [ObservedMember]) -> String {
@@ -97,7 +106,7 @@ extension Examination {
         let changes = cluster.members.map { $0.report?.recentLeaderChanges ?? 0 }.max() ?? 0
         guard changes >= Limits.leaderChanges else { return }
         add(
-            .warning, "frequent-elections", "The leader changed \(changes) times within 15 minutes.",
+            .warning, .frequentElections, "The leader changed \(changes) times within 15 minutes.",
             why: "Writes wait during each election.",
             remedy: "Unless members were restarted, raise --election-timeout well above the sync and network times "
                 + "that this shows:",
@@ -117,7 +126,7 @@ extension Examination {
         }
         guard widest.seconds > 0 else { return }
         add(
-            .warning, "clocks-apart",
+            .warning, .clocksApart,
             "The clock of \(widest.ahead) is \(Wording.duration(widest.seconds)) ahead of \(widest.behind)'s.",
             why: "Members disagree on when certificates and signed tokens are valid, and their logs do not line up.",
             remedy: "Turn on time synchronisation on all hosts:", command: "timedatectl set-ntp true")
@@ -127,7 +136,7 @@ extension Examination {
         for flag in cluster.newest?.flags ?? [] {
             guard let values = differences({ $0.flags.first { $0.name == flag.name }?.value }) else { continue }
             add(
-                .warning, "flags-differ", "--\(flag.name) differs: \(values).",
+                .warning, .flagsDiffer, "--\(flag.name) differs: \(values).",
                 why: flag.name.hasPrefix("backup-keep")
                     ? "With continuous backups the highest number counts, so a lower one frees no room."
                     : "The cluster's behaviour depends on which member leads or gets a request.",
@@ -136,7 +145,7 @@ extension Examination {
         }
         guard let versions = differences({ $0.version }) else { return }
         add(
-            .note, "versions-differ", "The versions differ: \(versions).",
+            .note, .versionsDiffer, "The versions differ: \(versions).",
             why: "New features are safe only when all members have them.",
             remedy: "Install the new version on the remaining hosts, and restart one member at a time:",
             command: "systemctl restart \(service)")
@@ -159,7 +168,7 @@ extension Examination {
         // Tolerates one more second of writes, because the members answer at different times.
         guard Double(lag) > Limits.lagEntries + newest.writesPerSecond else { return }
         add(
-            .warning, "member-lags", "\(member.title) is \(lag) entries behind.",
+            .warning, .memberLags, "\(member.title) is \(lag) entries behind.",
             why: "Its watchers get events late, and its linearizable reads wait.",
             remedy: "Give it a faster disk or network unless the lag shrinks. This shows the lag:",
             command: "martletctl top")

@@ -13,7 +13,7 @@ extension Examination {
             command = "martletctl compaction --physical \(store.revision) && " + command
         }
         add(
-            disk.isFull ? .critical : .warning, "disk-space", "The disk of \(member.title) \(state).",
+            disk.isFull ? .critical : .warning, .diskSpace, "The disk of \(member.title) \(state).",
             why: "A member with a full disk refuses writes that grow the store.",
             remedy: remedy, command: command)
     }
@@ -35,17 +35,17 @@ extension Examination {
         }
         if disk.busySeconds > Limits.stallSeconds {
             add(
-                .critical, "disk-stalled",
+                .critical, .diskStalled,
                 "The disk of \(member.title) has not answered for \(Wording.duration(disk.busySeconds)).",
                 why: "The member cannot acknowledge writes.", remedy: "Look for errors of the disk on its host:",
                 command: "journalctl -k -n 100")
         } else if disk.isSlow {
             add(
-                .warning, "slow-disk", slow("syncs", disk.syncP99Seconds, Limits.syncSeconds),
+                .warning, .slowDisk, slow("syncs", disk.syncP99Seconds, Limits.syncSeconds),
                 why: "Every write waits for the syncs of a majority.", remedy: remedy, command: command)
         } else if disk.recentCommits >= DiskReport.operationsMin, disk.commitP99Seconds ?? 0 > Limits.commitSeconds {
             add(
-                isEtcd ? .warning : .note, "slow-disk", slow("commits", disk.commitP99Seconds, Limits.commitSeconds),
+                isEtcd ? .warning : .note, .slowDisk, slow("commits", disk.commitP99Seconds, Limits.commitSeconds),
                 why: "Writes wait when the store falls too far behind the log.", remedy: remedy, command: command)
         }
     }
@@ -76,7 +76,7 @@ extension Examination {
                 command = "rm -r DATA_DIR/fixtures && systemctl restart \(service)"
             }
             add(
-                left < Limits.certificateCriticalSeconds ? .critical : .warning, "certificate-ends",
+                left < Limits.certificateCriticalSeconds ? .critical : .warning, .certificateEnds,
                 "The certificate of \(owner) (--\(certificate.flag)) \(end).",
                 why: "New connections fail with an expired certificate.", remedy: remedy, command: command)
         }
@@ -90,7 +90,7 @@ extension Examination {
             ? "has recovered \(report.appliedIndex) of \(cluster.newest?.appliedIndex ?? 0) entries"
             : "waits for a majority of other members"
         add(
-            hasLeader ? .warning : .critical, "recovering", "\(member.title) has lost its log, and \(state).",
+            hasLeader ? .warning : .critical, .recovering, "\(member.title) has lost its log, and \(state).",
             why: "It does not vote until a majority of other members has brought it up to date.",
             remedy: hasLeader
                 ? "It recovers by itself. Look for errors of the disk on its host:"
@@ -105,7 +105,7 @@ extension Examination {
         // etcd does not tell how far its slow watchers are behind.
         guard report.slowWatchers > 0, isEtcd || lag >= Limits.watchLagRevisions else { return }
         add(
-            .warning, "watches-lag",
+            .warning, .watchesLag,
             "Watches lag on \(member.title): \(report.slowWatchers) of \(report.watchers)"
                 + (isEtcd ? "." : ", by \(lag) revisions on average."),
             why: "Their clients act on old data, and must list everything again after the next compaction.",
@@ -117,7 +117,7 @@ extension Examination {
         let lag = Double(report.backupLagSeconds)
         guard lag > 3 * report.backupChangesIntervalSeconds + 10 else { return }
         add(
-            .warning, "backup-lags", "The continuous backup of \(member.title) is \(Wording.duration(lag)) behind.",
+            .warning, .backupLags, "The continuous backup of \(member.title) is \(Wording.duration(lag)) behind.",
             why: "A restore loses the writes of that time.",
             remedy: "The member's log names the cause. Until you have fixed it, save backups by hand:",
             command: "martletctl snapshot save backup.snapshot")
@@ -132,7 +132,7 @@ extension Examination {
         // With continuous backups, only the lag tells what a restore loses.
         let isContinuous = report.backupChangesIntervalSeconds > 0
         add(
-            .warning, "backup-overdue",
+            .warning, .backupOverdue,
             report.backupTime > 0
                 ? "The last \(isContinuous ? "snapshot" : "backup") of \(member.title) is \(Wording.duration(age)) old."
                 : isContinuous

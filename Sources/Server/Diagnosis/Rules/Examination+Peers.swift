@@ -57,7 +57,7 @@ extension Examination {
         guard let link = brokenLinks.first(where: { $0.to.answers }) else { return }
         let (remedy, command) = advice(for: link)
         add(
-            .warning, "peers-apart", link.text, why: "If one of them leads, the other may get no writes.",
+            .warning, .peersApart, link.text, why: "If one of them leads, the other may get no writes.",
             remedy: remedy, command: command)
     }
 }

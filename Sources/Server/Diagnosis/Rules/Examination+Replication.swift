@@ -7,7 +7,7 @@ extension Examination {
         let reports = cluster.members.compactMap(\.report)
         if reports.contains(where: { $0.disk.busySeconds >= Limits.stallSeconds || $0.isRecovering }) { return }
         add(
-            .critical, "entries-stall", "The entries of \(leader.title) reach no majority, although its heartbeats do.",
+            .critical, .entriesStall, "The entries of \(leader.title) reach no majority, although its heartbeats do.",
             why:
                 "Writes fail. Probably the network drops large packets, as with a wrong MTU on a tunnel or VPN. It may "
                 + "also be very slow, or the other members' disks may be.",

@@ -3,7 +3,7 @@ extension Examination {
     mutating func checkStart(_ member: ObservedMember, _ report: MemberReport) {
         if !report.start.ignoredForce.isEmpty {
             add(
-                .warning, "force-ignored",
+                .warning, .forceIgnored,
                 "\(member.title) has ignored --force-new-cluster, because \(report.start.ignoredForce).",
                 why: "The flag is meant for one start, and counts again only after a start without it.",
                 remedy: "Remove the flag from the member's settings, and restart the member:",
@@ -11,7 +11,7 @@ extension Examination {
         }
         if report.start.wasEmpty, report.isRecovering, report.leader.isEmpty {
             add(
-                .warning, "empty-disk", "The data directory of \(member.title) was empty at its start.",
+                .warning, .emptyDisk, "The data directory of \(member.title) was empty at its start.",
                 why: "If its disk is only not mounted, that disk may have writes that no other member has.",
                 remedy: "Before you accept a loss, look for the disk on its host. Mount it, and restart the member:",
                 command: "lsblk --fs")
@@ -22,7 +22,7 @@ extension Examination {
         for stranger in report.start.strangers {
             if stranger.split(separator: " ").contains(where: { peerURLs.contains(String($0)) }) { continue }
             add(
-                .warning, "stranger-dials", "\(member.title) is dialled by \(stranger).",
+                .warning, .strangerDials, "\(member.title) is dialled by \(stranger).",
                 why: "That cluster takes this address for one of its members. Its calls are refused.",
                 remedy:
                     "If this member belongs to that cluster, its disk is probably not mounted. Otherwise remove this "
@@ -40,7 +40,7 @@ extension Examination {
             }
         let adding: String = isSetUp ? "with martletctl invite" : "as new members, with empty data directories"
         add(
-            .critical, "cluster-split",
+            .critical, .clusterSplit,
             "\(member.title) and \(rival.name) at \(rival.place) serve as two different clusters.",
             why: "\(descent) Each takes writes that the other never gets.",
             remedy:

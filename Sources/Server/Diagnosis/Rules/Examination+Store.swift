@@ -27,7 +27,7 @@ extension Examination {
             }
             about(member) {
                 $0.add(
-                    .critical, "corrupt", "The alarm CORRUPT names \(member?.title ?? "no current member").",
+                    .critical, .corrupt, "The alarm CORRUPT names \(member?.title ?? "no current member").",
                     why: "A member with this alarm may have other data than the majority, and refuses its clients.",
                     remedy: remedy, command: command)
             }
@@ -65,7 +65,7 @@ extension Examination {
             ? "\(Wording.percent(store.share)) of its quota of \(Wording.bytes(store.quotaBytes))"
             : Wording.bytes(store.usedBytes)
         add(
-            isRefusing || store.share >= Limits.quotaCriticalShare ? .critical : .warning, "quota",
+            isRefusing || store.share >= Limits.quotaCriticalShare ? .critical : .warning, .quota,
             "The store takes \(size)\(causes).",
             why: isRefusing
                 ? "The alarm NOSPACE is on: writes that grow the store fail."
@@ -105,7 +105,7 @@ extension Examination {
         guard !isAutomatic, isMuch, store.compactRevision == 0 || age > Limits.compactionSeconds else { return }
         let when = store.compactRevision == 0 ? "was never compacted" : "was not compacted for \(Wording.duration(age))"
         add(
-            .warning, "no-compaction",
+            .warning, .noCompaction,
             "The store \(when), and keeps \(isEtcd ? "at least " : "")\(store.oldVersions) old versions.",
             why: "Every write makes it grow, until the quota is reached.",
             remedy: "Set --auto-compaction-retention 5m unless an API server compacts the history. " + Self.compaction,
@@ -116,7 +116,7 @@ extension Examination {
         let empty = store.leases - (store.leasedKeys ?? store.keys)
         guard empty >= max(Limits.emptyLeases, store.leases / 2) || store.leases >= Limits.leases else { return }
         add(
-            .warning, "leases-pile-up",
+            .warning, .leasesPileUp,
             "\(store.leases) leases exist" + (empty > 0 ? ", and at least \(empty) of them have no key." : "."),
             why: "Each lease takes memory, and causes a write when it expires.",
             remedy: "Make the client reuse its leases. Find unused ones with lease list and lease timetolive --keys, "

@@ -9,6 +9,8 @@ package struct Examination {
     let isEtcd: Bool
     /// True on a host that `martletctl setup` has made, where the commands know the backups and manage the members.
     package var isSetUp = false
+    /// The IDs of the members that do not respond, although the k3s of their host does.
+    package var silentBesideK3s: [String] = []
     private var found: [Finding] = []
     /// See `about`.
     private var subject = ""
@@ -26,7 +28,7 @@ package struct Examination {
 
     @inline(never)
     package mutating func add(
-        _ severity: Finding.Severity, _ rule: String, _ problem: String, why: String, remedy: String, command: String
+        _ severity: Finding.Severity, _ rule: Rule, _ problem: String, why: String, remedy: String, command: String
     ) {
         found.append(Finding(severity, rule, problem, why: why, remedy: remedy, command: command, member: subject))
     }
@@ -89,7 +91,7 @@ package struct Examination {
     var service: String { isEtcd ? "etcd" : "martlet" }
 }
 
-/// The limits of the rules. docs/operating/console.md lists them.
+/// The limits of the rules. `Rule.summary` names them.
 enum Limits {
     /// etcd's limits for the 99th percentiles of its log's syncs and of its store's commits.
     static let syncSeconds = 0.010

@@ -8,7 +8,7 @@ package struct Finding: Report {
         case note
     }
 
-    /// A stable name for scripts. docs/operating/console.md lists them.
+    /// The name of a `Rule`. It is a string, because a member of a later version may report others.
     package var rule = ""
     package var severity = Severity.note
     package var problem = ""
@@ -22,17 +22,19 @@ package struct Finding: Report {
     package init() {}
 
     package init(
-        _ severity: Severity, _ rule: String, _ problem: String, why consequence: String, remedy: String,
+        _ severity: Severity, _ rule: Rule, _ problem: String, why consequence: String, remedy: String,
         command: String, member: String = ""
     ) {
         self.member = member
         self.severity = severity
-        self.rule = rule
+        self.rule = rule.rawValue
         self.problem = problem
         self.consequence = consequence
         self.remedy = remedy
         self.command = command
     }
+
+    package func isOf(_ rule: Rule) -> Bool { self.rule == rule.rawValue }
 
     package mutating func list(_ field: inout ReportFields) {
         var name = severity.rawValue

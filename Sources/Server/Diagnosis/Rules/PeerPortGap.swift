@@ -35,7 +35,7 @@ extension Examination {
     mutating func checkPeerPort(_ member: ObservedMember, _ report: MemberReport) {
         guard let gap = PeerPortGap(rawValue: report.peerPortGap) else { return }
         add(
-            .warning, "peer-port-open", "The peer port of \(member.title) \(gap.problem).",
+            .warning, .peerPortOpen, "The peer port of \(member.title) \(gap.problem).",
             why: "A client can read and change everything there, whatever its role, and can add members.",
             remedy: gap.remedy, command: "martlet ... " + gap.flags)
     }

@@ -39,7 +39,7 @@ package struct VolatileUse: Equatable, Sendable {
         // A volatile store refuses to start beside a cluster.
         if memberCount > 1 { return sharing }
         return Finding(
-            .critical, "volatile-store-down", "The volatile store of the Leases does not answer: \(failure).",
+            .critical, .volatileStoreDown, "The volatile store of the Leases does not answer: \(failure).",
             why: "An API server that keeps its Leases there cannot start, and its controllers stop.",
             remedy: "Start it. If that fails, journalctl -u martlet-volatile has the reason:",
             command: "systemctl enable --now martlet-volatile")
@@ -53,7 +53,7 @@ package struct VolatileUse: Equatable, Sendable {
         guard !signs.isEmpty else { return nil }
         let advice = sharingAdvice
         return Finding(
-            .critical, "volatile-store-shared",
+            .critical, .volatileStoreShared,
             "A volatile store keeps Leases for one machine, but \(signs.joined(separator: ", and ")).",
             why: "Servers that do not share their Leases each elect a leader, and both change the same objects.",
             remedy: advice.remedy, command: advice.command)
@@ -81,7 +81,7 @@ package struct VolatileUse: Equatable, Sendable {
     private var refusal: Finding? {
         guard !errors.isEmpty else { return nil }
         return Finding(
-            .critical, "volatile-store-fails",
+            .critical, .volatileStoreFails,
             "The volatile store of the Leases reports: \(errors.joined(separator: "; ")).",
             why: "Leases cannot be renewed, so nodes count as down and controllers stop.",
             remedy: "For NOSPACE, delete unused Leases, or raise its --quota-backend-bytes. Its log has the details:",
@@ -90,7 +90,7 @@ package struct VolatileUse: Equatable, Sendable {
 
     private var leftMark: Finding {
         Finding(
-            .note, "volatile-mark-left", "The store has the mark of a volatile store, but none is in use.",
+            .note, .volatileMarkLeft, "The store has the mark of a volatile store, but none is in use.",
             why: "That is normal after a restore on a new host. A single member with the mark refuses a second one.",
             remedy: "To keep the Leases in memory again, run martletctl setup. Otherwise remove the mark:",
             command: Self.releaseCommand)

@@ -10,7 +10,10 @@ struct HostGoal {
         case shared
     }
 
+    /// The flags of this command, completed by those of an interrupted one.
     let request: SetupRequest
+    /// The flags of this command alone. The others were tried when they were given.
+    let given: SetupRequest
     let host: HostFindings
     let state: HostState
     let situation: HostSituation
@@ -29,9 +32,9 @@ struct HostGoal {
         try host.checkStoreDisk()
         try Self.checkURLs(of: given)
         let state = host.state
-        let situation = try HostSituation(given, on: host)
-        let inherited = situation.isInherited ? host.recoveryFile(.inheritance) : given.key
-        var request = given
+        var request = given.completed(by: SetupRequest(savedOn: host))
+        let situation = try HostSituation(request, on: host)
+        let inherited = situation.isInherited ? host.recoveryFile(.inheritance) : request.key
         request.isGrowing = given.isGrowing || situation == .restored && inherited?.hadOtherMembers == true
         let secrets = try Secrets(request, inherited: inherited, situation: situation, on: host)
         let hasOthers = situation.keepsStore && host.store?.others.isEmpty == false
@@ -63,6 +66,7 @@ struct HostGoal {
         self.transfer = transfer
         self.k3sSettings = k3sSettings
         self.request = request
+        self.given = given
         self.host = host
         self.state = state
         self.situation = situation
@@ -100,7 +104,7 @@ struct HostGoal {
         if situation == .onEtcd {
             let settings = member.effective
             let trial: Step = settings.hasBucket ? .checkBucket(settings.shared, mayFail: false) : .tryFolder(location)
-            try host.checkImportOfEtcd(request, location: newAttachments.isEmpty ? trial : nil)
+            try host.checkImportOfEtcd(request, probes: (newAttachments.isEmpty ? [trial] : []) + testMessage)
         }
         if situation.keepsStore, host.hasK3sOwnData, recovery.k3sToken.isEmpty,
             host.store?.contents?.hasK3sData != false
@@ -113,7 +117,13 @@ struct HostGoal {
     var keepsLeasesInMemory: Bool { if case .single(true) = service { true } else { false } }
     /// True until the store has noted that its data come from k3s' etcd.
     var takesEtcd: Bool { situation == .onEtcd || situation == .interrupted && state.progress == .importedEtcd }
-    var isNewLocation: Bool { location != host.record?.backupLocation || request.backupLocation != nil }
+    var isNewLocation: Bool { location != host.record?.backupLocation || given.backupLocation != nil }
+
+    /// Saved URLs are not tried again: their receiver may run in the cluster that is waiting for this command.
+    var testMessage: [Step] {
+        let (notify, heartbeat) = (given.notifyURL ?? "", given.heartbeatURL ?? "")
+        return notify.isEmpty && heartbeat.isEmpty ? [] : [.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat)]
+    }
 
     var leasesLeaveMemory: Bool {
         let wereInMemory = host.files[.k3sVolatile] != nil || host.store?.contents?.hasVolatileMark == true

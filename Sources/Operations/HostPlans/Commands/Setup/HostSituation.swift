@@ -96,8 +96,8 @@ extension HostFindings {
 
     fileprivate var refusalAfterLeavingEtcd: Refusal {
         Refusal(
-            "this server has left k3s' etcd. Run `martletctl setup` and `martletctl invite` on the server that has "
-                + "stayed, and its command here. To go back to etcd instead: \(wayIntoEtcd(through: nil))")
+            "this server has left k3s' etcd. Finish `martletctl setup` on the server that has stayed, run `martletctl "
+                + "invite` there, and its command here. To go back to etcd instead: \(wayIntoEtcd(through: nil))")
     }
 
     fileprivate var refusalOfLostStore: Refusal {

@@ -11,6 +11,7 @@ struct MemberSettings {
     let address: String?
     /// The content of `HostFile.settings`.
     private(set) var own: Settings
+    let metrics: MetricsPort?
     private let host: HostFindings
     /// The folder to which `HostPath.data` is a link, or will be.
     private var storeTarget: String?
@@ -26,7 +27,9 @@ struct MemberSettings {
             throw Refusal("a member's name has letters, digits, dots and dashes: give one with --name")
         }
         address = try Self.address(request.address, isShared: isShared, on: host)
+        metrics = MetricsPort(on: host)
         own = host.ownSettings
+        own[MetricsPort.setting] = metrics.map { _ in MetricsPort.memberURL }
         own[Settings.name] = name
         let listened = address.map { $0.contains(":") ? "::" : "0.0.0.0" } ?? "localhost"
         own["ETCD_LISTEN_CLIENT_URLS"] = MemberURL.make(listened, port: 2379) + "," + HostPath.socket
@@ -88,7 +91,8 @@ struct MemberSettings {
         // systemd refuses a link as a state directory.
         let link = storeTarget == nil ? "" : "StateDirectory=\n"
         let mounts = folders.map { "RequiresMountsFor=\(Settings.quoted($0))\n" }.joined()
-        return HostFile.dropIn.fixedText + link + (mounts.isEmpty ? "" : "[Unit]\n" + mounts)
+        let needs = mounts + (metrics == nil ? "" : "Wants=\(Unit.metricsSocket.rawValue)\n")
+        return HostFile.dropIn.fixedText + link + (needs.isEmpty ? "" : "[Unit]\n" + needs)
     }
 
     /// The hand-made lines that become comments.
@@ -100,19 +104,26 @@ struct MemberSettings {
     /// Empty if nothing changes. A value is in the new file before it leaves the old.
     var steps: [Step] {
         let head = "# Written by martletctl. Put your own settings into /etc/default/martlet, which overrides these.\n"
-        return host.writing(.settings, head + own.text) + host.writing(.dropIn, dropIn)
+        return host.writing(.settings, head + own.text) + host.writing(.dropIn, dropIn) + metricsSteps
             + takenOver.map { Step.takeOver(names: $0.names, file: $0.file) }
     }
 
+    private var metricsSteps: [Step] {
+        guard let metrics else { return host.removingMetricsPort }
+        // systemd keeps the sockets of a unit that runs, and the member's next start opens the new ones.
+        let writing: [Step] = host.writing(.metricsSocket, metrics.socketUnit)
+        return host.writing(.metricsProxy, MetricsPort.proxyUnit)
+            + (writing.isEmpty ? [] : host.stopping([.metricsSocket]) + writing)
+    }
+
     private static func address(_ given: String?, isShared: Bool, on host: HostFindings) throws(Refusal) -> String? {
-        let isOfThisHost: (String) -> Bool = { !MemberURL.isNumeric($0) || host.addresses.contains($0) }
         if let given {
             if MemberURL.isLoopback(given) {
                 guard isShared else { return nil }
                 throw Refusal("the other members cannot dial \(given): give --address an address of the network")
             }
             let isName = !given.isEmpty && given.allSatisfy { $0.isLetter || $0.isNumber || "-.:".contains($0) }
-            guard isName, isOfThisHost(given) else {
+            guard isName, host.mayHave(given) else {
                 throw Refusal(
                     "--address takes a name of this host, or one of \(host.addresses.joined(separator: ", "))")
             }
@@ -122,9 +133,8 @@ struct MemberSettings {
             MemberURL.isLoopback($0) ? nil : $0
         }
         guard isShared || before != nil else { return nil }
-        if let before, isOfThisHost(before) { return before }
-        let nodeAddresses = host.k3s.list("node-ip").flatMap { $0.split(separator: ",") }.map(\.trimmed)
-        guard let address = nodeAddresses.first(where: host.addresses.contains) ?? host.addresses.first ?? before else {
+        if let before, host.mayHave(before) { return before }
+        guard let address = host.provenAddress ?? host.nodeAddress ?? before else {
             throw Refusal("this host has no network address: connect it, or give its name with --address")
         }
         return address
@@ -138,6 +148,8 @@ extension HostFindings {
     func removing(_ some: [HostFile]) -> [Step] { some.filter { files[$0] != nil }.map { .remove($0) } }
 
     func stopping(_ units: [Unit]) -> [Step] { units.filter(running.contains).map { .stop($0) } }
+
+    var removingMetricsPort: [Step] { stopping([.metricsSocket]) + removing([.metricsSocket, .metricsProxy]) }
 
     func enabling(_ unit: Unit) -> [Step] { installed.contains(unit) && !enabled.contains(unit) ? [.enable(unit)] : [] }
 

@@ -26,7 +26,7 @@ extension HostPlan {
         if hasMoved { plan.tell("store", "this host has the new address \(address), and reaches no majority") }
         plan.tell("store", "start it as \(member.name) at \(address), and look for the other members")
         let all = store.others.map { "\($0.name.isEmpty ? "NAME" : $0.name)=ADDRESS" }.joined(separator: ",")
-        let advice =
+        var advice =
             "This host is ready at \(address), and its member goes on looking. If the router has given the other hosts "
             + "new addresses too, run `martletctl setup` on each of them. "
             + (moved.isEmpty
@@ -34,8 +34,13 @@ extension HostPlan {
                 : "The cluster serves again as soon as most hosts have done so")
         var rest = request
         rest.movedMembers = []
+        // The member's settings keep only the name and the address.
+        var unused = request
+        (unused.name, unused.address) = (nil, nil)
+        if unused.savedText != nil { advice += ". Afterwards, run here: \(unused.command)" }
         // Nothing is undone, because the old address is gone, and the other hosts need this member to find them.
-        plan.steps = member.steps + host.enabling(.martlet) + [.findMembers(advice: advice), .setUp(rest)]
+        plan.steps =
+            member.steps + host.enabling(.martlet) + [.findMembers(advice: advice), .setUp(rest, expected: [])]
         return plan
     }
 

@@ -39,7 +39,13 @@ struct ServerTransfer {
 
     var steps: [Step] {
         var steps: [Step] = takesManifests || ownManifests.isEmpty ? [] : [.setAsideManifests(ownManifests)]
-        steps += missing.compactMap { file in file.content.map { .install(path: file.path(on: host.layout), $0) } }
+        let paths = missing.map { $0.path(on: host.layout) }
+        // k3s leaves the mode of a directory that exists, and these hold its keys.
+        let secret = K3sServerFiles.ofCluster.map { "\(host.layout.k3sServer)/\($0)" }.filter { directory in
+            paths.contains { $0.hasPrefix(directory + "/") }
+        }
+        steps += (secret + (missing.isEmpty ? [] : record.passedDirectories)).map { .makeFolder($0) }
+        steps += zip(missing, paths).compactMap { file, path in file.content.map { .install(path: path, $0) } }
         return steps + folderSteps + (record.shared.auditFolder.map { [.makeFolder($0)] } ?? [])
     }
 
@@ -48,12 +54,20 @@ struct ServerTransfer {
     /// What the user must know afterwards.
     var advice: [Line] {
         // Beside a datastore's endpoint, k3s ignores those for its embedded etcd.
-        let effective = record.machineSettings.keys.filter {
-            !["cluster-init", "server"].contains($0) && !$0.hasPrefix("etcd-")
+        let effective = record.machineSettings.filter { name, values in
+            !["cluster-init", "server"].contains(name) && !name.hasPrefix("etcd-") && lacks(name, values)
         }
-        let names = effective.sorted().joined(separator: ", ")
+        let names = effective.keys.sorted().joined(separator: ", ")
         let own = "has not got these settings of \(record.name): \(names). They are in \(folder)/config.yaml"
         return (names.isEmpty ? [] : [Line("k3s", own)]) + (versionAdvice.map { [Line("k3s", $0)] } ?? [])
+    }
+
+    /// A setting of one machine may have another value here. Each argument for a component counts as one setting.
+    private func lacks(_ name: String, _ values: [String]) -> Bool {
+        let own = host.k3s.list(name)
+        guard name.hasSuffix("-arg") else { return own.isEmpty }
+        func flag(_ argument: String) -> Substring { argument.drop { $0 == "-" }.prefix { $0 != "=" } }
+        return !values.map(flag).allSatisfy(own.map(flag).contains)
     }
 
     /// The name tells the records of one server apart, so no folder is written twice.

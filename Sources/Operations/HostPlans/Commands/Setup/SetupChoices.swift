@@ -10,6 +10,8 @@ package struct SetupRequest: Equatable, Sendable {
     package var movedMembers: [String] = []
     /// `--key`.
     package var key: RecoveryFile?
+    /// The file from which `key` was read.
+    package var keyPath: String?
     /// Whether to give up the store's data for k3s' present ones.
     package var startsAfresh: Bool?
     /// True if this host's settings of k3s count where they differ from the cluster's.

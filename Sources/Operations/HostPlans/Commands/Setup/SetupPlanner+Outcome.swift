@@ -79,6 +79,14 @@ extension SetupPlanner {
             let reach = goal.member.address.map { "for the members at \($0)" } ?? "for this host"
             plan.tell("store", "start it as \(goal.member.name), \(reach), with TLS only")
         }
+        let saved = SetupRequest(savedOn: host)
+        if !goal.situation.isInherited, goal.given.completed(by: saved) != goal.given {
+            let flags = goal.request.flags(showsURLs: false).joined(separator: " ")
+            plan.tell("flags", "with those of the interrupted command: \(flags)")
+        }
+        if let metrics = goal.member.metrics, host.files[.metricsSocket] != metrics.socketUnit {
+            plan.summary.append(metrics.summary)
+        }
         for (file, names) in goal.member.takenOver {
             plan.tell("store", "take over \(names.joined(separator: ", ")) from \(file)")
         }

@@ -1,6 +1,12 @@
 extension HostPlan {
     /// The plan of `setup`. On a host that has all that is asked for, it only checks.
     package static func setup(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
+        var plan = try setupWithoutSaving(request, on: host)
+        plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
+        return plan
+    }
+
+    static func setupWithoutSaving(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
         try host.checkNoCopy()
         if let plan = try move(request, on: host) { return plan }
         var planner = SetupPlanner(try HostGoal(request, on: host))
@@ -10,8 +16,8 @@ extension HostPlan {
 
 /// Leads a host from its situation to its goal.
 ///
-/// Each situation has one function that lists all its changes in order, from the parts at the end of this file. Those of
-/// the imports are in `Datastores`.
+/// Each situation has one function that lists all its changes in order, from the parts at the end of this file. Those
+/// of the imports are in `Datastores`.
 struct SetupPlanner {
     /// What becomes of k3s' directory `server`.
     enum K3sDirectory {
@@ -151,11 +157,7 @@ struct SetupPlanner {
         if goal.isNewLocation, settings.hasBucket, goal.newAttachments.isEmpty, !isInherited {
             steps.append(.checkBucket(settings.shared, mayFail: false))
         }
-        let (notify, heartbeat) = (goal.request.notifyURL ?? "", goal.request.heartbeatURL ?? "")
-        if !notify.isEmpty || !heartbeat.isEmpty {
-            steps.append(.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat))
-        }
-        return steps
+        return steps + goal.testMessage
     }
 
     /// A repetition sees by its start at boot that k3s is meant to run.
@@ -177,8 +179,8 @@ struct SetupPlanner {
         var steps: [Step] = goal.recordSteps
         switch k3sDirectory {
         case .kept: break
-        case .keysSetAside: steps.append(.setAsideK3sKeys)
-        case .setAside: steps.append(.setAsideK3s)
+        case .keysSetAside: steps.append(.setAsideK3sKeys(keeping: host.k3s.usersFiles))
+        case .setAside: steps.append(.setAsideK3s(keeping: host.k3s.usersFiles))
         }
         steps += goal.transfer?.steps ?? []
         return steps + goal.tokenSteps(keepingFolder: k3sDirectory != .setAside) + goal.k3sConnection

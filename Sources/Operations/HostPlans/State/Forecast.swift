@@ -1,0 +1,51 @@
+/// `join` and `restore` bring the data and the secrets, and then go on as `setup`. They plan that second half
+/// beforehand, on the facts that they expect, so that `--dry-run` shows it and every refusal comes before the first
+/// change.
+///
+/// When its turn comes, the second half is planned once more on the real facts, exactly as after an interruption. Only
+/// then are a joining host's secrets known.
+extension HostPlan {
+    /// Appends the second half.
+    ///
+    /// - Parameters:
+    ///   - store: The store that the steps so far will leave.
+    ///   - secrets: The content that `HostFile.inheritance` will have.
+    mutating func goOnAsSetup(
+        _ request: SetupRequest, with store: StoreFindings, secrets: RecoveryFile, on host: HostFindings
+    ) throws(Refusal) {
+        var expected = host
+        for step in steps { expected.expect(step) }
+        expected.store = store
+        expected.files[.inheritance] = secrets.text
+        expected.keys[.inheritance] = secrets.keys
+        steps.append(.setUp(request, expected: try HostPlan.setup(request, on: expected).steps))
+    }
+}
+
+extension HostFindings {
+    /// Notes a step's effect on files and units.
+    fileprivate mutating func expect(_ step: Step) {
+        switch step {
+        case .mark(let mark): files[.unfinished] = mark?.text
+        case .write(let file, let text): files[file] = text
+        case .remove(let file): files[file] = nil
+        case .writeAttachment(let path, let text): attachments[path] = text
+        case .takeOver(let names, let file):
+            for index in handMade.indices where handMade[index].file == file {
+                for name in names { handMade[index].settings[name] = nil }
+            }
+        case .placeStore(let directory):
+            disks = DiskFindings()
+            disks.storeTarget = directory
+        case .enable(let unit): enabled.insert(unit)
+        case .disable(let unit):
+            enabled.remove(unit)
+            running.remove(unit)
+        case .stop(let unit): running.remove(unit)
+        case .startMember:
+            running.insert(.martlet)
+            takenPorts = []
+        default: break
+        }
+    }
+}

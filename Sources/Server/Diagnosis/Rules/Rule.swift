@@ -1,0 +1,231 @@
+/// The rules of the console and of `martletctl doctor`. Scripts rely on their names, so a name never changes.
+///
+/// `RuleTests` generates docs/reference/doctor-rules.md from the cases and their descriptions.
+package enum Rule: String, CaseIterable, Sendable {
+    // Any cluster
+    case entriesStall = "entries-stall"
+    case unreachable
+    case quorumLost = "quorum-lost"
+    case noLeader = "no-leader"
+    case quorumAtRisk = "quorum-at-risk"
+    case memberDown = "member-down"
+    case peersApart = "peers-apart"
+    case endpointUnreachable = "endpoint-unreachable"
+    case clustersDiffer = "clusters-differ"
+    case corrupt
+    case damagedStore = "damaged-store"
+    case damagedLog = "damaged-log"
+    case memberRemoved = "member-removed"
+    case displaced
+    case superseded
+    case outgrown
+    case unusableCatalog = "unusable-catalog"
+    case quota
+    case diskSpace = "disk-space"
+    case diskStalled = "disk-stalled"
+    case slowDisk = "slow-disk"
+    case noCompaction = "no-compaction"
+    case leasesPileUp = "leases-pile-up"
+    case frequentElections = "frequent-elections"
+    case clocksApart = "clocks-apart"
+    case flagsDiffer = "flags-differ"
+    case versionsDiffer = "versions-differ"
+    case certificateEnds = "certificate-ends"
+    case clientCertificateEnds = "client-certificate-ends"
+    case renewalFails = "renewal-fails"
+    case peerURLDead = "peer-url-dead"
+    case clientURLDead = "client-url-dead"
+    case memberApart = "member-apart"
+    case learnerWaits = "learner-waits"
+    case peerPortOpen = "peer-port-open"
+    case repairing
+    case recovering
+    case emptyDisk = "empty-disk"
+    case clusterSplit = "cluster-split"
+    case strangerDials = "stranger-dials"
+    case forceIgnored = "force-ignored"
+    case memberLags = "member-lags"
+    case watchesLag = "watches-lag"
+    case backupOverdue = "backup-overdue"
+    case backupLags = "backup-lags"
+    case backupWithheld = "backup-withheld"
+    case backupPlaceFull = "backup-place-full"
+    case backupForked = "backup-forked"
+    case backupOtherHistory = "backup-other-history"
+    case volatileStoreDown = "volatile-store-down"
+    case volatileStoreFails = "volatile-store-fails"
+    case volatileStoreShared = "volatile-store-shared"
+    case volatileMarkLeft = "volatile-mark-left"
+    case undecodableObject = "undecodable-object"
+
+    // A store under an API server
+    case noBackup = "no-backup"
+    case openPort = "open-port"
+    case notEnabled = "not-enabled"
+    case k3sElsewhere = "k3s-elsewhere"
+
+    // A host that the host commands manage
+    case backupEdited = "backup-edited"
+    case backupOnCard = "backup-on-card"
+    case backupSplit = "backup-split"
+    case unfinished
+    case addressLost = "address-lost"
+    case k3sDown = "k3s-down"
+    case restoreBlocked = "restore-blocked"
+    case recoveryFileStale = "recovery-file-stale"
+    case k3sSettingsDiffer = "k3s-settings-differ"
+    case serverRecordIncomplete = "server-record-incomplete"
+    case metricsPort = "metrics-port"
+
+    /// Where a rule applies.
+    package enum Scope: CaseIterable, Sendable {
+        case cluster, kubernetes, host
+    }
+
+    package var scope: Scope {
+        switch self {
+        case .noBackup, .openPort, .notEnabled, .k3sElsewhere: .kubernetes
+        case .backupEdited, .backupOnCard, .backupSplit, .unfinished, .addressLost, .k3sDown, .restoreBlocked,
+            .recoveryFileStale, .k3sSettingsDiffer, .serverRecordIncomplete, .metricsPort:
+            .host
+        default: .cluster
+        }
+    }
+
+    /// When the rule gives a finding, in Markdown.
+    package var summary: String {
+        switch self {
+        case .entriesStall:
+            "A leader has committed nothing for 5 s although a majority answers it, as with [a wrong "
+                + "MTU](../operating/sizing.md#a-wrong-mtu)."
+        case .unreachable: "No endpoint responds, or this host has no store."
+        case .quorumLost: "No majority of the voting members responds."
+        case .noLeader: "No member leads."
+        case .quorumAtRisk: "One more failure would stop writes, as in every cluster of two voters."
+        case .memberDown: "A member does not respond."
+        case .peersApart: "Two members run, but one cannot connect to the other."
+        case .endpointUnreachable: "An endpoint of `--endpoints` takes no connection from this host."
+        case .clustersDiffer:
+            "Two of the endpoints belong to different clusters, as after a restore beside the old members."
+        case .corrupt: "The alarm CORRUPT is on."
+        case .damagedStore: "A stopped member's store is damaged."
+        case .damagedLog: "A stopped member's log cannot be used."
+        case .memberRemoved: "A stopped member was removed from its cluster."
+        case .displaced:
+            "A stopped member has founded a cluster beside one that knows it from before."
+        case .superseded: "A stopped member's cluster was restored on another host."
+        case .outgrown: "A stopped member's files are an old image from when it was alone."
+        case .unusableCatalog:
+            "The [catalog](../internals/storage.md#catalog) of a stopped member is damaged or stale. Its start "
+                + "reads all records."
+        case .quota:
+            "The store takes 80 % of its quota; critical from 95 %, or when writes are refused. It names a "
+                + "reader that holds compacted history."
+        case .diskSpace: "Less than 500 MB are free."
+        case .diskStalled: "A disk operation has taken 5 s."
+        case .slowDisk:
+            "In the last five minutes, more than one sync in a hundred took over 10 ms. The same for commits of "
+                + "the store and 25 ms is only a note. These are etcd's limits."
+        case .noCompaction:
+            "The store was never compacted, or not for an hour, and `--auto-compaction-retention` is off. Its "
+                + "old versions take half the quota, or number at least 10,000 and as many as its keys."
+        case .leasesPileUp:
+            "100,000 leases exist, or the leases without a key number at least 1,000 and half of all."
+        case .frequentElections: "The leader changed four times in 15 minutes."
+        case .clocksApart: "Two clocks differ by more than 1 s and the error of the measurement."
+        case .flagsDiffer:
+            "Members differ in quota, timeouts, limits, compaction, authentication or backup flags."
+        case .versionsDiffer: "A note: the members run different versions."
+        case .certificateEnds: "A certificate expires within 30 days; critical within 7."
+        case .clientCertificateEnds:
+            "The same for the certificate that [a client has shown](../operating/cluster.md#renewal)."
+        case .renewalFails:
+            "A voter cannot renew its certificates, because [a "
+                + "file](../internals/storage.md#keys-and-certificates) is damaged or cannot be written."
+        case .peerURLDead:
+            "A member's peer URL does not work, as after [a new "
+                + "address](../operating/cluster.md#a-new-address). It is a note if a firewall before this host could "
+                + "explain it."
+        case .clientURLDead: "The same for a member's client URL."
+        case .memberApart: "A member responds, but has no data, or no leader while others have one."
+        case .learnerWaits: "A member that joined with a token does not vote yet."
+        case .peerPortOpen:
+            "A client can [pass for a member](../operating/security.md#the-peer-port), as the settings were at "
+                + "the member's start."
+        case .repairing:
+            "A member [replaces its store](../operating/recovery.md#repair). Its own console then only says how "
+                + "much has arrived."
+        case .recovering:
+            "A member has lost its log and [does not vote yet](../operating/recovery.md#a-lost-log)."
+        case .emptyDisk:
+            "A member that waits for its recovery has started on [an empty "
+                + "disk](../operating/recovery.md#an-empty-data-directory)."
+        case .clusterSplit:
+            "Two members that descend from the same data serve as [two "
+                + "clusters](../operating/recovery.md#two-clusters-from-the-same-data)."
+        case .strangerDials:
+            "A member of another cluster has dialled this one's peer URL in the last minute."
+        case .forceIgnored:
+            "`--force-new-cluster` was [left in the settings](../operating/recovery.md#force-a-new-cluster)."
+        case .memberLags: "A member is 5,000 entries behind."
+        case .watchesLag: "Slow watchers are 1,000 revisions behind."
+        case .backupOverdue: "Two scheduled backups are missing."
+        case .backupLags:
+            "The continuous backup is more than three intervals plus ten seconds behind."
+        case .backupWithheld:
+            "A member writes no backups, because it lacks the `--backup-recipient` of another."
+        case .backupPlaceFull:
+            "The backup location has no room, although the member has removed all backups that it need not "
+                + "keep."
+        case .backupForked:
+            "The backup location has [backups of another branch](backup-histories.md#clones-and-old-images) of "
+                + "the member's history, with changes that the member lacks. It is critical for a member without "
+                + "peers."
+        case .backupOtherHistory:
+            "The backup location has [backups of another history](../operating/backups.md#what-is-removed). It "
+                + "is a warning if that history has stopped writing, and the member started empty or has a lower "
+                + "revision."
+        case .volatileStoreDown:
+            "The volatile store, which keeps Leases in memory, does not respond. Only a doctor on its host can "
+                + "ask it."
+        case .volatileStoreFails: "The volatile store has an alarm."
+        case .volatileStoreShared:
+            "Leases are in memory, but the cluster has several members or ready servers, or an API server keeps "
+                + "its Leases in the durable store."
+        case .volatileMarkLeft:
+            "A note: the store has the mark of a volatile store that is not in use, as after a restore."
+        case .undecodableObject:
+            "An API server uses `/registry`, and a value there is no object, is damaged, or has a common field "
+                + "of the wrong type. The doctor reads up to 128 MiB of a running cluster, and cannot look into "
+                + "encrypted values. It lists values in a format that it does not know, such as compressed ones, as "
+                + "not checked."
+        case .noBackup: "No member has `--backup-to`, and `martlet-backup.timer` is off."
+        case .openPort: "A TCP port gives access to the keys without a certificate or a password."
+        case .notEnabled:
+            "The service does not start at boot. It needs a doctor on the member's host."
+        case .k3sElsewhere:
+            "The settings or the unit of this host's k3s name another datastore, or none."
+        case .backupEdited:
+            "The backups' location or key was changed by hand, so the recovery file does not lead to them."
+        case .backupOnCard:
+            "The disk of the backups is not mounted, or a restore has sent them to the host's own disk."
+        case .backupSplit:
+            "The members share no backup location, so each host has only a part of the backups."
+        case .unfinished: "A command has not ended. The finding names the command that finishes it."
+        case .addressLost:
+            "This host does not have the address in its member's settings. It has "
+                + "[moved](../operating/cluster.md#a-new-address), or its card is a copy."
+        case .k3sDown:
+            "k3s is enabled, but is stopped, has been starting for five minutes, or keeps ending."
+        case .restoreBlocked: "A setting would make `martletctl restore` refuse."
+        case .recoveryFileStale:
+            "Neither a server's record nor the recovery file has the token of k3s' data."
+        case .k3sSettingsDiffer:
+            "[A setting that all servers share](../operating/k3s-settings.md#what-the-backups-have) differs "
+                + "between them."
+        case .serverRecordIncomplete: "A note: a file of k3s is too large for the backups, or is a program."
+        case .metricsPort:
+            "k3s has `etcd-expose-metrics`, but port 2381 could not be opened, or its address is outdated."
+        }
+    }
+}
