@@ -13,7 +13,8 @@ from .world import BACKUPS, NAMESPACE, World
 Action = Callable[[World, User, Machine], None]
 Condition = Callable[[World], bool]
 STOP = "systemctl disable --now martlet; systemctl disable --now k3s"
-HISTORIES = 'martletctl backup list --histories -w json "$(sed -n s/^ETCD_BACKUP_TO=//p /etc/martlet/setup.env | xargs)"'
+HISTORIES = ('martletctl backup list --histories -w json '
+             '"$(sed -n s/^ETCD_BACKUP_TO=//p /etc/martlet/setup.env | xargs)"')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -102,6 +103,7 @@ def connect_k3s(world: World, user: User, machine: Machine) -> None:
 def setup(world: World, user: User, machine: Machine) -> None:
     output = user.perform(machine, setup_command(world))
     world.has_store = True
+    promise.check_metrics(world, machine)
     is_k3s_on_ssd = machine.has_k3s and world.traits & {"linked-rancher", "data-dir"}
     if is_k3s_on_ssd and output and "/mnt/ssd" not in output and not list(machine.ssd.glob("**/member/snap/db")):
         raise Violation("setup has moved the cluster's data from the SSD to the card, and has not said so")

@@ -3,7 +3,7 @@ import time
 
 from . import traits
 from .machine import UNFINISHED, Finding, Machine, Violation, wait
-from .world import NAMESPACE, World
+from .world import BACKUPS, NAMESPACE, World
 
 # The time in which a finding of the last step may pass, such as that of a member that has just started.
 SETTLING_SECONDS = 40
@@ -20,6 +20,7 @@ def check(world: World) -> None:
         check_members(world)
         for machine in world.servers:
             check_files(world, machine)
+            check_flags(world, machine)
             check_doctor(world, machine)
 
 
@@ -60,6 +61,10 @@ def check_settings(world: World, machine: Machine) -> None:
     manifest = f"test -e {traits.k3s_folder(world.traits)}/server/manifests/traefik.yaml"
     if "disabled-component" in world.traits and machine.ask(manifest) is not None:
         raise Violation(f"k3s on {machine.name} deploys a component that the cluster has disabled")
+    if "file-in-tls" in world.traits and machine.ask(f"cat {traits.issuer_file(world.traits)}") != "issuer":
+        raise Violation(f"{machine.name} lacks the user's file in k3s' directory tls")
+    if (point := traits.mount_point(world.traits)) and machine.ask(f"mountpoint {point}") is None:
+        raise Violation(f"the user's disk is no longer mounted at {point} on {machine.name}")
     needed = {"own-networks": traits.SERVICE_RANGE, "audit-policy": "audit-policy-file="}
     if world.traits & needed.keys():
         flags = machine.ask("journalctl -u k3s -o cat | grep 'Running kube-apiserver' | tail -1") or ""
@@ -90,6 +95,24 @@ def check_files(world: World, machine: Machine) -> None:
     """)
     if closed:
         raise Violation(f"on {machine.name}, a file that kubectl opens is closed or has the token: {closed}")
+
+
+def check_flags(world: World, machine: Machine) -> None:
+    """The host has the flags that the user gave once, to the first `setup`."""
+    wanted = [f"NOTIFY={world.receiver.url}/notify", f"HEARTBEAT={world.receiver.url}/heartbeat"]
+    wanted += [] if "backups-on-card" in world.traits else [f"BACKUP_TO={BACKUPS}"]
+    lines = (machine.root / "etc/martlet/host.conf").read_text().splitlines()
+    if lost := [line for line in wanted if line not in lines]:
+        raise Violation(f"{machine.name} has lost the user's flags: {lost}")
+
+
+def check_metrics(world: World, machine: Machine) -> None:
+    """Port 2381 serves metrics after the move from an etcd that has exposed them."""
+    if not {"embedded-etcd", "etcd-metrics"} <= world.traits or not machine.has_k3s:
+        return
+    scrape = "exec 3<>/dev/tcp/127.0.0.1/2381; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; timeout 20 cat <&3"
+    if "etcd_server_has_leader" not in (machine.ask(scrape) or ""):
+        raise Violation(f"{machine.name} serves no metrics at port 2381")
 
 
 def is_justified(world: World, finding: Finding) -> bool:

@@ -6,6 +6,7 @@ from shares import SHARES
 
 from .machine import Machine
 
+MOUNTS = {"mounted-server": "server", "mounted-db": "server/db", "mounted-etcd": "server/db/etcd"}
 GROUPS: list[list[str]] = [
     # Where k3s' settings are. Without one of these, they are flags in the unit.
     ["config-file", "drop-in", "config-flag", "config-elsewhere", "config-variable"],
@@ -25,6 +26,12 @@ GROUPS: list[list[str]] = [
     ["backups-on-card", *(kind for kind, options in SHARES.items() if options)],
     # Every host has `cluster-init`.
     ["embedded-etcd"],
+    # A disk is mounted inside k3s' directory, unless another trait uses the SSD.
+    list(MOUNTS),
+    # The API server needs a file of the user's in k3s' directory `tls`.
+    ["file-in-tls"],
+    # It counts only together with embedded etcd.
+    ["etcd-metrics"],
 ]
 TRAITS = [trait for group in GROUPS for trait in group]
 TOKEN = "the-users-own-token"
@@ -47,6 +54,16 @@ def k3s_folder(traits: set[str]) -> str:
     return "/mnt/ssd/k3s" if "data-dir" in traits else "/var/lib/rancher/k3s"
 
 
+def mount_point(traits: set[str]) -> str | None:
+    if traits & set(GROUPS[2]):
+        return None
+    return next((f"{k3s_folder(traits)}/{path}" for trait, path in MOUNTS.items() if trait in traits), None)
+
+
+def issuer_file(traits: set[str]) -> str:
+    return f"{k3s_folder(traits)}/server/tls/issuer.cer"
+
+
 def has_own_token(traits: set[str]) -> bool:
     return any(trait.startswith("token-") for trait in traits)
 
@@ -56,6 +73,11 @@ def prepare_disks(machine: Machine, traits: set[str]) -> None:
         machine.run("mkdir /mnt/ssd/rancher; ln -s /mnt/ssd/rancher /var/lib/rancher")
     if "linked-store" in traits:
         machine.run("install -d -m 0700 -o martlet -g martlet /mnt/ssd/store; ln -s /mnt/ssd/store /var/lib/martlet")
+    if point := mount_point(traits):
+        machine.run(f"""
+            mkdir -p /mnt/ssd/disk {point}
+            echo '/mnt/ssd/disk {point} none bind' >>/etc/fstab; mount {point}
+        """)
 
 
 def shared_settings(machine: Machine, traits: set[str]) -> list[tuple[str, str]]:
@@ -69,6 +91,10 @@ def shared_settings(machine: Machine, traits: set[str]) -> list[tuple[str, str]]
     if "audit-policy" in traits:
         machine.write(POLICY_FILE, AUDIT_POLICY)
         settings.append(("kube-apiserver-arg", f"audit-policy-file={POLICY_FILE}"))
+    if "file-in-tls" in traits:
+        # The path may lead through the machine's own mounts and symlinks.
+        machine.run(f"echo issuer | install -D -m 0644 /dev/stdin {issuer_file(traits)}")
+        settings.append(("kube-apiserver-arg", f"oidc-ca-file={issuer_file(traits)}"))
     if "own-key" in traits:
         machine.write(KEY_FILE, OWN_KEY, 0o600)
         settings.append(("kube-apiserver-arg", f"encryption-provider-config={KEY_FILE}"))
@@ -98,6 +124,8 @@ def install_k3s(machine: Machine, traits: set[str], is_plain: bool = False) -> N
     file, flags = next((place for trait, place in places.items() if trait in traits), ("", ""))
     if "embedded-etcd" in traits:
         settings.append(("cluster-init", "true"))
+        if "etcd-metrics" in traits:
+            settings.append(("etcd-expose-metrics", "true"))
     elif "spelled-false" in traits:
         settings.append(("cluster-init", "no" if file else "0"))
     if "config-variable" in traits:

@@ -120,6 +120,8 @@ class User:
             outcome = self.agree(machine, renew())
         if outcome.status or machine.has(UNFINISHED):
             raise Violation(f"doctor's `{advice[:120]}` does not finish `{command[:60]}`: {outcome.output}")
+        if "--notify" in command:
+            promise.check_flags(self.world, machine)
         return "\n" + outcome.output
 
     def expect_no_heartbeat(self, machine: Machine) -> None:
