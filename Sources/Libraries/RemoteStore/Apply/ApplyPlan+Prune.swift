@@ -45,7 +45,32 @@ extension ApplyPlan {
                 "the selector cannot judge encrypted objects, so they are not pruned (use kubectl): \(first)"
                     + (encrypted.count > 1 ? " and \(encrypted.count - 1) more" : ""))
         }
-        return found
+        return withoutNamesakes(found)
+    }
+
+    /// Keeps the objects that a manifest with a misspelt group or kind probably means, and warns of them.
+    private mutating func withoutNamesakes(_ deletions: [Step]) -> [Step] {
+        let unknown = steps.filter { $0.index.map { !resolver.kind(of: manifests[$0].object).isKnown } ?? false }
+        let byName = Dictionary(grouping: unknown.map(\.change), by: \.name)
+        var remaining: [Step] = []
+        for step in deletions {
+            let old = step.change
+            let namesake = byName[old.name]?.first { new in
+                let group = new.resource.group
+                let isSameKind =
+                    new.kind.lowercased() == old.kind.lowercased()
+                    || group == old.resource.group && KubernetesKinds.groups.contains(group)
+                return isSameKind && (new.namespace == old.namespace || new.namespace == nil || old.namespace == nil)
+            }
+            guard let namesake else {
+                remaining.append(step)
+                continue
+            }
+            warnings.append(
+                "\(old.key) is not pruned, because \(namesake.title) of the input has no definition and may mean "
+                    + "this object: check its apiVersion and kind")
+        }
+        return remaining
     }
 
     /// The step that deletes a stored object; nil if it is not to be pruned.

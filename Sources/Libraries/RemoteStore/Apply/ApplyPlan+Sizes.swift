@@ -28,10 +28,19 @@ extension ApplyPlan {
         return problems
     }
 
-    /// The server's reason to refuse one transaction with all steps for its size; nil if it fits.
+    /// The server's reason to refuse one transaction with all steps for its size or its number of operations; nil if
+    /// it fits.
     func atomicSizeRefusal() async throws -> String? {
         guard let write = steps.first(where: { $0.change.action != .unchanged }) else { return nil }
-        return try await refusal(ofBytes: try Self.request(for: steps).serializedData().count, near: write.change.key)
+        var request = Self.request(for: steps)
+        let bytes = try request.serializedData().count
+        // The comparisons alone change nothing, and they are the longest list of the transaction.
+        (request.success, request.failure) = ([], [])
+        do throws(ClientError) { _ = try await store.storage.client.txn(request) } catch {
+            if error.message.contains("too many operations") { return error.message }
+            if error.code == .unavailable || error.code == .deadlineExceeded { throw ObjectStoreError(error) }
+        }
+        return try await refusal(ofBytes: bytes, near: write.change.key)
     }
 
     private func refusal(ofBytes bytes: Int, near key: String) async throws(ObjectStoreError) -> String? {

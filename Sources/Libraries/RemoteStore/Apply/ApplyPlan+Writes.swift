@@ -26,6 +26,7 @@ extension ApplyPlan {
 
     /// Writes all steps in one transaction. Returns false if any of their objects has changed since the plan.
     func writeAtomically() async throws -> Bool {
+        if changesNothing { return true }
         do throws(ClientError) { return try await store.storage.client.txn(Self.request(for: steps)).succeeded } catch {
             guard error.message.contains("too many operations") || error.message.contains("too large") else {
                 throw ObjectStoreError(error)
@@ -34,8 +35,13 @@ extension ApplyPlan {
         }
     }
 
+    var changesNothing: Bool { steps.allSatisfy { $0.change.action == .unchanged } }
+
     func doesNotFit(_ reason: String) -> ManifestError {
-        .refused("\(options.names.atomic): \(steps.count) objects do not fit into one transaction: \(reason)")
+        let limit = reason.contains("too many operations") ? "--max-txn-ops" : "--max-request-bytes"
+        return .refused(
+            "\(options.names.atomic): \(steps.count) objects do not fit into one transaction: \(reason). "
+                + "Apply fewer objects, or raise the server's \(limit)")
     }
 
     /// The transaction for these steps. For one write or deletion it has the form that the API server sends.

@@ -58,6 +58,8 @@ struct ApplyPlan: Sendable {
         var seen: [[UInt8]: Int] = [:]
         var misplaced = MisplacedObjects(in: store)
         var moving: Set<String> = []
+        // The kind of the objects at each path that no definition describes.
+        var owners = Dictionary(resolver.stored.map { ($0.resource.path, $0.name) }) { first, _ in first }
         for (index, manifest) in manifests.enumerated() {
             let apiVersion = manifest.object.apiVersion
             let type = "\(apiVersion) \(manifest.object.kind)"
@@ -83,6 +85,16 @@ struct ApplyPlan: Sendable {
                     guard let record = try await store.storage.get(place.key).record, record.object?.kind == object.kind
                     else { continue }
                     if let live { refuseMove(of: record, to: key, rival: live.key) } else { live = record }
+                }
+            }
+            if !batch.kind.isKnown, live == nil {
+                // A kind without a definition is found by the first object of its directory.
+                let owner = owners[resource.path] ?? object.kind
+                owners[resource.path] = owner
+                guard owner.isEmpty || owner.lowercased() == object.kind.lowercased() else {
+                    let message = "\(object.kind) cannot share \(resource.fullName) with the kind \(owner)"
+                    refusals.append(manifest.problem("kind", message))
+                    continue
                 }
             }
             if let step = step(index, resource, key, live) { steps.append(step) }
@@ -167,6 +179,16 @@ struct ApplyPlan: Sendable {
                 Encryption(live.value)?.description
                 ?? (ObjectHeader.isProtobuf(live.value) ? "as protobuf, by an API server" : "in a form not known here")
             refusals.append(manifest.problem("", "\(live.key) is stored \(form): apply does not change it"))
+            return nil
+        }
+        func type(_ object: Unstructured) -> String {
+            "\(Resource.group(ofAPIVersion: object.apiVersion))/\(object.kind.lowercased())"
+        }
+        if type(stored) != type(manifest.object), !stored.kind.isEmpty, !stored.apiVersion.isEmpty,
+            resolver.kind(of: manifest.object).source != .builtIn
+        {
+            let message = "\(live.key) holds an object of another kind, \(stored.kind) of \(stored.apiVersion)"
+            refusals.append(manifest.problem("kind", message))
             return nil
         }
         if let uid = manifest.object.uid, uid != stored.uid {

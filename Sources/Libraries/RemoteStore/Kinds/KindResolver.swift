@@ -18,17 +18,23 @@ package struct ObjectKind: Sendable, Hashable {
     package let resource: Resource
     package let source: Source
 
+    /// True if the kind is built in or has a definition.
+    var isKnown: Bool { source == .builtIn || source == .defined }
+
     /// The resource in which the objects are stored while their definition is unknown.
     var guess: Resource { Resource(group: resource.group, name: Resource.plural(of: name.lowercased())) }
 }
 
 /// Finds the resource for a kind or for a name that the user typed. Searches the built-in kinds and the custom resource
-/// definitions in the manifests and the store. Falls back to the English plural of the kind.
+/// definitions in the manifests and the store. Falls back to the place of the kind's stored objects, and then to the
+/// English plural of the kind.
 package struct KindResolver: Sendable {
     /// The kinds that are not built in, with the words for them. Definitions come first.
     private var custom: [(names: Set<String>, kind: ObjectKind)] = []
     /// The first definition of each kind, by `GROUP/KIND`.
     private(set) var definitions: [String: KindDefinition] = [:]
+    /// The kinds of the stored objects, if the input has a kind without a definition.
+    private(set) var stored: [ObjectKind] = []
     private let override: Resource?
 
     /// - Parameter resource: the resource for unknown kinds.
@@ -40,8 +46,8 @@ package struct KindResolver: Sendable {
     ) async throws(ObjectStoreError) {
         self.init(resource: resource)
         learn(from: objects)
-        let known: [ObjectKind.Source] = [.builtIn, .defined]
-        if objects.contains(where: { !known.contains(kind(of: $0).source) }) { try await learn(from: store) }
+        if objects.contains(where: { !kind(of: $0).isKnown }) { try await learn(from: store) }
+        if objects.contains(where: { !kind(of: $0).isKnown }) { stored = try await store.storedKinds() }
     }
 
     /// Adds the resources of custom resource definitions.
@@ -68,7 +74,10 @@ package struct KindResolver: Sendable {
         }
         if let definition = definitions["\(group)/\(name)"] { return definition.kind }
         if let override { return ObjectKind(name: name, resource: override, source: .given) }
-        return ObjectKind(name: name, resource: Resource(apiVersion: object.apiVersion, kind: name), source: .guessed)
+        let guess = Resource(apiVersion: object.apiVersion, kind: name)
+        let places = stored.filter { $0.name == name && $0.resource.group == group }
+        if let place = places.first, !places.contains(where: { $0.resource == guess }) { return place }
+        return ObjectKind(name: name, resource: guess, source: .guessed)
     }
 
     /// The kind for a word that the user typed, as kubectl reads it; nil if the resolver has learned none.

@@ -41,12 +41,13 @@ extension ObjectStore {
     private static let directoriesMax = 2000
 
     /// The kinds of the stored objects, other than those at built-in paths. Reads one object of each directory.
-    func storedKinds() async throws(ObjectStoreError) -> [ObjectKind] {
+    func storedKinds(group: String = "") async throws(ObjectStoreError) -> [ObjectKind] {
         var kinds: [ObjectKind] = []
         var start: [UInt8]?
+        let prefix = group.isEmpty ? root : "\(root)\(group)/"
         for _ in 0..<Self.directoriesMax {
             let page: StorageClient.Page
-            do throws(ObjectStoreError) { page = try await storage.page(root, from: start, limit: 1) } catch {
+            do throws(ObjectStoreError) { page = try await storage.page(prefix, from: start, limit: 1) } catch {
                 // A user whose role covers only some objects can still name them as PLURAL.GROUP.
                 guard error.code == .forbidden else { throw error }
                 break
@@ -106,11 +107,16 @@ extension ObjectStore {
     /// The other paths that may hold objects of the kind.
     private func guessedResources(of kind: ObjectKind) async throws(ObjectStoreError) -> [Resource] {
         let guess = kind.guess
-        if kind.source == .defined, guess.path != kind.resource.path {
-            let rival = try await storage.get("\(root)\(KindDefinition.resource.path)/\(guess.fullName)").record
-            return rival == nil ? [guess] : []
+        guard kind.source == .builtIn else {
+            let given = try await storedKinds(group: guess.group)
+                .filter { $0.name == kind.name && $0.resource.group == guess.group && $0.resource.path != guess.path }
+            var resources: [Resource] = []
+            for resource in [guess] + given.map(\.resource) where resource.path != kind.resource.path {
+                let rival = try await storage.get("\(root)\(KindDefinition.resource.path)/\(resource.fullName)").record
+                if rival == nil { resources.append(resource) }
+            }
+            return resources
         }
-        guard kind.source == .builtIn else { return [] }
         let resources = KubernetesKinds.groups.sorted().map { Resource(group: $0, name: guess.name) }
             .filter { $0.path != kind.resource.path }
         let occupied = try await storage.occupied(resources.map { root + $0.path + "/" })

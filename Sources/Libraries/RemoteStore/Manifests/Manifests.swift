@@ -13,7 +13,7 @@ public struct Manifests: Sendable {
     private static let fileBytesMax = 64 << 20
 
     private(set) var entries: [ManifestObject] = []
-    /// A line for each key that a mapping has twice, and for each subdirectory that is not read.
+    /// A line for each key that a mapping has twice, and for each file or subdirectory that is unexpectedly not read.
     package private(set) var warnings: [String] = []
     private var problems: [String] = []
 
@@ -68,6 +68,10 @@ public struct Manifests: Sendable {
         let documents: [YAMLDocument]
         do { documents = try YAMLDocument.documents(in: text) } catch { return problems.append(line(error)) }
         for document in documents {
+            if let failure = document.missingSeparator {
+                problems.append(line(failure))
+                continue
+            }
             warnings += document.repeatedKeys.map(line)
             guard let fields = Self.withWholeNumbers(document.value).object else {
                 problems.append("\(file):\(document.position(of: "").line): a document must be an object")
@@ -132,8 +136,11 @@ public struct Manifests: Sendable {
         var files: [String] = []
         for name in names.sorted() {
             let file = path.hasSuffix("/") ? path + name : "\(path)/\(name)"
-            if Self.extensions.contains(URL(fileURLWithPath: name).pathExtension) {
+            let ending = URL(fileURLWithPath: name).pathExtension
+            if Self.extensions.contains(ending) {
                 files.append(file)
+            } else if Self.extensions.contains(ending.lowercased()) {
+                warnings.append("\(file): is not read, because its extension is not in lower case")
             } else if !name.hasPrefix("."), (try? FileManager.default.destinationOfSymbolicLink(atPath: file)) != nil,
                 FileManager.default.fileExists(atPath: file, isDirectory: &isDirectory), isDirectory
             {

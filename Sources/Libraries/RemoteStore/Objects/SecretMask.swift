@@ -7,11 +7,19 @@ package enum SecretMask {
     private static let openFields: Set<String> = ["apiVersion", "kind", "metadata", "type", "immutable"]
     private static let valueFields = ["data", "stringData"]
 
-    /// True for a Secret, also in a wrong group. Some operators have a custom kind of that name, without values.
+    /// True for a Secret, also with a wrong group or a misspelt kind, and for an object that has one among its `items`.
+    /// Some operators have a custom kind of that name, without values.
     package static func applies(to object: Unstructured, in resource: Resource) -> Bool {
-        if resource.path == "secrets" { return true }
-        guard ["secret", "secrets"].contains(object.kind.lowercased()) else { return false }
-        return !resource.group.contains(".") || valueFields.contains { object[$0] != nil }
+        resource.path == "secrets" || mayBeSecret(object)
+    }
+
+    private static func mayBeSecret(_ object: Unstructured) -> Bool {
+        if object["stringData"] != nil { return true }
+        let isCustom = Resource.group(ofAPIVersion: object.apiVersion).contains(".")
+        let hasData = object["data"] != nil
+        if ["secret", "secrets"].contains(object.kind.lowercased()) { return hasData || !isCustom }
+        if hasData, !isCustom, !["ConfigMap", "ControllerRevision"].contains(object.kind) { return true }
+        return (object["items"]?.array ?? []).contains { mayBeSecret(Unstructured(fields: $0.object ?? [:])) }
     }
 
     /// The Secret with sizes instead of values.

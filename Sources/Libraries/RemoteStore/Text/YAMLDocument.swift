@@ -27,6 +27,8 @@ package struct YAMLDocument: Sendable {
     package private(set) var value: JSONValue
     /// The keys that a mapping has twice. The later value counts.
     package let repeatedKeys: [Failure]
+    /// Set if the document, or an item of a list, has the fields of two objects.
+    private(set) var missingSeparator: Failure?
     private let place: Place
     /// The number of lines before the part of the text that `place` describes.
     private var linesBefore = 0
@@ -108,7 +110,9 @@ package struct YAMLDocument: Sendable {
             var builder = Builder(linesBefore: linesBefore)
             let (value, place) = try builder.read(node)
             documents.append(
-                YAMLDocument(value: value, repeatedKeys: builder.repeatedKeys, place: place, linesBefore: linesBefore))
+                YAMLDocument(
+                    value: value, repeatedKeys: builder.repeatedKeys, missingSeparator: builder.missingSeparator,
+                    place: place, linesBefore: linesBefore))
         }
         return documents
     }
@@ -119,6 +123,7 @@ package struct YAMLDocument: Sendable {
 
         let linesBefore: Int
         var repeatedKeys: [Failure] = []
+        var missingSeparator: Failure?
         /// The path of the current node.
         var steps: [String] = []
 
@@ -134,6 +139,7 @@ package struct YAMLDocument: Sendable {
             }
             let entries: [YAMLNode.Member]
             do { entries = try node.members() ?? [] } catch { throw failure(error.position, error.message) }
+            noteSecondObject(in: entries)
             var members: [(name: String, value: JSONValue)] = []
             for entry in entries {
                 let step = "." + FieldPath.clipped(entry.name)
@@ -145,6 +151,17 @@ package struct YAMLDocument: Sendable {
                 members.append((entry.name, try read(entry.value, step, at: entry.key.position, into: &place)))
             }
             return (.object(Dictionary(members: members)), place)
+        }
+
+        private mutating func noteSecondObject(in entries: [YAMLNode.Member]) {
+            guard steps.isEmpty || steps.count == 2 && steps[0] == ".items", missingSeparator == nil,
+                let kind = entries.first(where: { $0.name == "kind" }), !kind.replaced.isEmpty,
+                kind.replaced.contains(where: { $0.scalar != kind.value.scalar })
+                    || entries.contains(where: { $0.name == "metadata" && !$0.replaced.isEmpty })
+            else { return }
+            let separator = steps.isEmpty ? "a line with ---" : "a dash"
+            missingSeparator = failure(
+                kind.key.position, "kind is given twice: \(separator) is missing between two objects")
         }
 
         private mutating func read(
