@@ -24,6 +24,26 @@ import WriteAheadLog
         } catch { return error }
     }
 
+    @Test("With --unsafe-no-fsync only a new term or vote is synced", arguments: [false, true])
+    func skipsSyncs(syncsEntries: Bool) throws {
+        let log = try WriteAheadLog.create(
+            in: "wal", MemoryFileSystem(seed: 1), metadata: WALMetadata(clusterID: 1, memberID: MemberID(1)), salt: 1,
+            options: WALOptions(segmentBytes: 64 << 10, retainedBytes: 0))
+        let writer = LogWriter(log: log, syncsEntries: syncsEntries)
+        let states: [(term: UInt64, vote: UInt64, isNew: Bool)] = [
+            (1, 0, true), (1, 0, false), (1, 2, true), (1, 2, false), (2, 2, true),
+        ]
+        for (number, state) in zip(UInt64(1)..., states) {
+            let hardState = HardState(term: Term(state.term), vote: MemberID(state.vote), commit: LogIndex(number - 1))
+            let batch = AppendBatch(
+                number: number, hardState: hardState, entries: Self.batch(number, index: number, bytes: 9).entries,
+                mustSync: true, messagesAfterAppend: [])
+            var written = 0
+            let progress = try writer.write([batch], written: &written)
+            #expect(progress?.durableThrough == number && log.hasUnsynced != (syncsEntries || state.isNew))
+        }
+    }
+
     @Test("A damaged segment asks for a commit until the store has its last entry")
     func damagedSegment() throws {
         let fileSystem = MemoryFileSystem(seed: 1)

@@ -44,6 +44,8 @@ package struct MemberOptions: Sendable {
     package var leases = LessorConfiguration()
     package var store = StoreOptions()
     package var log = WALOptions()
+    /// False for `--unsafe-no-fsync`: entries count as durable once they are written. Votes are still synced.
+    package var syncsEntries = true
     /// The number of entries between two hashes of the state. All members need the same, because they compare hashes.
     package var hashStride = StateHashes.strideDefault
 

@@ -17,6 +17,9 @@ package struct LogProgress: Sendable {
 /// Owner: the log's owner, through `LogTurn`.
 package final class LogWriter {
     private let log: WriteAheadLog
+    private let syncsEntries: Bool
+    /// The hard state that was written last; nil before the first one.
+    private var lastHardState: HardState?
     /// The pending sync and messages of batches that are already written, including by calls that threw `.noSpace`.
     private var owed = Owed()
     /// This member no longer needs the entries at or before this index.
@@ -30,9 +33,12 @@ package final class LogWriter {
     /// Called between the writes of a round and their sync, so that an owner with a clock can measure each.
     package var onWritten: (() -> Void)?
 
-    /// - Parameter unneeded: the index that the store has persisted.
-    package init(log: WriteAheadLog, unneeded: LogIndex = .zero) {
+    /// - Parameters:
+    ///   - unneeded: the index that the store has persisted.
+    ///   - syncsEntries: false for `--unsafe-no-fsync`. Only a new term or vote is then synced.
+    package init(log: WriteAheadLog, unneeded: LogIndex = .zero, syncsEntries: Bool = true) {
         self.log = log
+        self.syncsEntries = syncsEntries
         self.unneeded = unneeded
         toldFirst = log.firstIndex
     }
@@ -61,7 +67,9 @@ package final class LogWriter {
                 hardState?.commit = min(commit, batch.entries.last?.index ?? log.lastIndex)
             }
             if !batch.entries.isEmpty || hardState != nil { try append(batch.entries, hardState) }
-            owed.add(batch)
+            let isVote = hardState.map { $0.term != lastHardState?.term || $0.vote != lastHardState?.vote } ?? false
+            lastHardState = hardState ?? lastHardState
+            owed.add(batch, maySync: syncsEntries || isVote)
             written += 1
         }
         onWritten?()
@@ -151,8 +159,8 @@ package final class LogWriter {
         var mustSync = false
         var messages: [Message] = []
 
-        mutating func add(_ batch: AppendBatch) {
-            mustSync = mustSync || batch.mustSync
+        mutating func add(_ batch: AppendBatch, maySync: Bool) {
+            mustSync = mustSync || batch.mustSync && maySync
             messages.append(contentsOf: batch.messagesAfterAppend)
         }
     }

@@ -28,7 +28,8 @@ extension Opening {
         recovery.hasInstalledImage = hasInstalledImage
         return MemberParts(
             replica: try makeReplica(identity, log, recovery, random: PRNG(seed: random.next())),
-            logWriter: LogWriter(log: log.file, unneeded: applied.index), stateMachine: stateMachine,
+            logWriter: LogWriter(log: log.file, unneeded: applied.index, syncsEntries: options.syncsEntries),
+            stateMachine: stateMachine,
             backendWriter: BackendWriter(store: store, backend: backend), store: store, lessor: lessor,
             identity: identity, recovery: recovery)
     }

@@ -18,6 +18,7 @@ extension ServerConfiguration {
         options.preVote = preVote
         options.advancesFirstElection = initialElectionTickAdvance
         options.log = logOptions
+        options.syncsEntries = !unsafeNoFsync
         options.store.hashesCompactions = true
         options.store.verifiedAtOpeningBytesMax = 32 << 20
         options.replica.firstContext = WallClock.nanoseconds()
