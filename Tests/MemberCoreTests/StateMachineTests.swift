@@ -298,8 +298,8 @@ private final class Machine {
                 #expect((error == .timeout) == namesOther, "\(request)")
             }
             for (machine, isRefused) in [(named, true), (other, namesOther)] {
-                let outcome = try machine.stateMachine.readOnlyTxn(Bytes(), by: .anonymous)
-                if case .refused(.corrupt) = outcome { #expect(isRefused) } else { #expect(!isRefused) }
+                // The event loops refuse reads by this view.
+                #expect(AppliedView(machine.stateMachine).isCorrupt == isRefused)
                 // Requests that do not concern the store get their answer.
                 try machine.respond(.alarm(action: 0, member: 0, kind: 0))
                 try machine.respond(.attributes(member: 0xa1, name: "b", clientURLs: []))

@@ -17,8 +17,9 @@ final class TurnFixture {
     let writer: BackendWriter
     private var index: UInt64 = 0
 
-    init(hashesCompactions: Bool = false) throws {
+    init(hashesCompactions: Bool = false, tailBytesKept: Int = StoreOptions().tailBytesKept) throws {
         var options = StoreOptions()
+        options.tailBytesKept = tailBytesKept
         options.hashesCompactions = hashesCompactions
         options.markBytesMin = 0
         store = try Store.open(backend: backend, options: options)

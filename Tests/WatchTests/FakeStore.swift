@@ -31,6 +31,8 @@ protocol TestStore: AnyObject {
     func compact(to revision: Int64) throws
     /// Makes the tail as short as possible.
     func shortenTail() throws
+    /// Makes the reads of `readLater`, and reports the end of those made by the last call. Returns false without any.
+    func advanceReads() throws -> Bool
 }
 
 /// Applies changes to a dictionary, and keeps the changes of each revision.
@@ -112,6 +114,12 @@ final class FakeStore: TestStore, WatchSource {
     func shortenTail() { tailStart = currentRevision + 1 }
 
     func wantPrevious() { isPreviousWanted = true }
+
+    func advanceReads() -> Bool { false }
+
+    func readLater(_ read: @escaping WatchRead, then: @escaping () -> Void) {
+        invariantFailed("no read of this store would block")
+    }
 
     func record(of key: UnsafeRawBufferPointer, at revision: Int64) throws(StoreError) -> Bytes? {
         if let historyError { throw historyError }

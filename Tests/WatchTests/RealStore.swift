@@ -11,14 +11,24 @@ final class RealStore: TestStore {
     private var index: UInt64 = 0
     private var random: PRNG
 
-    init(seed: UInt64, tailBytesMax: Int? = nil) throws {
+    private let disk = Disk()
+
+    /// The reads that a hub has asked for, and the finished ones that it has yet to hear of.
+    private final class Disk {
+        var reads: [(read: @Sendable (StoreReader) -> Void, then: () -> Void)] = []
+        var finished: [() -> Void] = []
+    }
+
+    /// - Parameter readsLater: True if the hub must leave the disk to `advanceReads`, as in production.
+    init(seed: UInt64, tailBytesMax: Int? = nil, readsLater: Bool = false) throws {
         random = PRNG(seed: seed ^ 0x5707e)
         var options = StoreOptions()
         options.tailBytesMax = random.next(in: 1..<20_000)
         if let tailBytesMax { options.tailBytesMax = tailBytesMax }
         options.markBytesMin = random.next(in: 1..<2000)
         store = try Store.open(backend: backend, options: options)
-        source = StoreWatchSource(store: store, reader: try store.makeReader()) {
+        let (disk, reader) = (disk, readsLater ? store.makeMemoryReader(isBrief: true) : try store.makeReader())
+        source = StoreWatchSource(store: store, reader: reader, later: { disk.reads.append(($0, $1)) }) {
             WatchIdentity(clusterID: 1, memberID: 2, raftTerm: 3)
         }
     }
@@ -52,6 +62,14 @@ final class RealStore: TestStore {
     }
 
     func shortenTail() throws { try persist(batches: Int.max) }
+
+    func advanceReads() throws -> Bool {
+        let (reads, finished) = (disk.reads, disk.finished)
+        (disk.reads, disk.finished) = ([], reads.map(\.then))
+        for (read, _) in reads { read(try store.makeReader()) }
+        for then in finished { then() }
+        return !reads.isEmpty || !finished.isEmpty
+    }
 
     private func apply() {
         index += 1

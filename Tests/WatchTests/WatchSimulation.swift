@@ -79,6 +79,7 @@ struct WatchSimulation {
         configuration.turnBytesMax = random.next(in: 1..<8000)
         configuration.fragmentBytesMax = random.next(in: 100..<600)
         configuration.progressIntervalNanoseconds = 50
+        configuration.previousBytesMax = Int(seed % 3) * 200
         if random.chance(oneIn: 2) {
             configuration.revisionEventsMax = random.next(in: 1..<5)
             configuration.sliceEventsMax = random.next(in: 1..<4)
@@ -109,6 +110,7 @@ struct WatchSimulation {
         case 30: changeStreams()
         default: test.hub.tick(now: now)
         }
+        if now % 5 == 0 { _ = try store.advanceReads() }
         let position = test.hub.currentPosition
         #expect(position <= store.currentRevision)
     }
@@ -343,7 +345,7 @@ struct WatchSimulation {
             test.hub.newRevisions(upTo: store.currentRevision)
             for index in streams.indices { streams[index].client.sink.highMark = Int.max }
             for index in streams.indices { receive(index, Int.max) }
-            try test.settle()
+            repeat { try test.settle() } while try store.advanceReads()
         }
         for index in streams.indices { receive(index, Int.max) }
         #expect(test.hub.counters.slowWatchers == 0)

@@ -20,6 +20,36 @@ import Wire
         #expect(simulation.delivered > 0)
     }
 
+    /// The same test with a hub that must wait for every read from the disk, while writes and compactions go on.
+    @Test(arguments: Array(1...40) as [UInt64]) func keepsItsGuaranteesWithASlowDisk(seed: UInt64) throws {
+        let store = try RealStore(seed: seed, tailBytesMax: Int(seed % 4) * 1000 + 1, readsLater: true)
+        var simulation = WatchSimulation(seed: seed, store: store)
+        try simulation.run(steps: 1500)
+        #expect(simulation.delivered > 0)
+    }
+
+    /// A watcher that waits for the disk gets nothing, not even progress. It delays no other, on the same keys or not.
+    @Test func onlyWatchersThatNeedTheDiskWait() throws {
+        let store = try RealStore(seed: 1, tailBytesMax: 1, readsLater: true)
+        try store.write([Change(key: "a", value: "old")])
+        try store.shortenTail()
+        let test = TestHub(store.source)
+        let (history, previous, plain) = (TestStream(test.hub), TestStream(test.hub), TestStream(test.hub))
+        history.create("a", start: 2)
+        previous.create("a") { $0.prevKv = true }
+        try store.write([Change(key: "a", value: "new")])
+        try test.publish(store)
+        plain.create("a", start: 3)
+        #expect(previous.stream.requestProgress() == .accepted)
+        try test.settle()
+        #expect(plain.readEvents().map(\.value) == ["new"])
+        #expect(history.read().allSatisfy(\.created) && previous.read().allSatisfy(\.created))
+        while try store.advanceReads() { try test.settle() }
+        #expect(history.readEvents().map(\.value) == ["old", "new"])
+        let responses = previous.read()
+        #expect(responses.map(\.isProgress) == [false, true] && responses.first?.events.first?.previousValue == "old")
+    }
+
     /// The simulation really causes the intended situations.
     @Test func simulationIsNotIdle() throws {
         var compacted = 0

@@ -38,6 +38,7 @@ extension Raft {
         if tracker.progress.position(of: id) == nil { throw .notMember }
         if transferTarget != .none { throw .leadershipTransferring(to: transferTarget) }
         let bytes = entries.reduce(0) { $0 + $1.payload.count }
+        if bytes > 0, isApplyBehind { throw .uncommittedBytesExceeded }
         if bytes > 0, uncommittedBytes > 0, uncommittedBytes + bytes > configuration.uncommittedBytesMax {
             throw .uncommittedBytesExceeded
         }

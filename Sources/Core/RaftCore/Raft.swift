@@ -83,6 +83,8 @@ package struct Raft: ~Copyable {
     var pendingChangeIndex: LogIndex = .zero
     /// Payload bytes after `commit`.
     var uncommittedBytes = 0
+    /// Set by the owner while too many committed entries are not applied. A leader then refuses proposals.
+    package var isApplyBehind = false
     var reads = ReadQueue()
     /// Followers may lack entries or a commit index. `ready()` sends them, so that all proposals of one batch share one
     /// message.

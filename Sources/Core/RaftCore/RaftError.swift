@@ -6,7 +6,7 @@ package enum ProposalError: Error, Sendable, Hashable {
     case noLeader
     /// This member leads, and is handing leadership over.
     case leadershipTransferring(to: MemberID)
-    /// The leader's uncommitted tail has reached `uncommittedBytesMax`.
+    /// The leader's uncommitted tail has reached `uncommittedBytesMax`, or `Raft.isApplyBehind` is set.
     case uncommittedBytesExceeded
     /// This member leads but is no longer part of the configuration.
     case notMember

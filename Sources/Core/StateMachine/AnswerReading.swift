@@ -17,6 +17,8 @@ package struct AnswerStep: ~Copyable {
 /// Reads the rows of a deferred answer in two passes. The first pass finds their lengths, because a protobuf message
 /// begins with its length. The second pass returns the rows. Every range is planned twice, so that memory does not grow
 /// with the number of ranges. Owner: the reader's thread.
+///
+/// After `.wouldBlock`, plan `blockedRows` with another reader, `supply` the plan, and repeat the call.
 package final class AnswerReading {
     private let answer: DeferredAnswer
     private let reader: StoreReader
@@ -32,6 +34,9 @@ package final class AnswerReading {
     private var next = 0
     private var offset = 0
     private var ending: [UInt8] = []
+    /// The rows that the last call could not plan.
+    package private(set) var blockedRows: DeferredRows?
+    private var supplied: MovedPlan?
 
     package init(_ answer: DeferredAnswer, with reader: StoreReader) {
         self.answer = answer
@@ -41,6 +46,17 @@ package final class AnswerReading {
 
     /// The length of the answer. Valid when everything has been measured.
     package var length: Int { answer.fields.count + added }
+
+    /// Provides the plan of `blockedRows`.
+    package func supply(_ plan: MovedPlan) { supplied = plan }
+
+    private func plan(_ rows: DeferredRows) throws(StoreError) -> RangePlan {
+        if let plan = supplied.take() { return plan.take() }
+        do throws(StoreError) { return try rows.plan(with: reader) } catch {
+            blockedRows = rows
+            throw error
+        }
+    }
 
     /// Measures the answer up to the end of the next rows. Returns false when everything has been measured.
     package func measureNext() throws(StoreError) -> Bool {
@@ -56,7 +72,7 @@ package final class AnswerReading {
                 added += headSize(begin)
                 lengths.append(0)
             case .rows(let rows):
-                let plan = try rows.plan(with: reader)
+                let plan = try plan(rows)
                 let trailer = rows.isRange ? RangeResponseCodec.trailerSize(more: plan.more, count: plan.count) : 0
                 lengths.append(plan.rowBytes + trailer)
                 added += plan.rowBytes + trailer
@@ -74,6 +90,14 @@ package final class AnswerReading {
 
     /// Returns the next step of the answer; nil after the end. Everything must have been measured.
     package func nextStep() throws(StoreError) -> AnswerStep? {
+        let start = (next, offset)
+        do throws(StoreError) { return try advance() } catch {
+            (next, offset) = start
+            throw error
+        }
+    }
+
+    private func advance() throws(StoreError) -> AnswerStep? {
         if next > answer.marks.count { return nil }
         var fields: [UInt8] = []
         // The rows of the previous step end here.
@@ -87,7 +111,7 @@ package final class AnswerReading {
             case .begin(let number): fields += Self.head(number, lengths[next - 1])
             case .end: break
             case .rows(let rows):
-                let plan = try rows.plan(with: reader)
+                let plan = try plan(rows)
                 if rows.isRange { ending = Self.trailer(more: plan.more, count: plan.count) }
                 return AnswerStep(fields: fields, plan: plan)
             }

@@ -1,4 +1,4 @@
-import MVCC
+package import MVCC
 import Primitives
 import Wire
 
@@ -31,7 +31,7 @@ package struct DeferredAnswer: Sendable {
 }
 
 /// Rows that have not been read yet.
-struct DeferredRows: Sendable {
+package struct DeferredRows: Sendable {
     /// The encoded `RangeRequest`.
     let request: Bytes
     let point: ReadPoint
@@ -42,8 +42,13 @@ struct DeferredRows: Sendable {
 
     /// The rows of a range in a transaction.
     init(_ request: RangeRequestView, in transaction: borrowing WriteTransaction) {
+        self.init(request, current: transaction.point)
+    }
+
+    /// The rows of a range, which is read at `current` unless it names a revision.
+    init(_ request: RangeRequestView, current: ReadPoint) {
         self.request = request.encoded()
-        point = request.revision > 0 ? ReadPoint(request.revision) : transaction.point
+        point = request.revision > 0 ? ReadPoint(request.revision) : current
         field = 2
         isRange = true
     }
@@ -60,7 +65,7 @@ struct DeferredRows: Sendable {
     }
 
     /// Plans the rows. The caller must protect the history of `point`.
-    func plan(with reader: StoreReader) throws(StoreError) -> RangePlan {
+    package func plan(with reader: StoreReader) throws(StoreError) -> RangePlan {
         var plan: RangePlan?
         try request.withUnsafeBytes { (bytes) throws(StoreError) in
             guard let view = try? RangeRequestView(decoding: bytes) else {
@@ -135,6 +140,13 @@ struct AnswerBuilder {
 
     /// Returns the finished answer. `header` is its first field.
     consuming func finish(header: ResponseHeader, in store: Store) -> ApplyOutcome {
+        finish(header: header) { store.pinHistory($0) }
+    }
+
+    /// - Parameter pin: Protects the oldest revision that the rows need.
+    consuming func finish<E: Error>(
+        header: ResponseHeader, pin: (Int64) throws(E) -> HistoryPin
+    ) throws(E) -> ApplyOutcome {
         let size = ProtoSize.message(1, header)
         let whole = Bytes(count: size + fields.count) { buffer in
             var writer = ProtoWriter(buffer)
@@ -148,6 +160,6 @@ struct AnswerBuilder {
             if case .rows(let rows) = marks[index].kind { oldest = min(oldest, rows.point.wholeRevision) }
         }
         if marks.isEmpty { return .response(whole) }
-        return .deferred(DeferredAnswer(fields: whole.array, marks: marks, pin: store.pinHistory(oldest)))
+        return .deferred(DeferredAnswer(fields: whole.array, marks: marks, pin: try pin(oldest)))
     }
 }

@@ -1,6 +1,6 @@
 import MVCC
 import Primitives
-import Wire
+package import Wire
 
 /// Transactions. They run in three steps: decide which branches run, check all their operations, and execute them.
 /// Nothing changes before every check has passed. As in etcd, all compares see the state before the transaction.
@@ -123,6 +123,9 @@ struct TxnPath {
 }
 
 extension CompareView {
+    /// True if the comparison needs the stored record of a key, because the index lacks the compared field.
+    package var readsRecords: Bool { target == CompareTarget.value || target == CompareTarget.lease }
+
     /// Returns whether the comparison holds for its key, or for every key of its range. A key that does not exist
     /// compares as all zeros, except that a VALUE comparison with it never holds.
     func holds(in transaction: borrowing WriteTransaction) throws(StoreError) -> Bool {
@@ -145,7 +148,7 @@ extension CompareView {
     private func holds(
         forKey key: UnsafeRawBufferPointer, _ version: CurrentVersion?, in transaction: borrowing WriteTransaction
     ) throws(StoreError) -> Bool {
-        if target == CompareTarget.value || target == CompareTarget.lease {
+        if readsRecords {
             return try transaction.withCurrentRecord(key, matches(existing:))
         }
         var view = KeyValueView()
@@ -158,7 +161,7 @@ extension CompareView {
     }
 
     /// Compares a record that may not exist.
-    private func matches(existing record: KeyValueView?) -> Bool {
+    func matches(existing record: KeyValueView?) -> Bool {
         guard let record else { return target == CompareTarget.value ? false : matches(KeyValueView()) }
         return matches(record)
     }

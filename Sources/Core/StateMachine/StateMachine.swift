@@ -253,22 +253,6 @@ package final class StateMachine: Sendable {
         }
     }
 
-    /// Answers a transaction that writes nothing from the current state, without a log entry.
-    package func readOnlyTxn(_ request: Bytes, by caller: Caller) throws(StoreError) -> ApplyOutcome {
-        try request.withUnsafeBytes { (bytes) throws(StoreError) -> ApplyOutcome in
-            do throws(ApplyFailure) {
-                if isCorrupt { throw .refused(.corrupt) }
-                if authorizer.table.isEnabled { try authorize(.txn(bytes), by: caller) }
-                return try txn(bytes)
-            } catch {
-                switch error {
-                case .refused(let reason): return .refused(reason)
-                case .broken(let reason): throw reason
-                }
-            }
-        }
-    }
-
     private func dispatch(
         _ body: InternalRaftRequestView.Body, by caller: Caller, now: UInt64
     ) throws(ApplyFailure) -> ApplyOutcome {

@@ -33,6 +33,13 @@ struct EventBatch {
 
     mutating func setPrevious(_ index: Int, _ record: Bytes) { events[index].previous = record }
 
+    /// Removes the events after revision `through`.
+    mutating func truncate(through: Int64) {
+        let count = mains.count - (mains.firstIndex { $0 > through } ?? mains.count)
+        events.removeLast(count)
+        mains.removeLast(count)
+    }
+
     /// Removes all events and frees their memory.
     mutating func clear() {
         events.removeAll(keepingCapacity: events.count <= 4096)

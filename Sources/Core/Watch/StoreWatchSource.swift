@@ -4,12 +4,22 @@ import Wire
 
 /// Reads one store for a hub. Owner: the hub's event loop, which also owns `reader`.
 package final class StoreWatchSource: WatchSource {
+    /// Runs its first argument with a reader of the scope `.disk`, and then the second. See `WatchSource.readLater`.
+    package typealias Later = (@escaping @Sendable (StoreReader) -> Void, @escaping () -> Void) -> Void
+
     private let store: Store
+    private let later: Later?
     private let reader: StoreReader
     private let currentIdentity: () -> WatchIdentity
 
-    /// - Parameter identity: Called for the header of each response; must be fast.
-    package init(store: Store, reader: StoreReader, identity: @escaping () -> WatchIdentity) {
+    /// - Parameters:
+    ///   - later: Implements `readLater`. Required if `reader` may not read the disk.
+    ///   - identity: Called for the header of each response; must be fast.
+    package init(
+        store: Store, reader: StoreReader, later: Later? = nil, identity: @escaping () -> WatchIdentity
+    ) {
+        invariant(later != nil || reader.scope == .disk, "nobody reads the disk for a hub")
+        self.later = later
         self.store = store
         self.reader = reader
         currentIdentity = identity
@@ -42,6 +52,12 @@ package final class StoreWatchSource: WatchSource {
             return recent.slice(from: sub, maxEvents: maxEvents)
         }
         return try reader.historySlice(of: main, from: sub, maxEvents: maxEvents)
+    }
+
+    package func readLater(_ read: @escaping WatchRead, then: @escaping () -> Void) {
+        guard let later else { invariantFailed("a reader of the disk would block") }
+        let (store, identity) = (store, identity)
+        later({ reader in read(StoreWatchSource(store: store, reader: reader, identity: { identity })) }, then)
     }
 
     package func record(of key: UnsafeRawBufferPointer, at revision: Int64) throws(StoreError) -> Bytes? {

@@ -5,6 +5,8 @@ package import Primitives
 package struct WatchConfiguration: Sendable {
     /// Bytes of events read from the store at once. A larger revision is read whole.
     package var batchBytesMax = 256 << 10
+    /// Bytes of previous values that one read from the disk fetches. It still completes its last revision.
+    package var previousBytesMax = 2 << 20
     /// Events of one revision that one turn handles. The watchers of a larger revision lag while it is encoded in slices.
     package var revisionEventsMax = 16_384
     /// Events in one slice of a large revision.
@@ -111,7 +113,8 @@ package struct WatchIdentity: Equatable, Sendable {
     }
 }
 
-/// The store that a hub reads. All methods are called on the hub's event loop.
+/// The store that a hub reads. All methods are called on the hub's event loop. Those that throw may throw
+/// `.wouldBlock`, and the hub then repeats the call within `readLater`.
 package protocol WatchSource: AnyObject {
     /// The newest published revision.
     var currentRevision: Int64 { get }
@@ -141,4 +144,11 @@ package protocol WatchSource: AnyObject {
     /// Returns up to `maxEvents` events of a published revision, from a sub revision on; nil if the revision has been
     /// compacted.
     func slice(of main: Int64, from sub: UInt32, maxEvents: Int) throws(StoreError) -> EventSlice?
+
+    /// Calls `read` on a thread that may wait for the disk, with a source that belongs to that thread. Afterwards calls
+    /// `then` on the hub's event loop, but not from within a call of the hub.
+    func readLater(_ read: @escaping WatchRead, then: @escaping () -> Void)
 }
+
+/// A read of a hub that may wait for the disk.
+package typealias WatchRead = @Sendable (any WatchSource) -> Void

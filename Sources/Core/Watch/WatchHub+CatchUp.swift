@@ -9,12 +9,25 @@ import Primitives
 /// makes progress within as many turns as there are watchers in the queue. Reads are much faster than the store can
 /// write.
 extension WatchHub {
+    /// True if a turn has work for lagging watchers.
+    var canCatchUp: Bool {
+        if let read = largeRevision?.read { return read.isDone }
+        return !lagging.isEmpty || diskRead?.isDone == true
+    }
+
     func catchUp(_ budget: inout TurnBudget) throws(StoreError) {
         if let large = largeRevision.take() { largeRevision = try advance(large, &budget) }
         var scans = configuration.turnScansMax
+        if largeRevision == nil, budget.remains, let read = diskRead, read.isDone {
+            scans = min(scans, 1)
+            try resume(after: read, &budget)
+        }
         while largeRevision == nil, scans > 0, budget.remains, let first = firstServable() {
-            scans -= 1
-            guard try scan(from: first.next, &budget) else { return }
+            guard case (let revisions, let through)? = try read(for: first) else { continue }
+            scans -= wasOnDisk ? scans : 1
+            wasOnDisk = false
+            guard through >= first.next else { return }
+            try scan(revisions, first.next...through, &budget)
         }
     }
 
@@ -39,26 +52,33 @@ extension WatchHub {
         return nil
     }
 
-    /// Reads the revisions from `first` on and serves the watchers that need them. Returns false if nothing could be
-    /// read now.
-    private func scan(from first: Int64, _ budget: inout TurnBudget) throws(StoreError) -> Bool {
-        guard case (let revisions, var through)? = try read(from: first) else { return true }
-        guard through >= first else { return false }
+    /// Serves the watchers whose next revision is in `range`, which `revisions` cover.
+    func scan(_ revisions: [RevisionEvents], _ range: ClosedRange<Int64>, _ budget: inout TurnBudget) throws(StoreError)
+    {
+        let first = range.lowerBound
+        var through = range.upperBound
         if let large = revisions.first(where: isLarge), large.main <= through {
             guard large.main > first else {
                 // All watchers take part, because the pass is too expensive to repeat.
-                beginLargeRevision(
-                    first, for: chooseParticipants(first...first, among: .max, atMost: .max).participants)
-                return true
+                let participants = chooseParticipants(first...first, among: .max, atMost: .max).participants
+                if !participants.isEmpty { beginLargeRevision(first, for: participants) }
+                return
             }
             through = large.main - 1
         }
-        let (participants, lookedAt) = chooseParticipants(
-            first...through, among: configuration.laggingExaminedMax, atMost: configuration.turnResponsesMax)
         batch.fill(revisions, through: through)
+        try serveBatch(first...through, &budget)
+    }
+
+    /// Serves the watchers whose next revision is in `range` from `batch`. Those that need previous values from the
+    /// disk begin to wait.
+    func serveBatch(_ range: ClosedRange<Int64>, _ budget: inout TurnBudget) throws(StoreError) {
+        let (participants, lookedAt) = chooseParticipants(
+            range, among: configuration.laggingExaminedMax, atMost: configuration.turnResponsesMax)
         match { $0.hasParticipants }
         do throws(StoreError) {
-            try completePrevious()
+            let lacking = try completePrevious()
+            if !lacking.isEmpty { waitForPrevious(lacking, in: range, among: participants) }
         } catch {
             release(participants)
             throw error
@@ -68,28 +88,31 @@ extension WatchHub {
         for participant in participants where participant.variant.group.hasParticipants {
             serve(participant.variant.group, &budget)
         }
-        moveServed(among: lookedAt, through: through)
+        moveServed(among: lookedAt, through: range.upperBound)
         endDistribution()
-        return true
     }
 
-    /// Returns nil, and updates `compactRevision`, if the revisions from `first` on have been compacted.
-    private func read(from first: Int64) throws(StoreError) -> (revisions: [RevisionEvents], through: Int64)? {
-        let bytesMax = configuration.batchBytesMax
+    /// Reads the revisions that the first watcher of the queue needs. Returns nil if the watcher has begun to wait for
+    /// the disk, or if the revisions have been compacted; `compactRevision` is then updated.
+    private func read(for watcher: Watcher) throws(StoreError) -> (revisions: [RevisionEvents], through: Int64)? {
+        let first = watcher.next
+        let bytesMax = wasOnDisk ? diskBatchBytesMax : configuration.batchBytesMax
         if let revisions = source.tailEvents(after: first - 1, through: position, maxBytes: bytesMax) {
             return (revisions, revisions.last?.main ?? position)
         }
-        totals.historyScans += 1
         do throws(StoreError) {
             let (revisions, through) = try source.historyEvents(
                 after: first - 1, maxRevisions: configuration.historyRevisionsMax, maxBytes: bytesMax,
                 maxEvents: configuration.revisionEventsMax, wantPrevious: laggingWantsPreviousCount > 0)
+            totals.historyScans += 1
             return (revisions, min(through, position))
-        } catch .compacted(let revision) {
-            noteCompaction(to: max(revision, first + 1))
-            return nil
         } catch {
-            throw error
+            switch error {
+            case .compacted(let revision): noteCompaction(to: max(revision, first + 1))
+            case .wouldBlock: waitForHistory(lagging.removeFirst())
+            default: throw error
+            }
+            return nil
         }
     }
 
@@ -112,17 +135,21 @@ extension WatchHub {
     }
 
     /// Reads the previous values that are missing in the events of participants, unless they have been compacted.
-    func completePrevious() throws(StoreError) {
+    /// Returns the indexes in `batch` of the events whose previous values are on the disk.
+    func completePrevious() throws(StoreError) -> Set<Int> {
+        var lacking = Set<Int>()
         for group in touchedGroups where group.participantsWantPrevious {
-            for index in group.pending where batch.lacksPrevious(index) {
-                let before = batch.mains[index] - 1
-                guard before >= compactRevision else { continue }
-                let previous = try batch.events[index].withKey { (key) throws(StoreError) in
-                    try source.record(of: key, at: before)
+            for index in group.pending where batch.lacksPrevious(index) && batch.mains[index] > compactRevision {
+                do throws(StoreError) {
+                    let previous = try source.previous(of: batch.events[index], at: batch.mains[index])
+                    if let previous { batch.setPrevious(index, previous) }
+                } catch {
+                    guard case .wouldBlock = error else { throw error }
+                    lacking.insert(index)
                 }
-                if let previous { batch.setPrevious(index, previous) }
             }
         }
+        return lacking
     }
 
     /// Ends a scan without serving its participants any further.

@@ -27,7 +27,8 @@ extension WatchHub {
         let isListed = watcher.variant.synced.dropFirst(watcher.variantIndex).first === watcher
         invariant(isListed == (watcher.state == .synced), "exactly the synced watchers get new events")
         invariant(watcher.state != .closed, "a stream keeps a closed watcher")
-        guard watcher.state == .queued else { return }
+        invariant(watcher.state != .waiting || diskRead != nil, "a watcher waits for the disk without a read")
+        guard watcher.state == .queued, canCatchUp else { return }
         invariant(isTurnScheduled, "a watcher waits without a turn")
     }
 }

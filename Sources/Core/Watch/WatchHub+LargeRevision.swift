@@ -13,6 +13,8 @@ struct LargeRevision {
     let main: Int64
     /// The sub revision at which the next slice begins.
     var nextSub: UInt32 = 0
+    /// The read of the next slice, or of its previous values, from the disk.
+    var read: DiskRead<EventSlice?>?
     let participants: [Watcher]
     /// Keeps the participants' groups alive, because watchers can be canceled between turns.
     let groups: [WatcherGroup]
@@ -49,15 +51,36 @@ extension WatchHub {
 
     /// Encodes the next slice, and sends the responses after the last one. Returns nil when no work is left.
     func advance(_ large: consuming LargeRevision, _ budget: inout TurnBudget) throws(StoreError) -> LargeRevision? {
-        guard let slice = try source.slice(of: large.main, from: large.nextSub, maxEvents: configuration.sliceEventsMax)
-        else {
+        if large.read?.isDone == false { return large }
+        let (main, sub, eventsMax) = (large.main, large.nextSub, configuration.sliceEventsMax)
+        let next: EventSlice?
+        do throws(StoreError) {
+            if let read = large.read.take() {
+                next = try read.value()
+            } else {
+                next = try source.slice(of: main, from: sub, maxEvents: eventsMax)
+            }
+        } catch {
+            guard case .wouldBlock = error else { throw error }
+            large.read = readLater { (source) throws(StoreError) -> EventSlice? in
+                try source.slice(of: main, from: sub, maxEvents: eventsMax)
+            }
+            return large
+        }
+        guard let slice = next else {
             noteCompaction(to: large.main + 1)
             withExtendedLifetime(large.groups) { release(large.participants) }
             return nil
         }
         batch.fill([RevisionEvents(main: large.main, events: slice.events)], through: large.main)
         match { $0.hasParticipants }
-        try completePrevious()
+        let lacking = try completePrevious()
+        guard lacking.isEmpty else {
+            large.read = readPrevious(lacking.sorted(), of: slice, at: main)
+            for group in touchedGroups { group.pending.removeAll(keepingCapacity: true) }
+            endDistribution()
+            return large
+        }
         var uncheckedBytes = 0
         for group in touchedGroups {
             for variant in group.variants where !variant.participants.isEmpty {
@@ -81,6 +104,15 @@ extension WatchHub {
         }
         large.nextSub = next
         return large
+    }
+
+    private func readPrevious(_ indexes: [Int], of slice: EventSlice, at main: Int64) -> DiskRead<EventSlice?> {
+        let found = batch.events
+        return readLater { (source) throws(StoreError) -> EventSlice? in
+            var events = found
+            for index in indexes { events[index].previous = try source.previous(of: events[index], at: main) }
+            return (events, slice.nextSub)
+        }
     }
 
     private func finish(_ large: LargeRevision, _ budget: inout TurnBudget) {

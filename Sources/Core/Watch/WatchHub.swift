@@ -17,7 +17,8 @@ import Wire
 // *parked*. The others wait in a queue and are served in turns until they reach the position; watchers at similar
 // revisions share one read. A watcher begins to lag when it starts at an old revision, when its stream has no room for
 // an event, when a turn's limits are reached before its event is sent, when the tail no longer holds the revisions
-// after the position, or when a revision has too many events for one turn.
+// after the position, when an event lacks the previous value that it wants, or when a revision has too many events for
+// one turn. A lagging watcher that needs the disk *waits* while another thread reads it (`WatchHub+Disk.swift`).
 //
 // Invariants:
 //  - A watcher is sent the events of its keys in ascending revisions, each once, from its start revision on.
@@ -50,6 +51,13 @@ package final class WatchHub {
     var lagging = Deque<Watcher>()
     /// The large revision that lagging watchers are waiting for.
     var largeRevision: LargeRevision?
+    /// The read from the disk that is under way or not yet used, and the watchers that need the disk, in the order of
+    /// their arrival. `closedDiskWaiters` of them have been closed since.
+    var diskRead: DiskRead<LoadedScan>?
+    var diskWaiters: [Watcher] = []
+    var closedDiskWaiters = 0
+    /// True if the last scan came from the disk.
+    var wasOnDisk = false
     private(set) var streams: [WatchStream] = []
     /// Streams with an unanswered progress request.
     private(set) var progressWaiters: [WatchStream] = []
@@ -222,9 +230,16 @@ package final class WatchHub {
         switch watcher.state {
         case .synced: watcher.variant.remove(watcher)
         case .parked, .queued: forgetLagging(watcher)
+        case .waiting:
+            forgetLagging(watcher)
+            closedDiskWaiters += 1
         case .closed: return
         }
         watcher.state = .closed
+        if 2 * closedDiskWaiters > diskWaiters.count {
+            diskWaiters.removeAll { $0.state == .closed }
+            closedDiskWaiters = 0
+        }
         totals.watchers -= 1
         totals.watcherBytes -= watcher.variant.group.range.watcherBytes
         matcher.release(watcher.variant.group)
@@ -254,7 +269,7 @@ package final class WatchHub {
     }
 
     func scheduleIfNeeded() {
-        guard !isTurnScheduled, position < target || !lagging.isEmpty else { return }
+        guard !isTurnScheduled, position < target || canCatchUp else { return }
         isTurnScheduled = true
         scheduleTurn()
     }

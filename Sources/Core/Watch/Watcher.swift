@@ -9,6 +9,8 @@ final class Watcher {
         case queued
         /// Lags, and waits until its stream has room.
         case parked
+        /// Lags, and waits in the hub's `diskWaiters`.
+        case waiting
         /// Canceled, or its stream is closed.
         case closed
     }

@@ -13,22 +13,26 @@ package import Transport
 package final class ConsoleEndpoints: HTTPResponder {
     /// The parts of the event loop's services that give access to keys.
     package struct KeyAccess {
+        /// Runs its second argument on a thread that may wait for the disk, and then the third on the event loop. If
+        /// that is impossible, it responds to the request itself.
+        package typealias Read = (HTTPReply, @escaping @Sendable (ScannedStore) -> Void, @escaping () -> Void) -> Void
+
+        /// The store as the event loop sees it, for the start of a scan.
         let store: ScannedStore
         let identify: (HTTPRequest) throws(Refusal) -> Viewer
         let signIn: (HTTPRequest, HTTPReply) -> Void
-        let runSoon: (@escaping () -> Void) -> Void
+        let read: Read
         let onDamage: (StoreError) -> Void
 
-        /// - Parameter runSoon: Runs a slice of long work.
         package init(
             store: ScannedStore, identify: @escaping (HTTPRequest) throws(Refusal) -> Viewer,
-            signIn: @escaping (HTTPRequest, HTTPReply) -> Void, runSoon: @escaping (@escaping () -> Void) -> Void,
+            signIn: @escaping (HTTPRequest, HTTPReply) -> Void, read: @escaping Read,
             onDamage: @escaping (StoreError) -> Void
         ) {
             self.store = store
             self.identify = identify
             self.signIn = signIn
-            self.runSoon = runSoon
+            self.read = read
             self.onDamage = onDamage
         }
     }

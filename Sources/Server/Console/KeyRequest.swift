@@ -12,8 +12,17 @@ final class KeyRequest {
     /// Longer values are truncated to this size.
     private static let valueBytesMax = 2 << 20
     private static let recentSeconds = 60.0
-    /// A scan works for this long, and then yields the event loop to other clients.
-    private static let slice = TimeAmount.microseconds(200)
+    /// A scan works for this long, and then yields its thread to other clients.
+    private static let slice = TimeAmount.milliseconds(2)
+
+    /// Carries a read to another thread, and its result back.
+    private final class Errand<Value>: @unchecked Sendable {
+        // The event loop does not use the errand, or the scan in it, while the other thread does.
+        let work: (ScannedStore) throws(StoreError) -> Value
+        var result: Result<Value, StoreError>?
+
+        init(_ work: @escaping (ScannedStore) throws(StoreError) -> Value) { self.work = work }
+    }
 
     private let request: HTTPRequest
     private let reply: HTTPReply
@@ -50,7 +59,7 @@ final class KeyRequest {
             guard let key = try query.key("key") else { throw Refusal(400, "etcdserver: key is not provided") }
             guard scope.contains(key) else { throw .denied }
             let revision = try query.number("revision") ?? 0
-            guard kind == .versions else { return try sendValue(key, revision) }
+            guard kind == .versions else { return readValue(key, revision) }
             run(VersionScan(of: access.store, key: key, revision: revision))
         }
     }
@@ -66,9 +75,34 @@ final class KeyRequest {
         }
     }
 
-    private func sendValue(_ key: Bytes, _ revision: Int64) throws(Refusal) {
-        let value: Bytes?
-        do { value = try access.store.value(of: key, revision: revision) } catch { throw refusal(error) }
+    /// Runs `work` on a thread that may wait for the disk. Sends its error, or that of `then`, to the client.
+    private func read<Value>(
+        _ work: @escaping (ScannedStore) throws(StoreError) -> Value, then: @escaping (Value) throws(Refusal) -> Void
+    ) {
+        let errand = Errand(work)
+        let run: @Sendable (ScannedStore) -> Void = { store in
+            do throws(StoreError) { errand.result = .success(try errand.work(store)) } catch {
+                errand.result = .failure(error)
+            }
+        }
+        access.read(reply, run) { [self] in
+            switch errand.result {
+            case .success(let value): do throws(Refusal) { try then(value) } catch { reply.send(error) }
+            case .failure(let error): reply.send(refusal(error))
+            case nil: invariantFailed("a read has ended without a result")
+            }
+        }
+    }
+
+    private func readValue(_ key: Bytes, _ revision: Int64) {
+        read { (store) throws(StoreError) -> Bytes? in
+            try store.value(of: key, revision: revision)
+        } then: { [self] (value) throws(Refusal) in
+            try send(value)
+        }
+    }
+
+    private func send(_ value: Bytes?) throws(Refusal) {
         try confirmRights()
         guard let value else { throw Refusal(404, "etcdserver: key not found") }
         let headers = [
@@ -82,15 +116,16 @@ final class KeyRequest {
     }
 
     private func run(_ scan: any StoreScan) {
-        guard reply.isLive else { return }
-        let end = NIODeadline.now() + Self.slice
-        var report: (any Report)?
-        do {
-            repeat { report = try scan.step(access.store) } while report == nil && NIODeadline.now() < end
-        } catch { return reply.send(refusal(error)) }
-        guard let report else { return access.runSoon { self.run(scan) } }
-        do { try confirmRights() } catch { return reply.send(error) }
-        reply.send(report)
+        read { (store) throws(StoreError) -> (any Report)? in
+            let end = NIODeadline.now() + Self.slice
+            var report: (any Report)?
+            repeat { report = try scan.step(store) } while report == nil && NIODeadline.now() < end
+            return report
+        } then: { [self] (report) throws(Refusal) in
+            guard let report else { return run(scan) }
+            try confirmRights()
+            reply.send(report)
+        }
     }
 
     /// Checks the viewer's permissions again. If one was revoked during the read, the read may have seen later writes.

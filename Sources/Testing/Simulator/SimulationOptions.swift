@@ -27,6 +27,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var fillsDisks = false
     /// All disks are slow for a while.
     var slowsDisks = false
+    /// Reads of the store hang for a while. Watchers read it in later turns, as in production.
+    var stallsReads = false
     var segmentBytes = 8192
     var retainedBytes = 0
     var recyclesSegments = false
@@ -124,6 +126,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         drawMembers(&random)
         drawDamage(&random)
         drawPhases(&random)
+        stallsReads = random.chance(oneIn: 2) && bug == nil
         if let bug { adapt(to: bug) }
         resolveConflicts()
     }
@@ -337,7 +340,7 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (autoCompaction != nil, "auto-compaction"), (checksChangesStrictly, "strict changes"),
             (comparesAtStart, "initial check"), (hasSmallInbox, "small inbox"), (slowsDisks, "slow disks"),
             (cutsLogs, "cut logs"), (repairs, "repairs"), (wipes, "wipes"), (leavesForceOn, "force left on"),
-            (hasTokens, "tokens"),
+            (hasTokens, "tokens"), (stallsReads, "stalled reads"),
         ]
         words += switches.filter(\.0).map(\.1)
         if let mishap { words.append("mishap \(mishap)") }

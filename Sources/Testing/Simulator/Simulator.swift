@@ -55,6 +55,7 @@ package struct SimulationCounters: Sendable, Equatable {
     package var fullDisks = 0
     package var stalls = 0
     package var slowDisks = 0
+    package var stalledReads = 0
     package var slowElections = 0
     package var tornTails = 0
     package var partitions = 0
@@ -132,6 +133,7 @@ package struct SimulationCounters: Sendable, Equatable {
         a.fullDisks += b.fullDisks
         a.stalls += b.stalls
         a.slowDisks += b.slowDisks
+        a.stalledReads += b.stalledReads
         a.slowElections += b.slowElections
         a.tornTails += b.tornTails
         a.partitions += b.partitions

@@ -24,6 +24,7 @@ final class TestCluster: Sendable {
     private let extra: [String]
     private let hasDisks: Bool
     private let hasSlowDisks: Bool
+    private let environment: [String: String]
     private let scheme: String
     private let state = NIOLockedValueBox(State())
 
@@ -42,13 +43,15 @@ final class TestCluster: Sendable {
     ///   - hasLinks: true to cut links between the members.
     ///   - hasDisks: true to stall and fill the members' disks; needs root.
     ///   - hasSlowDisks: true to slow down the members' disks; needs a C compiler.
+    ///   - environment: variables for every member.
     init(
         _ size: Int, _ extra: [String] = [], peerScheme: String = "http", hasLinks: Bool = false,
-        hasDisks: Bool = false, hasSlowDisks: Bool = false
+        hasDisks: Bool = false, hasSlowDisks: Bool = false, environment: [String: String] = [:]
     ) async throws {
         self.hasDisks = hasDisks
         self.hasSlowDisks = hasSlowDisks
         self.extra = extra
+        self.environment = environment
         scheme = peerScheme
         links = hasLinks ? Links() : nil
         var places: [Place] = []
@@ -60,10 +63,11 @@ final class TestCluster: Sendable {
     /// Starts a cluster and waits until it serves.
     static func started(
         _ size: Int, _ extra: [String] = [], peerScheme: String = "http", hasLinks: Bool = false,
-        hasDisks: Bool = false, hasSlowDisks: Bool = false
+        hasDisks: Bool = false, hasSlowDisks: Bool = false, environment: [String: String] = [:]
     ) async throws -> TestCluster {
         let cluster = try await TestCluster(
-            size, extra, peerScheme: peerScheme, hasLinks: hasLinks, hasDisks: hasDisks, hasSlowDisks: hasSlowDisks)
+            size, extra, peerScheme: peerScheme, hasLinks: hasLinks, hasDisks: hasDisks, hasSlowDisks: hasSlowDisks,
+            environment: environment)
         do {
             try cluster.launchAll()
             try await cluster.waitUntilServing()
@@ -122,7 +126,7 @@ final class TestCluster: Sendable {
         let server = try TestServer(
             .martlet, folder: folder, clientPort: clientPort, peerPort: place.listenPort,
             arguments: ["--data-dir", (disk?.directory ?? folder.root) + "/data"] + arguments,
-            environment: try await slowDisk?.environment() ?? [:])
+            environment: environment.merging(try await slowDisk?.environment() ?? [:]) { own, _ in own })
         return try TestMember(
             name: place.name, server: server, peerURL: place.peerURL, arguments: arguments, disk: disk,
             slowDisk: slowDisk)
@@ -232,11 +236,12 @@ final class TestCluster: Sendable {
 /// their paths are printed.
 func withCluster<T: Sendable>(
     _ size: Int, _ extra: [String] = [], peerScheme: String = "http", hasLinks: Bool = false, hasDisks: Bool = false,
-    hasSlowDisks: Bool = false, isolation: isolated (any Actor)? = #isolation,
+    hasSlowDisks: Bool = false, environment: [String: String] = [:], isolation: isolated (any Actor)? = #isolation,
     _ body: (TestCluster) async throws -> T
 ) async throws -> T {
     let cluster = try await TestCluster.started(
-        size, extra, peerScheme: peerScheme, hasLinks: hasLinks, hasDisks: hasDisks, hasSlowDisks: hasSlowDisks)
+        size, extra, peerScheme: peerScheme, hasLinks: hasLinks, hasDisks: hasDisks, hasSlowDisks: hasSlowDisks,
+        environment: environment)
     do {
         let result = try await TestCluster.current.withValue(cluster) { try await body(cluster) }
         await cluster.discard()

@@ -24,6 +24,18 @@ import Testing
         #expect(isBrief([.delete(DeleteOperation(key: "a"))], else: .range(RangeOperation(key: "a"))))
     }
 
+    @Test func whatMayWaitForTheDiskIsNot() {
+        let keeps = PutOperation(key: "a", ignoresValue: true)
+        let compares = [3, 4].map { TxnOperation(compares: [CompareOperation(target: $0, result: 0, key: "a")]) }
+        let nested = compares.map { TxnOperation(failure: [.txn($0)]) } + [TxnOperation(success: [.put(keeps)])]
+        let puts: [Operation] = [.put(keeps), .put(PutOperation(key: "a", ignoresLease: true))]
+        for operation in puts + (compares + nested).map(Operation.txn) {
+            let entry = fixture.entry(operation)
+            #expect(entry.readsRecords && !entry.isBrief, "\(operation)")
+        }
+        #expect(!fixture.put().readsRecords && !fixture.entry(.txn(TxnOperation(success: [put]))).readsRecords)
+    }
+
     @Test func whatGrowsWithTheStoreOrTheRequestIsNot() {
         #expect(!fixture.put(bytes: 1 << 20).isBrief)
         #expect(!fixture.entry(.delete(DeleteOperation(key: "a", end: "b"))).isBrief)

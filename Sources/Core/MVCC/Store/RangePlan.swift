@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 import Wire
 
 /// A planned answer to a range request, at one pinned revision. Its counts and sizes are known. Its rows are written
@@ -44,8 +44,29 @@ package struct RangePlan: ~Copyable, @unchecked Sendable {
         return state.pointee.sliceBytes
     }
 
-    /// Writes the prepared slice. Throws `.corrupted` for a damaged record, and `.system` if the backend cannot be
-    /// read. The plan cannot be used after an error.
+    /// True if the prepared slice can be written without the backend.
+    package var isSliceInMemory: Bool { !state.pointee.needsDisk }
+
+    /// The records of the prepared slice that are not in memory; nil if there are none.
+    package mutating func missingRecords() -> MissingRecords? {
+        guard state.pointee.needsDisk else { return nil }
+        return MissingRecords(
+            rows: state.pointee.rows.filter { $0.record == nil }, isScan: rowCount > RangeLimits.smallRows)
+    }
+
+    /// Completes the prepared slice with the result of `StoreReader.fetch`.
+    package mutating func supply(_ records: [Bytes]) {
+        reader.threadOwner.check("a range plan")
+        var next = 0
+        for index in state.pointee.rows.indices where state.pointee.rows[index].record == nil {
+            state.pointee.rows[index].record = records[next]
+            next += 1
+        }
+        invariant(next == records.count, "records are supplied to another slice")
+    }
+
+    /// Writes the prepared slice. Throws `.corrupted` for a damaged record, `.system` if the backend cannot be read,
+    /// and `.wouldBlock` if the reader may not read `missingRecords`. The plan cannot be used after an error.
     package mutating func writeSlice(into buffer: UnsafeMutableRawBufferPointer) throws(StoreError) {
         reader.threadOwner.check("a range plan")
         invariant(
@@ -91,8 +112,8 @@ enum RangeLimits {
 
 extension StoreReader {
     /// Plans a range request: resolves its revision, counts its keys and computes the size of its rows. Reads records
-    /// only to sort by value. Throws `.futureRevision` and `.compacted`. Source: docs/internals/etcd-behaviour.md,
-    /// section 1.1.
+    /// only to sort by value. Throws `.futureRevision`, `.compacted` and `.wouldBlock`. Source:
+    /// docs/internals/etcd-behaviour.md, section 1.1.
     package func plan(_ query: RangeQuery) throws(StoreError) -> RangePlan {
         threadOwner.check("a store reader")
         if query.isSingle, query.keysOnly, query.target == .value { return try planByValue(query) }
@@ -164,6 +185,10 @@ extension StoreReader {
             return summary
         }
         if isDone { return summary }
+        if scope == .brief, !isPlain {
+            let visited = query.target != .key || query.hasFilters ? summary.count : min(summary.count, limit)
+            if visited > ReaderScope.briefKeysMax { throw .wouldBlock(needed: .memory) }
+        }
         state.setSpan(span)
         if query.target != .key {
             try planSorted(query, &state, &summary)

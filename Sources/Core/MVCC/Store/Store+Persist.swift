@@ -96,6 +96,7 @@ extension Store {
         backendOwner.check("the store's persisting side")
         invariant(isBatchOut.load(ordering: .relaxed), "no batch is out")
         isBatchOut.store(false, ordering: .relaxed)
+        measureBackend()
         guard batch.endsEntry else { return }
         let mark = batch.through
         let mustTrim = withState { state in

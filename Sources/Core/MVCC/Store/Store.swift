@@ -49,6 +49,7 @@ package final class Store: @unchecked Sendable {
         self.state.initialize(to: state)
         self.applier = .allocate(capacity: 1)
         self.applier.initialize(to: applier)
+        measureBackend()
     }
 
     deinit {
@@ -83,7 +84,8 @@ package final class Store: @unchecked Sendable {
     /// wait for the disk.
     package var isTailFull: Bool { tailIsFull.load(ordering: .relaxed) }
 
-    /// True if events include the previous record of their key. Set while a watcher wants previous values.
+    /// True if events include the previous record of their key, if that is in memory. Set while a watcher wants
+    /// previous values.
     package var keepPrevious: Bool {
         get { wantsPrevious.load(ordering: .relaxed) }
         set { wantsPrevious.store(newValue, ordering: .relaxed) }
@@ -107,9 +109,17 @@ package final class Store: @unchecked Sendable {
 
     /// Sizes of the backend's file, as they will be after the next commit. Clients expect them to grow with each write.
     package var backendSizes: BackendSizes {
+        withState { state in
+            let inUseBytes = state.backendSizes.inUseBytes + state.unpersistedBytes
+            return BackendSizes(fileBytes: max(state.backendSizes.fileBytes, inUseBytes), inUseBytes: inUseBytes)
+        }
+    }
+
+    /// Reads the sizes of the file for `backendSizes`. This may wait for the disk, so the thread that changes the file
+    /// does it.
+    package func measureBackend() {
         let sizes = backend.sizes
-        let inUseBytes = sizes.inUseBytes + withState { $0.unpersistedBytes }
-        return BackendSizes(fileBytes: max(sizes.fileBytes, inUseBytes), inUseBytes: inUseBytes)
+        withState { $0.backendSizes = sizes }
     }
 
     /// The number of existing keys in a range, and the size of their rows, at the current revision. `end` is as in
@@ -128,12 +138,19 @@ package final class Store: @unchecked Sendable {
         }
     }
 
-    /// Makes a reader for one thread. Throws `.system` if the backend cannot have more readers.
-    package func makeReader() throws(StoreError) -> StoreReader {
-        let disk = try backend.makeReader()
+    /// Makes a reader for one thread that may wait for the disk. Throws `.system` if the backend cannot have more
+    /// readers.
+    package func makeReader() throws(StoreError) -> StoreReader { makeReader(.disk, disk: try backend.makeReader()) }
+
+    /// Makes a reader for one thread that never touches the backend. Its scope is `.brief` or `.memory`.
+    package func makeMemoryReader(isBrief: Bool) -> StoreReader {
+        makeReader(isBrief ? .brief : .memory, disk: RefusingBackendReader())
+    }
+
+    func makeReader(_ scope: ReaderScope, disk: any BackendReader) -> StoreReader {
         let slot = PinSlot()
         withState { $0.pins.append(slot) }
-        return StoreReader(store: self, disk: disk, slot: slot)
+        return StoreReader(store: self, scope: scope, disk: disk, slot: slot)
     }
 
     /// Returns the events after revision `after`, up to and including `through`, in order. Stops after `maxBytes`, but

@@ -1,12 +1,14 @@
 package import Primitives
 
-/// An error of the store. The first two are answers to a client. After any other, the process must stop serving,
-/// because the data or the disk cannot be trusted.
+/// An error of the store. The first two are answers to a client, and the third asks for another reader. After any
+/// other, the process must stop serving, because the data or the disk cannot be trusted.
 package enum StoreError: Error, Hashable, Sendable {
     /// The requested revision is below the compact revision.
     case compacted(compactRevision: Int64)
     /// The requested revision is above the current revision.
     case futureRevision(currentRevision: Int64)
+    /// The read needs more than its reader's `ReaderScope` allows. Repeat it with a reader of the scope `needed`.
+    case wouldBlock(needed: ReaderScope)
     /// The data on disk is damaged: a checksum, the order or the number of records is wrong. `key` is the key in the
     /// damaged record, `file` is the data file. Both are for messages.
     case corrupted(revision: Revision?, detail: String, key: String? = nil, file: String? = nil)
@@ -30,6 +32,7 @@ extension StoreError: CustomStringConvertible {
         case .compacted(let revision): "the required revision has been compacted (compact revision \(revision))"
         case .futureRevision(let revision): "the required revision is a future one (current revision \(revision))"
         case .corrupted(let revision, let detail, let key, let file): Self.damage(revision, detail, key, file)
+        case .wouldBlock: "a read needs a thread that may wait"
         case .noSpace: "no space left on the device of the store"
         case .mapFull: "the store has reached the size of its memory map"
         case .poisoned: "the store takes no more commits after one has failed"
@@ -83,7 +86,7 @@ package protocol StoreFailure: Error {
 extension StoreError: StoreFailure {
     package var breaksStore: Bool {
         switch self {
-        case .compacted, .futureRevision: false
+        case .compacted, .futureRevision, .wouldBlock: false
         default: true
         }
     }

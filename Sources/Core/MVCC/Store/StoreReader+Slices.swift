@@ -118,12 +118,7 @@ extension StoreReader {
                     isImageOpen = true
                 }
                 let row = state.rows[index]
-                let stored = try stored(row.revision)
-                guard stored.bytes.count == Int(row.recordBytes) else {
-                    throw .corrupted(
-                        revision: row.revision, detail: "its length is not the one indexed", file: store.backend.path)
-                }
-                try write(stored.bytes, row.revision, state, to: &writer)
+                try write(try stored(row), row.revision, state, to: &writer)
             }
         }
     }

@@ -12,6 +12,8 @@ extension StoreReader {
         let fetchMax = query.order == .none && !query.hasFilters && limit < Int.max ? limit + 1 : Int.max
         collectRows(query, &state, fetchMax: fetchMax)
         if query.target == .value {
+            let bytes = state.sorted.reduce(0) { $0 + Int($1.version.recordBytes) }
+            if scope == .brief, bytes > ReaderScope.briefBytesMax { throw .wouldBlock(needed: .memory) }
             try sortByValue(&state, descending: query.order == .descend)
         } else if query.order == .descend {
             state.sorted.sort { ($1.key, $0.order) < ($0.key, $1.order) }
@@ -65,7 +67,7 @@ extension StoreReader {
             values.append(
                 try record.withUnsafeBytes { (bytes) throws(StoreError) in try value(bytes, &state, index) })
         }
-        try disk.begin()
+        if values.contains(where: { $0 == nil }) { try disk.begin() }
         defer { disk.end() }
         for index in state.sorted.indices where values[index] == nil {
             let version = state.sorted[index].version

@@ -8,7 +8,8 @@ package final class StoreReader: @unchecked Sendable {
     unowned(unsafe) let store: Store
     /// Keeps the store alive, because `store` is an unowned reference.
     private let owner: Store
-    let disk: any BackendReader
+    package let scope: ReaderScope
+    var disk: any BackendReader
     private let slot: PinSlot
     private var pins = PinSet()
     private var idle: [UnsafeMutablePointer<RangeState>] = []
@@ -16,7 +17,8 @@ package final class StoreReader: @unchecked Sendable {
     /// The maximum number of idle plan states that are kept for reuse.
     private static let idleMax = 64
 
-    init(store: Store, disk: any BackendReader, slot: PinSlot) {
+    init(store: Store, scope: ReaderScope, disk: any BackendReader, slot: PinSlot) {
+        self.scope = scope
         self.store = store
         owner = store
         self.disk = disk
@@ -71,7 +73,7 @@ package final class StoreReader: @unchecked Sendable {
     /// The record of a version if it is in memory, or nil if it is in the backend. The lock must be held.
     @inline(__always)
     func recordInMemory(_ version: KeyVersion, _ state: borrowing StoreState) -> Bytes? {
-        state.tail.record(main: version.main, sub: version.sub)
+        state.record(at: version.revision)
     }
 
     /// Reads a record through the open image. Throws `.corrupted` if it is missing.
@@ -80,6 +82,16 @@ package final class StoreReader: @unchecked Sendable {
             throw .corrupted(revision: revision, detail: "it is missing", file: store.backend.path)
         }
         return found
+    }
+
+    /// Reads the record of a row through the open image, and checks its length against the index.
+    func stored(_ row: RowReference) throws(StoreError) -> UnsafeRawBufferPointer {
+        let bytes = try stored(row.revision).bytes
+        guard bytes.count == Int(row.recordBytes) else {
+            throw .corrupted(
+                revision: row.revision, detail: "its length is not the one indexed", file: store.backend.path)
+        }
+        return bytes
     }
 
     /// The point at which a query reads, and the revision for the response header. The lock must be held.

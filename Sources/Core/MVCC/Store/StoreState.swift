@@ -8,6 +8,8 @@ package struct StoreOptions: Sendable {
     package var tailBytesMax = 64 << 20
     /// Above this size the tail drops persisted revisions. Readers then find them in the backend.
     package var tailBytesKept = 4 << 20
+    /// The size of the `RecordCache`.
+    package var cacheBytesMax = 8 << 20
     /// The minimum number of bytes between two points at which a batch may end.
     package var markBytesMin = 64 << 10
     /// The maximum number of removals in a batch. Each may change another page.
@@ -85,6 +87,9 @@ struct SortedRemovals {
 struct StoreState: ~Copyable {
     var index = KeyIndex()
     var tail: Tail
+    var cache = RecordCache()
+    /// The result of the last `Store.measureBackend`.
+    var backendSizes = BackendSizes(fileBytes: 0, inUseBytes: 0)
     /// The revision that readers see.
     var current: Int64
     var compact: Int64 = -1
@@ -127,6 +132,12 @@ struct StoreState: ~Copyable {
         self.current = current
         persisted = current
         tail = Tail(next: current + 1)
+    }
+
+    /// The record of a put, if it is in memory.
+    @inline(__always)
+    func record(at revision: Revision) -> Bytes? {
+        tail.record(main: revision.main, sub: revision.sub) ?? cache[revision]
     }
 
     /// See `StoreNumbers.liveBytes`.

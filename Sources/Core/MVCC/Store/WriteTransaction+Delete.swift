@@ -79,7 +79,7 @@ extension WriteTransaction {
         for start in stride(from: 0, to: keys.count, by: Event.groupMax) {
             let first = Revision(main: revision, sub: tombstones.first.sub + UInt32(start))
             for (index, var event) in zip(start..., Event.deletes(keys[start...].prefix(Event.groupMax), from: first)) {
-                event.previous = try previousForWatchers(tombstones.previous[index])
+                event.previous = previousForWatchers(tombstones.previous[index])
                 if tombstones.previous[index].hasLease { leased.append(keys[index].bytes) }
                 store.applier.pointee.stage(event)
             }

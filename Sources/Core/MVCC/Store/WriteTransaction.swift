@@ -12,9 +12,6 @@ package struct WriteTransaction: ~Copyable {
     let store: Store
     /// The main revision of the transaction's changes.
     package let revision: Int64
-    /// The number of previous records that may still be read from the backend for watchers. After that, watchers look
-    /// them up themselves, so that a change of many keys does not make other writes wait for the disk.
-    var previousReadsLeft = 64
 
     init(_ store: Store) {
         self.store = store
@@ -78,7 +75,7 @@ package struct WriteTransaction: ~Copyable {
         let entry = store.state.pointee.index.locate(key, &applier.pointee.path)
         let old = entry?.pointee.live(at: revision)
         entry?.pointee.prefetchForPush()
-        let previous = try old.flatMap { (old) throws(StoreError) in try previousForWatchers(old) }
+        let previous = old.flatMap { previousForWatchers($0) }
         let at = Revision(main: revision, sub: UInt32(applier.pointee.staged.count))
         let number = (old?.version ?? 0) + 1
         let created = old?.createRevision ?? revision
@@ -94,19 +91,14 @@ package struct WriteTransaction: ~Copyable {
 
     // MARK: Records
 
-    /// The previous record for an event. Nil if no watcher wants it, or if watchers must look it up themselves.
-    mutating func previousForWatchers(_ old: KeyVersion) throws(StoreError) -> Bytes? {
-        guard store.keepPrevious else { return nil }
-        if let record = recordInMemory(old) { return record }
-        guard previousReadsLeft > 0 else { return nil }
-        previousReadsLeft -= 1
-        return Bytes(copying: try stored(old).bytes)
-    }
+    /// The previous record for an event. Nil if no watcher wants it, or if it is not in memory. Watchers then read it
+    /// themselves, so that no write waits for the disk on their behalf.
+    func previousForWatchers(_ old: KeyVersion) -> Bytes? { store.keepPrevious ? recordInMemory(old) : nil }
 
     private func recordInMemory(_ version: KeyVersion) -> Bytes? {
         if version.main == revision { return store.applier.pointee.staged.record(sub: version.sub) }
         // The backend thread trims the tail, so even the apply thread needs the lock here.
-        return store.withState { $0.tail.record(main: version.main, sub: version.sub) }
+        return store.withState { $0.record(at: version.revision) }
     }
 
     func stored(_ version: KeyVersion) throws(StoreError) -> StoredRecord {

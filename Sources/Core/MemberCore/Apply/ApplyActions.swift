@@ -54,7 +54,7 @@ package struct ApplyActions {
     package var wakesReplica = false
     /// Membership changes that took effect. The owner updates the peer connections to match.
     package var membershipChanges: [ConfigurationChange] = []
-    /// One answer for each entry and each read-only transaction, in order.
+    /// One answer for each entry, in order.
     package var answers: [Applied] = []
     /// Contexts of linearizable reads whose index is applied.
     package var readable: [UInt64] = []

@@ -1,4 +1,3 @@
-package import Auth
 package import Primitives
 
 /// One item of the apply thread's inbox.
@@ -7,8 +6,6 @@ package enum ApplyItem: Sendable {
     case entries([Entry])
     /// A linearizable read, which waits until `index` is applied.
     case read(context: UInt64, index: LogIndex)
-    /// A transaction without writes. It sees the state after all earlier items of the inbox.
-    case readOnlyTxn(id: UInt64, request: Bytes, caller: Caller)
     /// The hashes that `ApplyUpkeep.mustHashCompactions` asked for have been taken.
     case compactionsHashed
 }

@@ -66,9 +66,6 @@ package struct ApplyTurn {
             case .entries(let entries):
                 for entry in entries { try apply(entry, now: now, into: &actions) }
             case .read(let context, let index): waitingReads.append((context, index))
-            case .readOnlyTxn(let id, let request, let caller):
-                actions.answers.append(
-                    Applied(requestID: id, outcome: try stateMachine.readOnlyTxn(request, by: caller)))
             case .compactionsHashed: isHashing = false
             }
         }

@@ -23,6 +23,9 @@ package struct MemberHashes: Sendable, Equatable {
         self.init(marks, isCopy: stateMachine.hashes.areOfCopy.load(ordering: .acquiring))
     }
 
+    /// The last entry that the member has applied. Every applied entry adds a mark.
+    package var appliedIndex: LogIndex { marks.last?.index ?? .zero }
+
     /// Returns nil for malformed bytes.
     package init?(decoding bytes: Bytes) {
         guard let marks = StateHashMark.decode(bytes) else { return nil }

@@ -23,6 +23,8 @@ extension Replica {
             invariant(index >= applied, "the applied index went from \(applied) to \(index)")
             invariant(index <= handedOut, "entry \(index) is applied, but only \(handedOut) was handed out")
             applied = index
+            backlog.applied(through: index)
+        case .peerApplied: break
         case .persisted(let index):
             // The backend may persist entries before the apply thread has reported them as applied.
             persisted = max(persisted, index)
@@ -102,6 +104,8 @@ extension Replica {
         // A candidate may have been added by an entry that this member has not applied yet. The next leader may not.
         if message.type == .transferLeader, !raft.isMember(message.from) { return }
         if contradiction?.isLossOfLog == true { return }
+        // To the leader this is a lost message. It sends the entries again, and heartbeats are still answered.
+        if raft.isApplyBehind, message.type == .append, !message.entries.isEmpty { return }
         do throws(RaftError) {
             let asksForVote = message.type == .vote || message.type == .preVote
             let loss: RaftError? = loss(provenBy: message)
@@ -204,6 +208,7 @@ extension Replica {
             handedOut = handedOut.advanced(by: ready.committed.count)
             invariant(handedOut <= min(raft.commit, raft.durableIndex), "entry \(handedOut) is handed out too early")
             follow(committed: ready.committed)
+            backlog.add(ready.committed)
             // Usually this round has no committed entries yet, and assigning the array avoids a copy.
             if actions.committed.isEmpty {
                 actions.committed = ready.committed

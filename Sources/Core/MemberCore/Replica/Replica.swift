@@ -47,6 +47,9 @@ package final class Replica {
     var handedOut: LogIndex
     /// The last entry that the state machine has reported applied.
     var applied: LogIndex
+    var backlog = ApplyBacklog() {
+        didSet { raft.isApplyBehind = backlog.bytes > options.unappliedBytesMax }
+    }
     var persisted: LogIndex
     var cut: LogIndex
     /// The first entry on disk.

@@ -67,6 +67,8 @@ package enum ReplicaNote: Sendable {
     case handsOverCorrupt(to: MemberID)
     /// Leadership goes to a member with a faster disk, because the log's disk has stalled for `nanoseconds`.
     case abdicatesStalled(nanoseconds: UInt64)
+    /// Leadership goes to a member that applies entries, because this one has applied none for `nanoseconds`.
+    case abdicatesUnapplied(to: MemberID, nanoseconds: UInt64)
     /// The entries after this one reach no majority, although heartbeats do.
     case commitStalled(after: LogIndex)
     /// Another member sent an implausible or contradictory message.

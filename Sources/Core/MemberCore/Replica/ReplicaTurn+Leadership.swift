@@ -1,3 +1,4 @@
+import MVCC
 import Primitives
 import RaftCore
 import StateMachine
@@ -13,6 +14,7 @@ extension ReplicaTurn {
         guard replica.hasPeers else { return }
         ackTimes.tick(replica, now: now)
         abdicateIfStalled(now: now, view, into: &actions)
+        if applyWatch.hangs { abdicateForApply(into: &actions) }
         if view.isStopping { handOverToStop(into: &actions) }
         if view.isCorrupt { handOverCorrupt(into: &actions) }
     }
@@ -30,6 +32,28 @@ extension ReplicaTurn {
             actions.notes.append(.abdicatesStalled(nanoseconds: nanoseconds))
             replica.handle(.transferLeadership(to: successor))
         }
+        replica.handle(.abdicate)
+    }
+
+    /// Called at each tick, in any role: a member that hangs can still win an election.
+    mutating func watchApply() {
+        // The state machine reports only the end of a batch. The store also shows the progress within it.
+        let applied = replica.applied == replica.handedOut ? replica.applied : stateMachine.store.numbers().appliedIndex
+        applyWatch.tick(
+            applied: applied, handedOut: replica.handedOut, commit: replica.commit,
+            nanoseconds: options.tickNanoseconds)
+    }
+
+    /// Gives leadership to a member that applies entries. When all members hang, the leader stays.
+    private func abdicateForApply(into actions: inout ReplicaActions) {
+        guard replica.transferTarget == .none else { return }
+        let state = stateMachine.published.withLock { $0 }
+        let successor = replica.raft.transferCandidate { member, progress in
+            progress.recentlyActive && applyWatch.doesBetter(member) && !state.isCorrupt(member)
+        }
+        guard successor != .none else { return }
+        actions.notes.append(.abdicatesUnapplied(to: successor, nanoseconds: applyWatch.stalledNanoseconds))
+        replica.handle(.transferLeadership(to: successor))
         replica.handle(.abdicate)
     }
 

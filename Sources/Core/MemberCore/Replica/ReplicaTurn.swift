@@ -41,6 +41,7 @@ package struct ReplicaTurn {
     var published = RaftView()
     var autoCompactor: AutoCompactor
     var ackTimes = AcknowledgementTimes()
+    var applyWatch = ApplyWatch()
     private var commitWatch = CommitWatch()
     /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
@@ -96,6 +97,7 @@ package struct ReplicaTurn {
         for event in events {
             if case .applied = event { hasApplied = true }
             if case .changeApplied = event { awaitsStarts = true }
+            if case .peerApplied(let member, let index) = event { applyWatch.hear(member, applied: index) }
             if case .connected = event { appendedPair = nil }
             if commitWatch.isListening, case .received(let message) = event { commitWatch.hear(message.from, now: now) }
             replica.handle(event)
@@ -113,6 +115,7 @@ package struct ReplicaTurn {
         if now - nextTick > options.tickNanoseconds, replica.isLeader, replica.hasPeers {
             actions.notes.append(.lateHeartbeats(members: replica.progress.count - 1, nanoseconds: now - nextTick))
         }
+        watchApply()
         if replica.isLeader { leaveLeadership(now: now, view, into: &actions) }
         replica.handle(.tick)
         lessor.sweep()

@@ -50,6 +50,8 @@ package enum ReplicaEvent: Sendable {
     case founded(UInt64)
     /// The state machine has applied through this index.
     case applied(through: LogIndex)
+    /// A probe has shown that another member has applied through this index.
+    case peerApplied(MemberID, through: LogIndex)
     /// The store has persisted through this index: the log before it may be deleted.
     case persisted(through: LogIndex)
     /// The log on disk begins at this entry now. Earlier ones are gone.
@@ -110,6 +112,9 @@ package struct LogRead: Sendable, Hashable {
 package struct ReplicaOptions: Sendable {
     /// Bytes of applied entries that a leader keeps in memory for members that lack them.
     package var recentEntriesBytesMax = 32 << 20
+    /// While more bytes of committed entries wait for the state machine, a leader refuses proposals with
+    /// `.uncommittedBytesExceeded`, and a follower accepts no entries.
+    package var unappliedBytesMax = 96 << 20
     /// The byte limit for proposals that wait for a leader; more are dropped with `.noLeader`.
     package var heldBytesMax = 16 << 20
     /// The byte limit for unacknowledged forwarded proposals; more are dropped with `.uncommittedBytesExceeded`.

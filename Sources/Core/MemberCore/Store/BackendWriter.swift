@@ -53,7 +53,10 @@ package final class BackendWriter {
     package var sizes: BackendSizes { backend.sizes }
 
     /// Does one slice of giving disk space back. Throws as `persist` does.
-    package func releaseSpace(_ pass: inout SpaceRelease) throws(StoreError) { try backend.releaseSpace(&pass) }
+    package func releaseSpace(_ pass: inout SpaceRelease) throws(StoreError) {
+        defer { store.measureBackend() }
+        try backend.releaseSpace(&pass)
+    }
 
     package func close() { backend.close() }
 }

@@ -1,26 +1,33 @@
 import Auth
 import Console
 import Diagnosis
+import MVCC
 import Primitives
 import StateMachine
 import Synchronization
 import Transport
 
 extension ConsoleEndpoints.KeyAccess {
-    /// Lets the console read on an event loop, with the permissions of a serializable range.
+    /// Lets the console read on the threads of `reads`, with the permissions of a serializable range.
     init(
-        store: ScannedStore, authorization: Authorization, applied: AppliedStatus, dispatcher: LoopDispatcher,
-        work: LongWork, failStop: FailStop
+        store: Store, reads: LoopReads, authorization: Authorization, applied: AppliedStatus, dispatcher: LoopDispatcher
     ) {
         self.init(
-            store: store,
+            store: ScannedStore(store, reader: reads.reader),
             identify: { (request) throws(Refusal) in
                 do throws(RequestError) { return try Viewer(request, authorization, applied) } catch {
                     throw Refusal(401, RPCStatus(error).message)
                 }
             },
             signIn: { Gateway(dispatcher: dispatcher).respond(to: $0, at: "/v3/auth/authenticate", $1) },
-            runSoon: work.add, onDamage: { failStop.reading($0) })
+            read: { reply, work, then in
+                reads.run(.disk, bytes: .max, while: { reply.isLive }) { (reader) throws(StoreError) in
+                    work(ScannedStore(store, reader: reader))
+                } then: { result in
+                    guard case .failure(let error) = result else { return then() }
+                    reply.send(HTTPResponse(status: 503, text: RPCStatus(error).message + "\n"))
+                }
+            }, onDamage: { reads.failStop.reading($0) })
     }
 }
 

@@ -44,6 +44,7 @@ final class ClientLoop {
 
     private let services: LoopServices
     private let inbox: LoopInbox
+    private let reads: LoopReads
     private let leaderWaiters: LeaderWaiters
     private let leaderBound: LeaderBoundStreams
     private let sweeps: SweepWaiters
@@ -60,7 +61,7 @@ final class ClientLoop {
     init(
         _ context: MemberContext, inbox: LoopInbox, identities: RequestIdentities, random: PRNG, peers: PeerNetwork,
         collector: MetricsCollector, activity: LoopActivity?
-    ) throws(StoreError) {
+    ) {
         let (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
         let (status, metrics, tokens) = (context.status, context.metrics, context.flags.tokens)
         let (logger, failStop) = (context.logger, context.failStop)
@@ -70,12 +71,13 @@ final class ClientLoop {
         let version = ClusterVersion(stateMachine: stateMachine)
         let electionNanoseconds = UInt64(configuration.electionMilliseconds) * 1_000_000
         let headers = ResponseHeaders(identity: identity, raft: raft, store: store)
-        let reader = try store.makeReader()
+        let reads = LoopReads(store: store, pools: context.readers, inbox: inbox, failStop: failStop)
         let authorization = Authorization(
             auth: stateMachine.auth, tokens: tokens, acceptsCertificates: configuration.clientCertificateAuth,
             applied: applied)
         let work = LongWork(eventLoop: inbox.eventLoop)
         self.inbox = inbox
+        self.reads = reads
         self.store = store
         self.activity = activity
         tickInterval = .milliseconds(Int64(min(max(configuration.watchProgressNotifySeconds * 100, 20), 500)))
@@ -84,10 +86,10 @@ final class ClientLoop {
             limits: RequestLimits(
                 electionNanoseconds: electionNanoseconds, requestBytesMax: configuration.maxRequestBytes),
             backlog: ProposalBacklog(loopCount: inboxes.loops.count, waitingBytes: status.writes.waitingBytes),
-            path: ReplicaPath(store: store, raft: raft, inboxes: inboxes, eventLoop: inbox.eventLoop), reader: reader,
-            authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger, failStop: failStop,
+            path: ReplicaPath(store: store, raft: raft, inboxes: inboxes, eventLoop: inbox.eventLoop), reads: reads,
+            authorization: authorization, slowReads: metrics.slowReadIndexes, logger: logger,
             pinned: pinned, work: work, activity: activity)
-        watches = try Self.makeWatches(context, inbox, work, random)
+        watches = Self.makeWatches(context, inbox, work, reads, random)
         leaderWaiters = LeaderWaiters(raft: raft, timeout: requests.timeout)
         leaderBound = LeaderBoundStreams(raft: raft, electionNanoseconds: electionNanoseconds)
         sweeps = SweepWaiters(store: store, inboxes: inboxes)
@@ -109,11 +111,15 @@ final class ClientLoop {
         let admission = WriteAdmission(
             requests: requests, member: identity.memberID, quota: SpaceQuota(bytes: configuration.quotaBytes),
             status: status, refusals: metrics.proposalsFailed, logger: logger)
+        let transactions = ReadOnlyTransactions(
+            stateMachine: stateMachine, authorization: authorization, applied: applied, headers: headers, reads: reads,
+            pinned: pinned, work: work)
         services = LoopServices(
             kv: KVService(
-                requests: requests, admission: admission, sweeps: sweeps, authorization: authorization, reader: reader,
+                requests: requests, admission: admission, sweeps: sweeps, authorization: authorization, reads: reads,
+                transactions: transactions,
                 headers: headers, raft: raft, applied: applied, ranges: metrics.rangeTotal,
-                transactionOperationsMax: configuration.maxTxnOperations, failStop: failStop, pinned: pinned,
+                transactionOperationsMax: configuration.maxTxnOperations, pinned: pinned,
                 durations: metrics.calls.of(loop: inboxes.loops.firstIndex { $0 === inbox } ?? 0)),
             lease: LeaseService(
                 requests: requests, leader: leader, admission: admission,
@@ -143,8 +149,7 @@ final class ClientLoop {
             services: services, authorization: authorization, requests: requests, leaderBound: leaderBound, raft: raft,
             applied: applied, activity: activity)
         consoleKeys = ConsoleEndpoints.KeyAccess(
-            store: ScannedStore(store, reader: reader), authorization: authorization, applied: applied,
-            dispatcher: dispatcher, work: work, failStop: failStop)
+            store: store, reads: reads, authorization: authorization, applied: applied, dispatcher: dispatcher)
         endpoints = HTTPEndpoints(
             requests: requests, member: identity.memberID, raft: raft, applied: applied, disks: disks, alarms: alarms,
             clusterVersion: version, metrics: metrics, collector: collector)
@@ -153,26 +158,27 @@ final class ClientLoop {
     }
 
     private static func makeWatches(
-        _ context: MemberContext, _ inbox: LoopInbox, _ work: LongWork, _ random: PRNG
-    ) throws(StoreError) -> LoopWatches {
+        _ context: MemberContext, _ inbox: LoopInbox, _ work: LongWork, _ reads: LoopReads, _ random: PRNG
+    ) -> LoopWatches {
         let (configuration, stateMachine, status) = (context.configuration, context.stateMachine, context.status)
         var options = WatchConfiguration()
         options.progressIntervalNanoseconds = UInt64(configuration.watchProgressNotifySeconds * 1e9)
         options.fragmentBytesMax = configuration.maxRequestBytes + (512 << 10)
         let (store, identity, raft) = (stateMachine.store, stateMachine.identity, status.raft)
-        let source = StoreWatchSource(store: store, reader: try store.makeReader()) {
+        return LoopWatches(
+            inbox: inbox, work: work, store: store, reads: reads, configuration: options, applied: status.applied,
+            random: random
+        ) {
             WatchIdentity(
                 clusterID: identity.clusterID, memberID: identity.memberID.rawValue,
                 raftTerm: raft.term.load(ordering: .relaxed))
         }
-        return LoopWatches(
-            inbox: inbox, work: work, store: store, source: source, configuration: options,
-            applied: status.applied, failStop: context.failStop, random: random)
     }
 
     private func receive() {
         let content = inbox.take()
         requests.receive(content)
+        if !content.finishedReads.isEmpty { reads.receive(finished: content.finishedReads) }
         if content.hasMemberNews {
             leaderWaiters.release()
             leaderBound.release()
@@ -192,6 +198,7 @@ final class ClientLoop {
         guard timer != nil else { return }
         scheduleTick()
         requests.tick()
+        reads.tick()
         leaderWaiters.release()
         leaderBound.tick()
         services.health.tick()
@@ -204,6 +211,7 @@ final class ClientLoop {
     func stop() {
         timer.take()?.cancel()
         requests.stop()
+        reads.stop()
         leaderWaiters.stop()
         sweeps.stop()
     }

@@ -57,7 +57,7 @@ struct Front {
             let loop = inbox.eventLoop.submit {
                 let identities = RequestIdentities(
                     member: stateMachine.identity.memberID, loop: index, firstNumber: firstRequest)
-                let loop = try ClientLoop(
+                let loop = ClientLoop(
                     context, inbox: inbox, identities: identities, random: random, peers: peers, collector: collector,
                     activity: signal.map(LoopActivity.init))
                 return NIOLoopBound(loop, eventLoop: inbox.eventLoop)

@@ -26,6 +26,8 @@ import Transport
 package final class MartletServer: Sendable {
     /// The time that calls get to finish when the server stops.
     private static let gracePeriod = TimeAmount.seconds(5)
+    /// The time that an exiting process waits for the store's last reads and commits.
+    private static let closingMilliseconds = 20_000
     /// The interval in which a stopping leader checks whether another member leads.
     private static let handOverPollMilliseconds: UInt64 = 10
 
@@ -127,11 +129,17 @@ package final class MartletServer: Sendable {
     }
 
     /// Stops in order. Returns when all acknowledged writes are on disk and all threads have ended.
-    package func stop() async {
+    ///
+    /// - Parameter beforeExit: the process exits next, so a store whose disk hangs may be left open.
+    package func stop(beforeExit: Bool = false) async {
         await beginStop()
         await front.ports.server.shutdown(gracePeriod: Self.gracePeriod)
-        await owners.stopThreads()
+        let isClosed = await owners.stopThreads(storeMilliseconds: beforeExit ? Self.closingMilliseconds : nil)
         owners.backups?.stop()
+        guard isClosed else {
+            return context.logger.warning(
+                "stopped without closing the store, whose disk is too slow: the next start applies the log again")
+        }
         await front.finish()
         try? await front.ports.group.shutdownGracefully()
         lock?.release()

@@ -17,6 +17,7 @@ final class MemberContext: Sendable {
     let logger: Logger
     let logQueue: LogQueue
     let failStop: FailStop
+    let readers: ReaderPools
     /// Asks the process to stop or restart the member.
     let endLife: @Sendable (LifeEnd) -> Void
 
@@ -36,5 +37,6 @@ final class MemberContext: Sendable {
         metrics = lasting.ports.metrics
         alarms = AlarmProposals(member: core.identity.memberID, replica: inboxes.replica)
         failStop = FailStop(configuration, log: logQueue)
+        readers = ReaderPools(store: core.stateMachine.store, failStop: failStop)
     }
 }

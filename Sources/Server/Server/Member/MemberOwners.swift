@@ -80,10 +80,12 @@ final class MemberOwners: Sendable {
     func startUpkeep() -> Task<Void, Never>? { MemberUpkeep(context, side: side, peers: peers).start() }
 
     /// Stops the peer network and the owners' threads. They use the event loops, so they must stop before the loops do.
-    func stopThreads() async {
+    /// See `OwnerThreads.stop` for the parameter and the result.
+    @discardableResult
+    func stopThreads(storeMilliseconds: Int? = nil) async -> Bool {
         context.inboxes.isStopping.store(true, ordering: .releasing)
         await peers.stop()
         await side.identityWatch.stop()
-        threads.stop()
+        return threads.stop(storeMilliseconds: storeMilliseconds)
     }
 }

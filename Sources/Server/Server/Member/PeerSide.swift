@@ -273,6 +273,7 @@ final class PeerSide: PeerDelegate {
         case .running(let hashes):
             raft.peerRepairs.withLock { $0[member] = nil }
             consistency.compare(with: member, hashes)
+            inboxes.replica.push(.peerApplied(member, through: hashes.appliedIndex), wakesOwner: false)
         case .repairing(let receivedBytes): raft.peerRepairs.withLock { $0[member] = receivedBytes }
         case nil: break
         }

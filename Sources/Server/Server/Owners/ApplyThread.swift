@@ -1,4 +1,5 @@
 import IOInterfaces
+import LMDBStore
 import Logging
 import MVCC
 import MemberCore
@@ -78,7 +79,8 @@ final class ApplyThread {
             report.applied(items, count: actions.answers.count, nanoseconds: end - now)
         }
         if actions.wakesReplica { inboxes.replica.runTurnOrWake() }
-        // A turn with reads alone may run on an event loop, which must not sweep.
+        // A guest's turn with reads alone changes nothing that needs upkeep. A step of a sweep is short, and uses no
+        // disk.
         if thread.isCurrent || actions.published != nil { nextUpkeep = lookAfterStore(now: end) }
         return nextUpkeep
     }
@@ -147,7 +149,9 @@ final class ApplyThread {
         status.applied.countedBytes.store(upkeep.countedBytes, ordering: .relaxed)
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
-        if upkeep.wantsCommit || upkeep.wakesStore { inboxes.backendSignal.raise() }
+        if upkeep.wantsCommit || upkeep.wakesStore || StoreAccess.isStrict && actions.published != nil {
+            inboxes.backendSignal.raise()
+        }
         if upkeep.mustHashCompactions { hashCompactions() }
         if let versions = upkeep.sweptVersions {
             report.swept(versions: versions, from: now, to: clock.now(), finished: upkeep.sweptRevision)

@@ -1,4 +1,5 @@
 import IOInterfaces
+import LMDBStore
 import Logging
 import MVCC
 import MemberCore
@@ -11,6 +12,7 @@ import SystemIO
 final class BackendThread {
     private static let tickMilliseconds = 1000
 
+    private let store: Store
     private let writer: BackendWriter
     private let inboxes: Inboxes
     private let disks: DiskStatus
@@ -27,6 +29,7 @@ final class BackendThread {
     private var defragmentStart: UInt64 = 0
 
     init(_ context: MemberContext, writer: BackendWriter) {
+        store = context.stateMachine.store
         self.writer = writer
         inboxes = context.inboxes
         disks = context.status.disks
@@ -45,7 +48,8 @@ final class BackendThread {
         writer.adoptByCurrentThread()
         while !inboxes.isStopping.load(ordering: .acquiring) {
             inboxes.backendSignal.wait(milliseconds: turn.patienceMilliseconds(now: clock.now()))
-            if inboxes.wantsCommit.exchange(false, ordering: .acquiringAndReleasing) { turn.hasten() }
+            let wantsCommit = inboxes.wantsCommit.exchange(false, ordering: .acquiringAndReleasing)
+            if wantsCommit || StoreAccess.isStrict { turn.hasten() }
             let view = self.view
             commit(view)
             if turn.takesCallers { takeCallers() }
@@ -127,6 +131,8 @@ final class BackendThread {
     }
 
     private func publish() {
+        // Some file systems account for the blocks of a commit only later.
+        store.measureBackend()
         disks.storeCapacityBytes.store(turn.capacityBytes, ordering: .relaxed)
         if disks.isStoreFull.exchange(turn.isFull, ordering: .relaxed) != turn.isFull { inboxes.tellOfDisk() }
         for note in turn.notes { logger.log(note) }

@@ -32,7 +32,7 @@ package final class Inboxes: Sendable {
     /// Hands an item to the log or to the state machine. Raft's limits keep the number of items below the size of these
     /// inboxes.
     func hand<Item>(_ item: Item, to inbox: Mailbox<Item>, wakesOwner: Bool = true) {
-        let isHanded = inbox.push(item, wakesOwner: wakesOwner)
+        let isHanded = inbox.push(item, wakesOwner: wakesOwner, isOwed: true)
         invariant(isHanded || isStopping.load(ordering: .relaxed), "an owner's inbox overflowed")
     }
 

@@ -1,4 +1,5 @@
 import IOInterfaces
+import LMDBStore
 import Logging
 import MemberCore
 import Peers
@@ -88,6 +89,7 @@ final class LogOwner {
 
     /// Puts everything queued into one write and one sync. Returns when the inbox is closed and all of it is durable.
     private func run() {
+        StoreAccess.forbidOnThisThread()
         adopt()
         var items: [LogItem] = []
         while inboxes.log.takeAll(into: &items, waiting: turn.patienceNanoseconds) {

@@ -17,11 +17,13 @@ package final class LoopInbox: Sendable {
         package var sweptRevision: Int64 = 0
         /// True if the leader has changed or is lost, or if the member has begun to refuse its clients.
         package var hasMemberNews = false
+        /// The IDs of the `ReadJob`s that have ended.
+        package var finishedReads: [UInt64] = []
         package var jobs: [@Sendable () -> Void] = []
 
         var isEmpty: Bool {
             outcomes.isEmpty && refusals.isEmpty && reads.isEmpty && revision == 0 && sweptRevision == 0
-                && !hasMemberNews && jobs.isEmpty
+                && !hasMemberNews && finishedReads.isEmpty && jobs.isEmpty
         }
     }
 

@@ -1,4 +1,5 @@
 import CPlatform
+import LMDBStore
 import Logging
 import MemberCore
 import NIOCore
@@ -9,6 +10,7 @@ import Synchronization
 /// The threads of one member, each the owner of one part.
 final class OwnerThreads: Sendable {
     private let inboxes: Inboxes
+    private let readers: ReaderPools
     private let replica: WorkerThread
     private let apply: WorkerThread
     private let backend: WorkerThread
@@ -22,8 +24,14 @@ final class OwnerThreads: Sendable {
     /// - Parameter onMembershipChange: called on the apply thread when the published members have changed.
     init(_ context: MemberContext, core: MemberParts, peers: PeerNetwork, onMembershipChange: @escaping () -> Void) {
         inboxes = context.inboxes
-        // A `WorkerThread` does this by itself.
-        for loop in inboxes.loops { loop.eventLoop.execute { martlet_reserve_fault_stack() } }
+        readers = context.readers
+        for loop in inboxes.loops {
+            loop.eventLoop.execute {
+                // A `WorkerThread` does this by itself.
+                martlet_reserve_fault_stack()
+                StoreAccess.forbidOnThisThread()
+            }
+        }
         log = LogOwner(context, writer: core.logWriter, peers: peers)
         backendThread = BackendThread(context, writer: core.backendWriter)
         nonisolated(unsafe) let backendThread = backendThread
@@ -47,11 +55,29 @@ final class OwnerThreads: Sendable {
     }
 
     /// Stops the threads in the order in which a write passes through them, so that each empties its inbox.
-    func stop() {
+    ///
+    /// - Parameter storeMilliseconds: limits the wait for the threads that use the store. The log is closed before, and
+    ///   has every entry that the store lacks.
+    /// - Returns: false if these threads are still running. The process must then exit.
+    func stop(storeMilliseconds: Int?) -> Bool {
+        readers.close()
         inboxes.replica.close()
         replica.join()
         inboxes.log.close()
         log.join()
+        guard let storeMilliseconds else {
+            closeStore()
+            return true
+        }
+        let closed = Latch()
+        WorkerThread.start("martlet-close") { [self] in
+            closeStore()
+            closed.open()
+        }.detach()
+        return closed.wait(milliseconds: storeMilliseconds)
+    }
+
+    private func closeStore() {
         inboxes.apply.close()
         apply.join()
         inboxes.maintenance.close()

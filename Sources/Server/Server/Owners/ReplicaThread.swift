@@ -1,4 +1,5 @@
 import IOInterfaces
+import LMDBStore
 import Logging
 import MemberCore
 import Peers
@@ -19,6 +20,7 @@ final class ReplicaThread {
     private let log: LogOwner
     private let inboxes: Inboxes
     private let peers: PeerNetwork
+    private let previous: PreviousPrefetch
     private let status: MemberStatus
     private let metrics: ServerMetrics
     private let remedies: Remedies
@@ -41,6 +43,7 @@ final class ReplicaThread {
         self.log = log
         inboxes = context.inboxes
         self.peers = peers
+        previous = PreviousPrefetch(store: core.store, pool: context.readers.ahead)
         status = context.status
         metrics = context.metrics
         remedies = configuration.remedies
@@ -61,6 +64,7 @@ final class ReplicaThread {
 
     /// Returns when the inbox is closed.
     func run() {
+        StoreAccess.forbidOnThisThread()
         log.adopt()
         turn.start()
         inboxes.replica.serve(takeTurn)
@@ -83,6 +87,7 @@ final class ReplicaThread {
             status.raft.matchIndexes.withLock { $0 = indexes }
         }
         if !actions.messages.isEmpty { peers.send(actions.messages) }
+        for case .append(let batch) in actions.logItems { previous.prefetch(for: batch.entries) }
         if !actions.committed.isEmpty || !actions.reads.isEmpty { handToStateMachine() }
         if !actions.dropped.isEmpty || !actions.refusedReads.isEmpty { refuse() }
         for note in actions.notes { take(note) }
@@ -92,15 +97,19 @@ final class ReplicaThread {
     }
 
     /// Applying an entry can take long, and would delay heartbeats or an event loop. So with peers a guest applies only
-    /// entries that are brief. Releasing a read never takes long.
+    /// entries that are brief, and no guest applies one that may wait for the disk. Releasing a read never takes long.
     private func handToStateMachine() {
         let apply = inboxes.apply
         let isGuest =
             actions.committed.count <= Self.guestEntriesMax
-            && (!log.hasThread || actions.committed.allSatisfy(\.isBrief))
-        if !actions.committed.isEmpty { inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !isGuest) }
+            && actions.committed.allSatisfy { log.hasThread ? $0.isBrief : !$0.readsRecords }
+        if !actions.committed.isEmpty {
+            inboxes.hand(.entries(actions.committed), to: apply, wakesOwner: !isGuest)
+        }
         for read in actions.reads {
-            inboxes.hand(.read(context: read.context, index: read.index), to: apply, wakesOwner: !isGuest)
+            // Reads pile up while the apply thread waits for the disk.
+            let isQueued = apply.push(.read(context: read.context, index: read.index), wakesOwner: !isGuest)
+            if !isQueued { refuse(read.context, .timeout) }
         }
         if isGuest { apply.runTurnOrWake() }
     }

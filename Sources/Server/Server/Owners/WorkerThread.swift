@@ -34,6 +34,9 @@ package final class WorkerThread: @unchecked Sendable {
         precondition(result == 0, "cannot start thread \(name): \(String(cString: strerror(result)))")
     }
 
+    /// Lets the thread free its resources when it ends. It cannot be joined afterwards.
+    package func detach() { pthread_detach(handle) }
+
     /// Waits for the function to return.
     package func join() { pthread_join(handle, nil) }
 }

@@ -10,57 +10,99 @@ extension RPCCall {
     private static let measuringTime = TimeAmount.milliseconds(2)
 
     /// Ends a unary call with an answer whose rows are still to be read.
-    func reply(_ answer: AnswerReading, _ pinned: PinnedAnswers, _ work: LongWork, _ failStop: FailStop) {
+    func reply(_ answer: AnswerReading, _ pinned: PinnedAnswers, _ work: LongWork, _ reads: LoopReads) {
         let end = NIODeadline.now() + Self.measuringTime
         do throws(StoreError) {
             while try answer.measureNext() {
                 guard NIODeadline.now() > end else { continue }
                 guard isLive else { return }
-                return work.add { [self] in reply(answer, pinned, work, failStop) }
+                return work.add { [self] in reply(answer, pinned, work, reads) }
             }
         } catch {
-            failStop.reading(error)
+            return answer.unblock(after: error, reads, for: self) { [self] in reply(answer, pinned, work, reads) }
         }
-        guard answer.length <= KVService.wholeBytesMax else {
-            let body = AnswerBody(length: answer.length, stop: failStop.reading) {
-                do throws(StoreError) { return try answer.nextStep() } catch { failStop.reading(error) }
+        if answer.length > KVService.wholeBytesMax { pinned.add(self, revision: 0, length: answer.length) }
+        AnswerBody(for: self, length: answer.length, reads: reads, rest: .reading(answer)).send()
+    }
+}
+
+extension AnswerReading {
+    /// Has another thread plan the rows at which the last call failed, and then calls `resume`.
+    fileprivate func unblock(
+        after error: StoreError, _ reads: LoopReads, for call: RPCCall, resume: @escaping () -> Void
+    ) {
+        guard case .wouldBlock(let scope) = error, let rows = blockedRows else { reads.failStop.reading(error) }
+        reads.plan(scope, while: { call.isLive }) { (reader) throws(StoreError) -> RangePlan in
+            try rows.plan(with: reader)
+        } then: { [self] result in
+            switch result {
+            case .failure(let error): call.fail(RPCStatus(error))
+            case .success(let plan):
+                supply(plan)
+                resume()
             }
-            pinned.add(self, revision: 0, length: answer.length)
-            return reply(length: answer.length, body: body)
-        }
-        reply(size: answer.length) { target in
-            do throws(StoreError) { try answer.writeAll(into: target) } catch { failStop.reading(error) }
         }
     }
 }
 
-/// A large answer that is produced as the client reads it. Only one slice is in memory at a time.
+/// An answer that is produced in slices, as the disk delivers the rows and the client reads them. Only one slice of a
+/// large answer is in memory at a time.
 final class AnswerBody: SlicedBody {
+    /// The steps that follow the current one.
+    enum Rest {
+        case nothing
+        case fields([UInt8])
+        case reading(AnswerReading)
+    }
+
     private static let sliceBytes = 64 << 10
 
+    private let call: RPCCall
+    private let reads: LoopReads
+    private let length: Int
     private var plan: RangePlan?
     /// Bytes that were produced and not taken yet: fields, or a slice that was larger than the room for it.
     private var staged = ByteBuffer()
-    private var nextStep: () -> AnswerStep?
-    private let stop: (StoreError) -> Never
+    private var rest: Rest
     /// Bytes of the answer that have not been taken yet.
     private var left: Int
     private let planBytes: Int
+    /// True while another thread reads for this answer.
+    private var isWaiting = false
+    private var hasWaited = false
+    /// The size of the records that the disk has delivered for the prepared slice.
+    private var fetchedBytes = 0
+    private var isCancelled = false
+    /// The part of a small answer that is complete.
+    private var collected = ByteBuffer()
 
     /// - Parameters:
     ///   - length: the size of the whole answer, in bytes.
     ///   - planBytes: memory that the plan takes until the answer ends.
-    ///   - first: the step to send before those of `nextStep`.
-    ///   - nextStep: returns the next step, or nil at the end.
+    ///   - first: the step to send before those of `rest`.
     init(
-        length: Int, planBytes: Int = 0, first: consuming AnswerStep? = nil, stop: @escaping (StoreError) -> Never,
-        nextStep: @escaping () -> AnswerStep?
+        for call: RPCCall, length: Int, planBytes: Int = 0, reads: LoopReads, first: consuming AnswerStep? = nil,
+        rest: Rest
     ) {
+        self.call = call
+        self.reads = reads
+        self.length = length
         left = length
         self.planBytes = planBytes
-        self.stop = stop
-        self.nextStep = nextStep
+        self.rest = rest
         if let first { take(first) }
+    }
+
+    /// Ends the call with this answer. A small one is sent in one piece, so that it can be compressed, and so that the
+    /// call can still fail with a status while it waits for the disk.
+    func send() {
+        if length > KVService.wholeBytesMax { return call.reply(length: length, body: self) }
+        var buffer = exchange(&collected, with: ByteBuffer())
+        buffer.reserveCapacity(length)
+        let hasMore = next(maxBytes: length, into: &buffer)
+        guard !hasMore else { return collected = buffer }
+        invariant(buffer.readableBytes == length, "an answer is shorter than planned")
+        call.reply(size: length) { target in buffer.withUnsafeReadableBytes { target.copyMemory(from: $0) } }
     }
 
     /// The header as the first field of a range response.
@@ -72,7 +114,7 @@ final class AnswerBody: SlicedBody {
     }
 
     /// The memory that the answer holds. It includes the whole of a row that is larger than a slice.
-    var heldBytes: Int { planBytes + staged.capacity }
+    var heldBytes: Int { planBytes + staged.capacity + fetchedBytes }
 
     private func take(_ step: consuming AnswerStep) {
         staged.writeBytes(step.fields)
@@ -82,7 +124,7 @@ final class AnswerBody: SlicedBody {
     func next(maxBytes: Int, into buffer: inout ByteBuffer) -> Bool {
         var room = min(maxBytes, left)
         left -= room
-        while room > 0 {
+        while room > 0, !isWaiting {
             if staged.readableBytes > 0, let part = staged.readSlice(length: min(room, staged.readableBytes)) {
                 buffer.writeImmutableBuffer(part)
                 room -= part.readableBytes
@@ -91,21 +133,42 @@ final class AnswerBody: SlicedBody {
             if staged.capacity > Self.sliceBytes { staged = ByteBuffer() } else { staged.clear() }
             if plan != nil {
                 writeRows(into: &buffer, &room)
-            } else if let step = nextStep() {
-                take(step)
-            } else {
+            } else if !takeNextStep() {
                 return false
             }
         }
+        left += room
         return left > 0
     }
 
-    /// Produces the next rows. Writes them into `buffer` if they fit, otherwise into `staged`. Drops the plan after the
-    /// last rows.
+    /// Takes the next step, or begins to wait for its plan. Returns false after the last step.
+    private func takeNextStep() -> Bool {
+        switch rest {
+        case .nothing: return false
+        case .fields(let fields):
+            staged.writeBytes(fields)
+            rest = .nothing
+        case .reading(let answer):
+            do throws(StoreError) {
+                guard let step = try answer.nextStep() else { return false }
+                take(step)
+            } catch {
+                isWaiting = true
+                answer.unblock(after: error, reads, for: call) { [self] in resume() }
+            }
+        }
+        return true
+    }
+
+    /// Produces the next rows, or begins to wait for their records. Writes them into `buffer` if they fit, otherwise
+    /// into `staged`. Drops the plan after the last rows.
     private func writeRows(into buffer: inout ByteBuffer, _ room: inout Int) {
-        let size = plan!.prepareSlice(maxBytes: min(room, Self.sliceBytes))
+        // Each slice from the disk costs two wake-ups, so those are not cut to the room that happens to be left.
+        let size = plan!.prepareSlice(maxBytes: hasWaited ? Self.sliceBytes : min(room, Self.sliceBytes))
         if size == 0 {
             plan = nil
+        } else if let missing = plan!.missingRecords() {
+            fetch(missing)
         } else if size <= room {
             write(size, into: &buffer)
             room -= size
@@ -114,17 +177,38 @@ final class AnswerBody: SlicedBody {
         }
     }
 
+    private func fetch(_ missing: MissingRecords) {
+        (isWaiting, hasWaited) = (true, true)
+        reads.fetch(missing, while: { [self] in !isCancelled && call.isLive }) { [self] result in
+            switch result {
+            case .failure(let error): call.fail(RPCStatus(error))
+            case .success(let records):
+                plan!.supply(records)
+                fetchedBytes = missing.bytes
+                resume()
+            }
+        }
+    }
+
+    private func resume() {
+        isWaiting = false
+        guard length > KVService.wholeBytesMax else { return send() }
+        call.keptBytes = heldBytes
+        call.bodyReady()
+    }
+
     private func write(_ size: Int, into buffer: inout ByteBuffer) {
+        fetchedBytes = 0
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { target in
             do throws(StoreError) {
                 try plan!.writeSlice(into: UnsafeMutableRawBufferPointer(rebasing: target[..<size]))
-            } catch { stop(error) }
+            } catch { reads.failStop.reading(error) }
             return size
         }
     }
 
     func cancelled() {
         plan = nil
-        nextStep = { nil }
+        (rest, isCancelled) = (.nothing, true)
     }
 }

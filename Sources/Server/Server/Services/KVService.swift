@@ -18,13 +18,13 @@ final class KVService {
     private let admission: WriteAdmission
     private let sweeps: SweepWaiters
     private let authorization: Authorization
-    private let reader: StoreReader
+    private let reads: LoopReads
+    private let transactions: ReadOnlyTransactions
     private let headers: ResponseHeaders
     private let raft: RaftStatus
     private let applied: AppliedStatus
     private let ranges: Counter
     private let transactionOperationsMax: Int
-    private let failStop: FailStop
     let pinned: PinnedAnswers
     let durations: LoopDurations
 
@@ -33,21 +33,22 @@ final class KVService {
     ///   - transactionOperationsMax: `--max-txn-ops`.
     init(
         requests: LoopRequests, admission: WriteAdmission, sweeps: SweepWaiters,
-        authorization: Authorization, reader: StoreReader, headers: ResponseHeaders, raft: RaftStatus,
-        applied: AppliedStatus, ranges: Counter, transactionOperationsMax: Int, failStop: FailStop,
+        authorization: Authorization, reads: LoopReads, transactions: ReadOnlyTransactions, headers: ResponseHeaders,
+        raft: RaftStatus,
+        applied: AppliedStatus, ranges: Counter, transactionOperationsMax: Int,
         pinned: PinnedAnswers, durations: LoopDurations
     ) {
         self.requests = requests
         self.admission = admission
         self.sweeps = sweeps
         self.authorization = authorization
-        self.reader = reader
+        self.reads = reads
+        self.transactions = transactions
         self.headers = headers
         self.raft = raft
         self.applied = applied
         self.ranges = ranges
         self.transactionOperationsMax = transactionOperationsMax
-        self.failStop = failStop
         self.pinned = pinned
         self.durations = durations
     }
@@ -77,74 +78,87 @@ final class KVService {
         let start = NIODeadline.now()
         var hasSucceeded = true
         defer { durations.noteRange(hasSucceeded: hasSucceeded, since: start) }
+        let isSorted = !request.hasDefaultOrder
         do throws(RequestError) {
-            var plan = try plan(request, for: call)
-            let header = headers.make(revision: plan.headerRevision)
-            let prefixSize = RangeResponseCodec.prefixSize(header: header)
-            let rowBytes = plan.rowBytes
-            let trailerSize = RangeResponseCodec.trailerSize(more: plan.more, count: plan.count)
-            let size = prefixSize + rowBytes + trailerSize
-            guard size <= Self.wholeBytesMax else {
-                pinned.add(call, revision: plan.queryRevision, length: size)
-                let planBytes = request.hasDefaultOrder ? 0 : plan.rowCount * Self.sortedRowBytes
-                let body = body(consume plan, header: header, length: size, planBytes: planBytes)
-                return call.reply(length: size, body: body)
-            }
-            var failure: StoreError?
-            let (more, count) = (plan.more, plan.count)
-            call.reply(size: size) { target in
-                var writer = ProtoWriter(target)
-                RangeResponseCodec.writePrefix(to: &writer, header: header)
-                let rows = UnsafeMutableRawBufferPointer(rebasing: target[prefixSize..<prefixSize + rowBytes])
-                do throws(StoreError) { try plan.writeAll(into: rows) } catch { failure = error }
-                var end = ProtoWriter(UnsafeMutableRawBufferPointer(rebasing: target[(prefixSize + rowBytes)...]))
-                RangeResponseCodec.writeTrailer(to: &end, more: more, count: count)
-            }
-            if let failure { failStop.reading(failure) }
+            let plan = try plan(request, for: call, later: { [self] in reply(call, $0.take(), isSorted: isSorted) })
+            if let plan { reply(call, plan, isSorted: isSorted) }
         } catch {
             hasSucceeded = false
             call.fail(RPCStatus(error))
         }
     }
 
-    /// Makes the body of a large answer: the header, the rows, and the fields after them.
-    private func body(
-        _ plan: consuming RangePlan, header: ResponseHeader, length: Int, planBytes: Int
-    ) -> AnswerBody {
-        var trailer: [UInt8]? = AnswerReading.trailer(more: plan.more, count: plan.count)
-        let first = AnswerStep(fields: AnswerBody.header(header), plan: consume plan)
-        return AnswerBody(length: length, planBytes: planBytes, first: first, stop: failStop.reading) {
-            trailer.take().map { AnswerStep(fields: $0, plan: nil) }
+    private func reply(_ call: RPCCall, _ plan: consuming RangePlan, isSorted: Bool) {
+        let header = headers.make(revision: plan.headerRevision)
+        let prefixSize = RangeResponseCodec.prefixSize(header: header)
+        let (rowBytes, more, count) = (plan.rowBytes, plan.more, plan.count)
+        let size = prefixSize + rowBytes + RangeResponseCodec.trailerSize(more: more, count: count)
+        let isSmall = size <= Self.wholeBytesMax
+        guard isSmall, plan.prepareSlice(maxBytes: size) == rowBytes, plan.isSliceInMemory else {
+            if !isSmall { pinned.add(call, revision: plan.queryRevision, length: size) }
+            let planBytes = isSorted ? plan.rowCount * Self.sortedRowBytes : 0
+            let first = AnswerStep(fields: AnswerBody.header(header), plan: consume plan)
+            let trailer = AnswerBody.Rest.fields(AnswerReading.trailer(more: more, count: count))
+            return AnswerBody(for: call, length: size, planBytes: planBytes, reads: reads, first: first, rest: trailer)
+                .send()
         }
+        var failure: StoreError?
+        call.reply(size: size) { target in
+            var writer = ProtoWriter(target)
+            RangeResponseCodec.writePrefix(to: &writer, header: header)
+            let rows = UnsafeMutableRawBufferPointer(rebasing: target[prefixSize..<prefixSize + rowBytes])
+            do throws(StoreError) { try plan.writeAll(into: rows) } catch { failure = error }
+            var end = ProtoWriter(UnsafeMutableRawBufferPointer(rebasing: target[(prefixSize + rowBytes)...]))
+            RangeResponseCodec.writeTrailer(to: &end, more: more, count: count)
+        }
+        if let failure { reads.failStop.reading(failure) }
     }
 
-    /// Plans a range that the call's user may read.
-    func plan(_ request: RangeRequestView, for call: RPCCall) throws(RequestError) -> RangePlan {
+    /// Plans a range that the call's user may read. Returns nil if another thread must make the plan. `later` then
+    /// receives it, unless the call ends first.
+    @inline(__always)
+    func plan(
+        _ request: RangeRequestView, for call: RPCCall, later: @escaping (MovedPlan) -> Void
+    ) throws(RequestError) -> RangePlan? {
         // The alarm can be raised while the read waits for its index.
         if applied.isCorrupt.load(ordering: .relaxed) { throw .corrupt }
         let permit = try authorization.permitRead(call, key: request.key, end: request.rangeEnd)
         ranges.add()
-        let plan = try plan(request)
+        var plan: RangePlan?
+        do throws(StoreError) { plan = try reads.reader.plan(RangeQuery(request)) } catch {
+            guard case .wouldBlock(let scope) = error else { throw reads.refusal(error) }
+            planLater(request.encoded(), in: scope, for: call, permit, later)
+            return nil
+        }
         // The plan has fixed the revision.
         try authorization.confirm(permit)
         return plan
     }
 
-    /// Plans a range. Refusals are thrown; a damaged store ends the process.
-    private func plan(_ request: RangeRequestView) throws(RequestError) -> RangePlan {
-        do throws(StoreError) {
-            return try reader.plan(RangeQuery(request))
-        } catch {
-            switch error {
-            case .compacted: throw .compacted
-            case .futureRevision: throw .futureRevision
-            default: failStop.reading(error)
+    private func planLater(
+        _ request: Bytes, in scope: ReaderScope, for call: RPCCall, _ permit: Authorization.ReadPermit,
+        _ then: @escaping (MovedPlan) -> Void
+    ) {
+        reads.plan(scope, while: { call.isLive }) { (reader) throws(StoreError) -> RangePlan in
+            var plan: RangePlan?
+            try request.withUnsafeBytes { (bytes) throws(StoreError) in
+                guard let view = try? RangeRequestView(decoding: bytes) else {
+                    invariantFailed("a range that was encoded here cannot be read")
+                }
+                plan = try reader.plan(RangeQuery(view))
             }
+            return plan.take()!
+        } then: { [authorization] result in
+            do throws(RequestError) {
+                let plan = try result.get()
+                try authorization.confirm(permit)
+                then(plan)
+            } catch { call.fail(RPCStatus(error)) }
         }
     }
 
     func rangeStream(_ call: RPCCall) -> any RPCStreamHandler {
-        RangeStreamCall(call: call, service: self, requests: requests, headers: headers, failStop: failStop)
+        RangeStreamCall(call: call, service: self, requests: requests, headers: headers, reads: reads)
     }
 
     // MARK: Writes
@@ -174,10 +188,10 @@ final class KVService {
             if request.isReadOnly {
                 call.isReadOnly = true
                 let copy = Bytes(copying: message)
-                if request.isSerializable { return requests.readOnly(call, request: copy) }
-                return requests.linearize { [requests] error in
+                if request.isSerializable { return transactions.answer(call, copy) }
+                return requests.linearize { [transactions] error in
                     if let error { return call.fail(RPCStatus(error)) }
-                    requests.readOnly(call, request: copy)
+                    transactions.answer(call, copy)
                 }
             }
             guard admission.admits(call, growth: SpaceQuota.cost(request)) else { return }

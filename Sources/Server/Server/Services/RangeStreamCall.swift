@@ -14,22 +14,24 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
     private let service: KVService
     private let requests: LoopRequests
     private let headers: ResponseHeaders
-    private let failStop: FailStop
+    private let reads: LoopReads
     private var plan: RangePlan?
     /// Bytes of rows that have not been sent.
     private var bytesLeft = 0
+    /// True while another thread reads the records of the next message.
+    private var isWaiting = false
     /// The parts of the last message before and after its rows.
     private var header: [UInt8] = []
     private var trailer: [UInt8] = []
 
     init(
-        call: RPCCall, service: KVService, requests: LoopRequests, headers: ResponseHeaders, failStop: FailStop
+        call: RPCCall, service: KVService, requests: LoopRequests, headers: ResponseHeaders, reads: LoopReads
     ) {
         self.call = call
         self.service = service
         self.requests = requests
         self.headers = headers
-        self.failStop = failStop
+        self.reads = reads
     }
 
     func received(message: UnsafeRawBufferPointer) {
@@ -60,7 +62,11 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
 
     private func begin(_ request: RangeRequestView) throws(RequestError) {
         guard call.isLive else { return }
-        let plan = try service.plan(request, for: call)
+        guard let plan = try service.plan(request, for: call, later: { [self] in stream($0.take()) }) else { return }
+        stream(plan)
+    }
+
+    private func stream(_ plan: consuming RangePlan) {
         header = AnswerBody.header(headers.make(revision: plan.headerRevision))
         trailer = AnswerReading.trailer(more: plan.more, count: plan.count)
         bytesLeft = plan.rowBytes
@@ -71,7 +77,13 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
 
     func nextMessage(_ call: RPCCall) -> Bool {
         guard plan != nil else { return false }
+        guard !isWaiting else { return true }
         let size = plan!.prepareSlice(maxBytes: min(Self.messageBytes, call.roomBytes))
+        if let missing = plan!.missingRecords() {
+            fetch(missing)
+            return true
+        }
+        call.keptBytes = 0
         bytesLeft -= size
         if bytesLeft > 0 {
             send(rowBytes: size, before: [], after: [])
@@ -80,6 +92,20 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
         send(rowBytes: size, before: header, after: trailer)
         plan = nil
         return false
+    }
+
+    private func fetch(_ missing: MissingRecords) {
+        isWaiting = true
+        reads.fetch(missing, while: { [self] in plan != nil && call.isLive }) { [self] result in
+            switch result {
+            case .failure(let error): call.fail(RPCStatus(error))
+            case .success(let records):
+                plan!.supply(records)
+                isWaiting = false
+                call.keptBytes = missing.bytes
+                call.bodyReady()
+            }
+        }
     }
 
     /// Sends a `RangeStreamResponse`: a range response with the prepared rows between other fields.
@@ -95,7 +121,7 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
             target[(rowsStart + rowBytes)...].copyBytes(from: after)
             guard rowBytes > 0 else { return }
             let rows = UnsafeMutableRawBufferPointer(rebasing: target[rowsStart..<rowsStart + rowBytes])
-            do throws(StoreError) { try plan!.writeSlice(into: rows) } catch { failStop.reading(error) }
+            do throws(StoreError) { try plan!.writeSlice(into: rows) } catch { reads.failStop.reading(error) }
         }
     }
 

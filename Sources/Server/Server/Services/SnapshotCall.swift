@@ -283,8 +283,8 @@ final class SnapshotCall: RPCStreamHandler, RPCMessageSource {
         phase = .ended
         watch?.cancel()
         watch = nil
-        // This also closes the image, after the current job if there is one.
-        producer = nil
+        // Closing the image writes to LMDB's lock file, which may wait for the disk.
+        if let producer = producer.take() { inboxes.maintenance.push(MaintenanceJob { _ in producer.close() }) }
         chunk = nil
         onEnd()
     }
@@ -332,6 +332,9 @@ private final class SnapshotProducer: @unchecked Sendable {
             }
         }
     }
+
+    /// Closes the image.
+    func close() { stream = nil }
 
     private func openedStream() throws(SnapshotError) -> SnapshotStream {
         if let stream { return stream }

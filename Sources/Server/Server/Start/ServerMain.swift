@@ -85,6 +85,7 @@ package enum ServerMain {
         let logger = Logger(label: "martlet") { _ in handler }
         logger.info("starting Martlet", metadata: given.startFields)
         for note in given.notes { logger.warning("\(note)") }
+        lockCode(logger)
         // The lock is held until the process ends. Otherwise a waiting process could take the directory while the
         // member restarts.
         let lock = try await StoreDirectory.waitForLock(given, logger: logger)
@@ -125,6 +126,15 @@ package enum ServerMain {
         }
     }
 
+    /// Keeps the program's code in memory. Without the right to do so, the member runs as any other program does.
+    private static func lockCode(_ logger: Logger) {
+        let code = martlet_lock_code()
+        guard code != 0 else { return }
+        logger.info(
+            "the program is not locked in memory, so a busy disk can delay heartbeats; raise RLIMIT_MEMLOCK",
+            metadata: ["error": "\(String(cString: strerror(code)))"])
+    }
+
     private static func finish(
         _ server: MartletServer, _ reason: LifeEnd, _ configuration: ServerConfiguration, _ logger: Logger,
         _ queue: LogQueue
@@ -132,7 +142,7 @@ package enum ServerMain {
         if case .signal(let received) = reason {
             logger.info(
                 "received signal; shutting down", metadata: ["signal": received == SIGINT ? "interrupt" : "terminated"])
-            await server.stop()
+            await server.stop(beforeExit: true)
             end(queue)
             ProcessControl.end(after: received)
         }
@@ -149,7 +159,7 @@ package enum ServerMain {
                 // Start scripts wait for these words of etcd.
                 "error": "the member has been permanently removed from the cluster",
             ])
-        await server.stop()
+        await server.stop(beforeExit: true)
         end(queue)
         exit(0)
     }

@@ -76,8 +76,6 @@ struct StoreDirectory {
             options.defersPageCheck = !checksAllPages
             options.rereadsDisk = checksAllPages
             options.addsCatalog = true
-            // Each event loop keeps two readers. The default is left for the other threads and for snapshots.
-            options.readersMax += UInt32(2 * EventLoops.countMax)
             let backend = try LMDBBackend.open(path: directory.layout.store, options: options)
             try fileSystem.syncDirectory(store)
             let image = try backend.makeReader()

@@ -12,6 +12,12 @@
 
 void martlet_set_thread_name(const char *name) { pthread_setname_np(pthread_self(), name); }
 
+static _Thread_local int is_serving;
+
+void martlet_mark_serving_thread(void) { is_serving = 1; }
+
+int martlet_is_serving_thread(void) { return is_serving; }
+
 void martlet_futex_wait(uint32_t *word, uint32_t expected, uint64_t nanoseconds) {
     struct timespec timeout = {(time_t)(nanoseconds / 1000000000u), (long)(nanoseconds % 1000000000u)};
     syscall(SYS_futex, word, FUTEX_WAIT_PRIVATE, expected, nanoseconds == UINT64_MAX ? NULL : &timeout, NULL, 0);

@@ -83,6 +83,10 @@ final class Machine {
     var slowSyncNanoseconds: UInt64?
     /// The items of the log's inbox that the scheduled turn of a slow disk covers. Later ones need another sync.
     var slowItems: Int?
+    /// The time until which reads of the store hang.
+    var readsHangUntil: UInt64 = 0
+    /// True if watchers read the store in later turns.
+    var readsLater = false
     var internalIDs: UInt64
     /// True after the member has applied its own removal.
     var isRemoved = false
@@ -165,7 +169,8 @@ final class Machine {
             core: core, now: now, firstInternalID: internalIDs, options: driverOptions, bug: bug,
             random: PRNG(seed: random.next()))
         watchFront = try WatchFront(
-            store: core.store, clusterID: core.identity.clusterID, memberID: id, random: &random)
+            store: core.store, clusterID: core.identity.clusterID, memberID: id, readsLater: readsLater, random: &random
+        )
         front = RequestFront(member: id, life: life)
         status = .running
         earlierLife = .none

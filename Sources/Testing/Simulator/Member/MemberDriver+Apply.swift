@@ -104,6 +104,13 @@ extension MemberDriver {
         for alarm in findings.alarms { propose(alarm) }
     }
 
+    /// Tells the replica how far the sender of a probe has applied, as `PeerSide` does.
+    func hearProgress(_ report: Bytes, from member: MemberID) {
+        guard case .running(let hashes) = ProbeReport(decoding: report) else { return }
+        replicaInbox.append(.peerApplied(member, through: hashes.appliedIndex))
+        silentEvents += 1
+    }
+
     /// Compares the hashes of compactions, as `StoredHashCheck` does on a leader.
     ///
     /// - Parameter store: returns the store of a member; nil if the member is unreachable.

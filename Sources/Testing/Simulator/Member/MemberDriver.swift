@@ -118,6 +118,8 @@ package final class MemberDriver {
     package var isStopping = false
     /// True while the log's disk hangs. The log then has no turns of its own.
     package var isLogStalled = false
+    /// True while the apply thread waits for a read of the store.
+    package var isApplyStalled = false
 
     /// Makes this member differ: returns another payload for the state machine, or nil to leave the entry unchanged. It
     /// is called for each entry until it returns a payload.
@@ -220,7 +222,7 @@ package final class MemberDriver {
         case .log:
             !writesLogItself && !isLogStalled && (!logInbox.isEmpty || isLogWaiting)
         case .idleLog: logInbox.isEmpty && !isLogWaiting && !core.logWriter.isNextSegmentReserved
-        case .apply: !applyInbox.isEmpty
+        case .apply: !applyInbox.isEmpty && !isApplyStalled
         // The apply thread also has turns without items.
         case .idleApply: true
         case .store: hasStoreWork
@@ -234,6 +236,7 @@ package final class MemberDriver {
         switch turn {
         case .tick where isReplicaResting: break
         case .log where isLogStalled, .idleLog where isLogStalled: break
+        case .apply where isApplyStalled, .idleApply where isApplyStalled: break
         case .replica, .tick:
             do throws(WALError) { try replicaTurn(itemsMax) } catch { throw .log(error) }
         case .log:

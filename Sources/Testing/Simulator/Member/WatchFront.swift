@@ -82,12 +82,17 @@ final class WatchFront {
     private var streams: [WatchStream] = []
     /// The newest revision that the hub was told of.
     private var told: Int64
+    var isDiskStalled = false
 
     private final class State {
         var wantsTurn = false
+        /// Reads that wait for the disk, and finished ones that the hub has yet to hear of.
+        var reads: [(read: @Sendable (StoreReader) -> Void, then: () -> Void)] = []
+        var finished: [() -> Void] = []
     }
 
-    init(store: Store, clusterID: UInt64, memberID: MemberID, random: inout PRNG) throws(StoreError) {
+    /// - Parameter readsLater: False to read the disk within the hub's turn.
+    init(store: Store, clusterID: UInt64, memberID: MemberID, readsLater: Bool, random: inout PRNG) throws(StoreError) {
         told = store.currentRevision
         self.store = store
         var configuration = WatchConfiguration()
@@ -99,8 +104,9 @@ final class WatchFront {
         configuration.progressIntervalNanoseconds = 500_000_000
         let state = State()
         self.state = state
+        let reader = readsLater ? store.makeMemoryReader(isBrief: true) : try store.makeReader()
         hub = WatchHub(
-            source: StoreWatchSource(store: store, reader: try store.makeReader()) {
+            source: StoreWatchSource(store: store, reader: reader, later: { state.reads.append(($0, $1)) }) {
                 WatchIdentity(clusterID: clusterID, memberID: memberID.rawValue, raftTerm: 1)
             }, configuration: configuration, random: PRNG(seed: random.next())
         ) { state.wantsTurn = true }
@@ -110,10 +116,19 @@ final class WatchFront {
     deinit { for stream in streams { stream.close() } }
 
     /// True if the event loop has something to do for watchers.
-    var hasWork: Bool { state.wantsTurn || told < store.currentRevision }
+    var hasWork: Bool {
+        state.wantsTurn || told < store.currentRevision || !state.finished.isEmpty
+            || !state.reads.isEmpty && !isDiskStalled
+    }
 
     /// One turn of the event loop.
     func turn(now: UInt64) throws(StoreError) {
+        // A read ends one turn after it was made, so that writes and compactions can come in between.
+        for then in exchange(&state.finished, with: []) { then() }
+        for (read, then) in isDiskStalled ? [] : exchange(&state.reads, with: []) {
+            read(try store.makeReader())
+            state.finished.append(then)
+        }
         told = store.currentRevision
         hub.newRevisions(upTo: told)
         if state.wantsTurn {

@@ -215,6 +215,7 @@ extension Simulation {
             }
             hearer.now = other.clock.now(at: now)
             hearer.hear(marks, from: machine.id)
+            if options.stallsReads { hearer.hearProgress(marks, from: machine.id) }
             try absorb(other)
             schedule(other)
         }

@@ -149,6 +149,8 @@ extension Simulation {
         guard machine.status == .running, let driver = machine.driver else { return }
         driver.now = machine.clock.now(at: now)
         driver.storeFreeBytes = machine.backend.freeBytes
+        driver.isApplyStalled = now < machine.readsHangUntil
+        machine.watchFront?.isDiskStalled = driver.isApplyStalled
         do throws(MemberStop) {
             if turn == .watch {
                 do throws(StoreError) { try machine.watchFront?.turn(now: driver.now) } catch { throw .store(error) }

@@ -9,7 +9,7 @@ import RaftCore
 extension Simulation {
     private enum Disturbance {
         case crash, crashAll, crashWhileWriting, pause, partition, oneWay, clog, failDisk, failCommit, fillDisk,
-            slowDisks, jumpClock
+            slowDisks, stallReads, jumpClock
         case transfer, changeMembers
     }
 
@@ -38,6 +38,7 @@ extension Simulation {
         case .failCommit: failCommit(machine)
         case .fillDisk: fillDisk(machine)
         case .slowDisks: slowDisks()
+        case .stallReads: stallReads(machine)
         case .jumpClock: jumpClock(machine)
         case .transfer: transferLeadership()
         case .changeMembers: try changeMembers()
@@ -55,6 +56,7 @@ extension Simulation {
         if options.failsOperations { list += [.failDisk, .failCommit] }
         if options.fillsDisks { list.append(.fillDisk) }
         if options.slowsDisks { list.append(.slowDisks) }
+        if options.stallsReads { list.append(.stallReads) }
         if options.jumps { list.append(.jumpClock) }
         if options.transfers { list.append(.transfer) }
         if options.changesMembers { list += [.changeMembers, .changeMembers] }
@@ -185,6 +187,19 @@ extension Simulation {
         trace.note(.disk, time: now, 0, 0, 0, "slow")
         for machine in machines { machine.slowSyncNanoseconds = nanoseconds }
         begin(.slowDisks, for: time(1_000_000_000..<10_000_000_000))
+    }
+
+    /// Makes the store's reads hang on one machine, on the leader or on all. Any entry may need a record, so no entry
+    /// is applied meanwhile. Some stalls last long enough for a leader to give way.
+    private func stallReads(_ machine: Machine) {
+        let nanoseconds =
+            random.chance(oneIn: 6) ? time(10_000_000_000..<16_000_000_000) : time(20_000_000..<2_000_000_000)
+        let leader = machines.first { $0.driver?.isLeader == true } ?? machine
+        counters.stalledReads += 1
+        for machine in [[machine], [leader], machines][random.next(in: 0..<3)] where machine.readsHangUntil <= now {
+            trace.note(.disk, time: now, member: machine.index, nanoseconds / 1_000_000, 0, 0, "reads")
+            machine.readsHangUntil = now + nanoseconds
+        }
     }
 
     private func jumpClock(_ machine: Machine) {

@@ -32,6 +32,7 @@ extension Simulation {
             machine.fileSystem.clearFaults()
             machine.freeDisk()
             machine.slowSyncNanoseconds = nil
+            machine.readsHangUntil = 0
             // Cancels a planned difference, because without clients no member would notice it.
             machine.driver?.alter = nil
             try resume(machine)

@@ -110,6 +110,7 @@ package final class Simulation {
             core.replica.logReadBytesMax = [200, 4000, 4 << 20][random.next(in: 0..<3)]
             // Few runs are without a leader for the default seven seconds.
             if options.bug == .keepRefused { core.replica.heldTicksMax = 5 }
+            if options.stallsReads { core.replica.unappliedBytesMax = 30_000 }
             core.hashStride = options.hashStride
             core.leases.checkpointIntervalNanoseconds = options.checkpointSeconds * Duration.second
             let drift = options.driftPermille
@@ -119,6 +120,7 @@ package final class Simulation {
                 Machine(
                     index: index, options: core, flags: flags, clock: MachineClock(ratePermille: rate, start: start),
                     random: PRNG(seed: random.next())))
+            machines[index].readsLater = options.stallsReads
             if index < options.memberCount { machines[index].status = .down }
             if options.hasTokens { machines[index].keys = index < members.count ? .founder(index) : MachineKeys() }
         }

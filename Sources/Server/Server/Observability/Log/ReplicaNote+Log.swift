@@ -20,6 +20,10 @@ extension Logger {
             error(
                 "the log's disk does not answer: handing leadership over",
                 metadata: ["stalled-ms": "\(nanoseconds / 1_000_000)"])
+        case .abdicatesUnapplied(let member, let nanoseconds):
+            error(
+                "applying an entry hangs, probably on a read from the store's disk: handing leadership over",
+                metadata: ["to": "\(member)", "stalled-ms": "\(nanoseconds / 1_000_000)"])
         case .commitStalled(let index):
             error(
                 "\(RaftStatus.commitStallText): the network may drop large packets (a wrong MTU) or be very slow",

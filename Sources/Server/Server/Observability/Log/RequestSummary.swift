@@ -10,13 +10,8 @@ enum RequestSummary {
     /// Describes the first requests of a batch.
     static func text(of items: [ApplyItem]) -> String {
         var parts: [String] = []
-        for item in items where parts.count < requestsMax {
-            switch item {
-            case .entries(let entries): parts += entries.prefix(requestsMax - parts.count).map(text(of:))
-            case .readOnlyTxn(_, let request, _):
-                parts.append(request.withUnsafeBytes { (try? text(.txn($0))) ?? "txn" })
-            default: break
-            }
+        for case .entries(let entries) in items where parts.count < requestsMax {
+            parts += entries.prefix(requestsMax - parts.count).map(text(of:))
         }
         return parts.joined(separator: " ")
     }

@@ -29,11 +29,10 @@ final class LoopRequests {
 
     let eventLoop: any EventLoop
     private let path: ReplicaPath
-    private let reader: StoreReader
+    private let reads: LoopReads
     private let authorization: Authorization
     private let slowReads: Counter
     private let logger: Logger
-    private let failStop: FailStop
     private let pinned: PinnedAnswers
     private let work: LongWork
     private let activity: LoopActivity?
@@ -41,20 +40,19 @@ final class LoopRequests {
     private var watchesBacklog = false
 
     /// - Parameters:
-    ///   - reader: reads the rows for answers of transactions.
+    ///   - reads: reads the rows for answers of transactions.
     ///   - slowReads: counts reads that wait long for their index.
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
-        path: ReplicaPath, reader: StoreReader, authorization: Authorization, slowReads: Counter, logger: Logger,
-        failStop: FailStop, pinned: PinnedAnswers, work: LongWork, activity: LoopActivity?
+        path: ReplicaPath, reads: LoopReads, authorization: Authorization, slowReads: Counter, logger: Logger,
+        pinned: PinnedAnswers, work: LongWork, activity: LoopActivity?
     ) {
         self.eventLoop = eventLoop
         self.path = path
-        self.reader = reader
+        self.reads = reads
         self.authorization = authorization
         self.slowReads = slowReads
         self.logger = logger
-        self.failStop = failStop
         self.pinned = pinned
         self.work = work
         self.activity = activity
@@ -130,20 +128,6 @@ final class LoopRequests {
         }
     }
 
-    /// Sends a transaction without writes to the apply thread, which answers it.
-    func readOnly(_ call: RPCCall, request: Bytes) {
-        let id = pending.makeID()
-        do throws(RequestError) {
-            let caller = try authorization.caller(of: call)
-            guard path.inboxes.apply.push(.readOnlyTxn(id: id, request: request, caller: caller)) else {
-                throw pending.refusal(path)
-            }
-            pending.wait(for: id, .call(call), now: now)
-        } catch {
-            call.fail(RPCStatus(error))
-        }
-    }
-
     /// Wakes an idle replica, so that its next tick is not late.
     func wakeReplica() { path.inboxes.replica.wake() }
 
@@ -162,7 +146,7 @@ final class LoopRequests {
         case .deferred(let answer):
             guard let waiter = pending.end(applied.requestID) else { return }
             guard case .call(let call) = waiter else { invariantFailed("an answer with rows that goes to no call") }
-            call.reply(AnswerReading(answer, with: reader), pinned, work, failStop)
+            call.reply(AnswerReading(answer, with: reads.reader), pinned, work, reads)
         case .refused(let error): end(applied.requestID, .failure(error))
         case .nothing: break
         }

@@ -9,28 +9,51 @@ import Watch
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {
+    private static let promptWatchersMax = 16
+
     private let inbox: LoopInbox
+    private let work: LongWork
     private let store: Store
     private let applied: AppliedStatus
     private let clock = SystemClock()
     private let failStop: FailStop
     private var hub: WatchHub!
+    /// Within `withTurnAtOnce`: whether the hub has asked for a turn. Otherwise nil.
+    private var owesTurn: Bool?
     /// Functions that end the open streams with a status, by the identity of the sink.
     private var streams: [ObjectIdentifier: (RPCStatus) -> Void] = [:]
 
-    /// - Parameter source: reads the history for the hub.
+    /// - Parameter identity: called for the header of each response.
     init(
-        inbox: LoopInbox, work: LongWork, store: Store, source: StoreWatchSource,
-        configuration: WatchConfiguration, applied: AppliedStatus, failStop: FailStop, random: PRNG
+        inbox: LoopInbox, work: LongWork, store: Store, reads: LoopReads, configuration: WatchConfiguration,
+        applied: AppliedStatus, random: PRNG, identity: @escaping () -> WatchIdentity
     ) {
+        self.work = work
         self.inbox = inbox
         self.store = store
         self.applied = applied
-        self.failStop = failStop
-        hub = WatchHub(source: source, configuration: configuration, random: random) {
-            [unowned self] in
-            work.add(turn)
+        failStop = reads.failStop
+        let later: StoreWatchSource.Later = { [weak self] read, done in
+            reads.run(.disk, bytes: .max, isOwed: true, while: { self != nil }) { (reader) throws(StoreError) in
+                read(reader)
+            } then: { result in
+                // The read fails only when the member stops.
+                if case .success = result { self?.withTurnAtOnce(done) }
+            }
         }
+        let source = StoreWatchSource(store: store, reader: reads.reader, later: later, identity: identity)
+        hub = WatchHub(source: source, configuration: configuration, random: random) { [unowned self] in
+            if owesTurn == nil { work.add(turn) } else { owesTurn = true }
+        }
+    }
+
+    /// Runs `body`, and at once the turn that it asks for if few watchers lag. An update of a key whose previous value
+    /// is on the disk needs two turns, and `LongWork` would add a timer and a wake-up to each.
+    private func withTurnAtOnce(_ body: () -> Void) {
+        owesTurn = false
+        body()
+        guard owesTurn.take() == true else { return }
+        if hub.counters.slowWatchers <= Self.promptWatchersMax { turn() } else { work.add(turn) }
     }
 
     private func turn() {
@@ -64,7 +87,7 @@ final class LoopWatches {
     /// Gives the hub the store's current revision. A loop without streams is not told of revisions.
     private func catchUp() { hub.newRevisions(upTo: store.currentRevision) }
 
-    func receive(revision: Int64) { hub.newRevisions(upTo: revision) }
+    func receive(revision: Int64) { withTurnAtOnce { hub.newRevisions(upTo: revision) } }
 
     func tick() {
         endIfCorrupt()

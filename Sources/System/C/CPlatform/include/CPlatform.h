@@ -101,9 +101,16 @@ const char *martlet_argument(int index);
 int64_t martlet_heap_bytes_in_use(void);
 /// Returns freed heap memory to the system. The result is 1 if any memory was released.
 int martlet_heap_trim(void);
+/// Keeps the pages of the program and its libraries in memory once they have been used. Returns 0, or the `errno` of
+/// the first segment that could not be locked.
+int martlet_lock_code(void);
 
 /// Names the calling thread (at most 15 bytes count), for `top -H` and `perf`.
 void martlet_set_thread_name(const char *name);
+
+/// Sets and reads a flag of the calling thread: it serves others, and must not wait for the store's file.
+void martlet_mark_serving_thread(void);
+int martlet_is_serving_thread(void);
 
 /// Sleeps while `*word` is `expected`, at most `nanoseconds` (UINT64_MAX: without limit); may return early.
 void martlet_futex_wait(uint32_t *word, uint32_t expected, uint64_t nanoseconds);

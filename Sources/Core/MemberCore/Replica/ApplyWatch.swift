@@ -1,0 +1,39 @@
+import Primitives
+
+/// Notices that this member's state machine hangs, and knows which other members still apply entries. Time is counted
+/// in ticks, so that a pause of the whole process does not look like a hang. Owner: `ReplicaTurn`.
+struct ApplyWatch {
+    /// The time without progress after which a leader gives way.
+    private static let patienceNanoseconds: UInt64 = 10_000_000_000
+    /// A successor must have applied the entries that were committed one to two such periods ago. Probes report its
+    /// applied index once a second.
+    private static let periodNanoseconds: UInt64 = 2_000_000_000
+
+    /// The time for which entries have waited while the applied index has not moved.
+    private(set) var stalledNanoseconds: UInt64 = 0
+    private var applied = LogIndex.zero
+    /// The commit index at the beginning of the previous and of the current period.
+    private var commits = (previous: LogIndex.zero, current: LogIndex.zero)
+    private var periodAgeNanoseconds: UInt64 = 0
+    private var peers: [MemberID: LogIndex] = [:]
+
+    var hangs: Bool { stalledNanoseconds >= Self.patienceNanoseconds }
+
+    /// - Parameters:
+    ///   - handedOut: the last entry that the state machine was given.
+    ///   - nanoseconds: the length of a tick.
+    mutating func tick(applied: LogIndex, handedOut: LogIndex, commit: LogIndex, nanoseconds: UInt64) {
+        stalledNanoseconds = applied == self.applied && applied < handedOut ? stalledNanoseconds + nanoseconds : 0
+        self.applied = applied
+        periodAgeNanoseconds += nanoseconds
+        guard periodAgeNanoseconds >= Self.periodNanoseconds else { return }
+        (commits, periodAgeNanoseconds) = ((commits.current, commit), 0)
+    }
+
+    mutating func hear(_ member: MemberID, applied: LogIndex) { peers[member] = applied }
+
+    /// True if the member has passed the entry at which this one hangs, and does not hang at a later one.
+    func doesBetter(_ member: MemberID) -> Bool {
+        peers[member].map { $0 > applied && $0 >= commits.previous } ?? false
+    }
+}

@@ -1,0 +1,109 @@
+package import MVCC
+package import Primitives
+package import Wire
+
+extension StateMachine {
+    /// Answers a transaction that writes nothing from the published state, without a log entry. Any thread: the apply
+    /// thread takes no part, so that neither can delay the other. The caller checks alarms and permissions.
+    ///
+    /// - Parameter header: The header of the response, except for its revision.
+    /// - Throws: `.wouldBlock`, and the errors of a damaged store.
+    package func readOnlyTxn(
+        _ request: Bytes, header: ResponseHeader, with reader: StoreReader
+    ) throws(StoreError) -> ApplyOutcome {
+        var txn = ReadOnlyTxn(store: store, reader: reader, pin: try store.pinIfReadable(nil))
+        let outcome: ApplyOutcome
+        do throws(ApplyFailure) {
+            outcome = try request.withUnsafeBytes { (bytes) throws(ApplyFailure) -> ApplyOutcome in
+                let view = try decoding { () throws(WireError) in try TxnRequestView(decoding: bytes) }
+                return try txn.answer(view, header: header)
+            }
+        } catch {
+            switch error {
+            case .refused(let reason): outcome = .refused(reason)
+            case .broken(let reason): throw reason
+            }
+        }
+        operations.add(txn.tally)
+        return outcome
+    }
+}
+
+/// A transaction without writes, at one pinned revision. It responds like `StateMachine.txn`.
+private struct ReadOnlyTxn {
+    private static let sliceBytes = 64 << 10
+
+    let store: Store
+    let reader: StoreReader
+    let pin: HistoryPin
+    var tally = OperationTally()
+    /// The size of the rows that the compares have read.
+    var comparedBytes = 0
+
+    mutating func answer(_ request: TxnRequestView, header: ResponseHeader) throws(ApplyFailure) -> ApplyOutcome {
+        var answer = AnswerBuilder()
+        try execute(request, &answer)
+        var header = header
+        header.revision = pin.revision
+        let (store, pin) = (store, pin)
+        return try answer.finish(header: header) { (oldest) throws(ApplyFailure) -> HistoryPin in
+            if oldest >= pin.revision { return pin }
+            return try storing { () throws(StoreError) in try store.pinIfReadable(oldest) }
+        }
+    }
+
+    private mutating func execute(_ request: TxnRequestView, _ answer: inout AnswerBuilder) throws(ApplyFailure) {
+        var succeeded = true
+        for compare in request.compare where succeeded {
+            tally.ranges += 1
+            do throws(StoreError) { succeeded = try holds(compare) } catch { throw .broken(error) }
+        }
+        answer.bool(2, succeeded)
+        for operation in succeeded ? request.success : request.failure {
+            switch operation {
+            case .range(let range):
+                if range.revision > pin.revision { throw .refused(.futureRevision) }
+                if range.revision != 0, range.revision < store.compactRevision { throw .refused(.compacted) }
+                tally.ranges += 1
+                let response = RangeResponse(header: ResponseHeader(revision: pin.revision))
+                answer.operation(1, response, DeferredRows(range, current: ReadPoint(pin.revision)))
+            case .txn(let nested):
+                try answer.operation(4) { (answer) throws(ApplyFailure) in
+                    answer.message(1, ResponseHeader())
+                    try execute(nested, &answer)
+                }
+            case .put, .deleteRange: throw .refused(.malformed)
+            case .empty: break
+            }
+        }
+    }
+
+    /// See `CompareView.holds`. Only values and leases need records; the index has all other fields.
+    private mutating func holds(_ compare: CompareView) throws(StoreError) -> Bool {
+        var query = RangeQuery(key: compare.key, end: compare.rangeEnd, keysOnly: !compare.readsRecords)
+        query.point = ReadPoint(pin.revision)
+        var plan = try reader.plan(query)
+        if plan.rowCount == 0 { return compare.matches(existing: nil) }
+        comparedBytes += plan.rowBytes
+        if reader.scope == .brief, comparedBytes > ReaderScope.briefBytesMax { throw .wouldBlock(needed: .memory) }
+        while true {
+            let count = plan.prepareSlice(maxBytes: Self.sliceBytes)
+            if count == 0 { return true }
+            let slice = try Bytes(count: count) { (buffer) throws(StoreError) in try plan.writeSlice(into: buffer) }
+            guard try slice.withUnsafeBytes({ (rows) throws(StoreError) in try Self.all(rows, match: compare) }) else {
+                return false
+            }
+        }
+    }
+
+    private static func all(_ bytes: UnsafeRawBufferPointer, match compare: CompareView) throws(StoreError) -> Bool {
+        var rows = ProtoReader(bytes)
+        while (try? rows.nextField()) != nil {
+            guard let row = try? KeyValueView(decoding: rows.bytes()) else {
+                throw .corrupted(revision: nil, detail: "a record is not a KeyValue")
+            }
+            if !compare.matches(existing: row) { return false }
+        }
+        return true
+    }
+}
