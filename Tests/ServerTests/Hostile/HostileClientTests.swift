@@ -1,6 +1,7 @@
 import Client
 import EtcdAPI
 import Foundation
+import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import Primitives
@@ -174,21 +175,38 @@ extension ServerTests {
         @Test("after SIGTERM running calls finish, and the server ends in time despite open watches")
         func drain() async throws {
             let server = try await TestServer.started(.martlet)
-            let journal = Journal()
             let client = try server.client()
             let recorder = try await WatchRecorder(client)
             try await recorder.create(EtcdClient.watchRequest("k", from: 1, id: 1))
-            let writing = Task { try await Writers(journal: journal, server: server).run(seed: 1) }
-            try await eventually("the writers are at work") { journal.acknowledgedCount > 20 }
+            let acknowledged = NIOLockedValueBox([Data: Int64]())
+            let writers = (0..<8).map { writer in
+                Task {
+                    await failure {
+                        for number in 0... {
+                            let key = "k\(writer)-\(number)"
+                            let revision = try await client.put(key, key)
+                            acknowledged.withLockedValue { $0[Data(key.utf8)] = revision }
+                        }
+                    }
+                }
+            }
+            try await eventually("the writers are at work") { acknowledged.withLockedValue { $0.count } > 20 }
             let status = await server.terminate()
             #expect(status == 0 || status == 128 + SIGTERM, "\(server.logTail)")
-            writing.cancel()
-            try await writing.value
+            for writer in writers {
+                writer.cancel()
+                let error = try #require(await writer.value)
+                #expect(error.code == .unavailable || error.code == .cancelled || error.isDeadlineExceeded)
+            }
             try await eventually("the watch has ended") { recorder.hasEnded }
             try await server.start()
-            var checker = HistoryChecker(journal: journal)
-            var random = PRNG(seed: 1)
-            try await checker.check(server, full: true, random: &random)
+            let reader = try server.client()
+            let stored = try await reader.list("k")
+            let revisions = Dictionary(uniqueKeysWithValues: stored.kvs.map { ($0.key, $0.modRevision) })
+            #expect(acknowledged.withLockedValue { $0 }.allSatisfy { revisions[$0.key] == $0.value })
+            #expect(stored.kvs.allSatisfy { $0.value == $0.key && $0.version == 1 })
+            #expect(revisions.values.sorted() == Array(2...stored.header.revision))
+            await reader.close()
             await client.close()
             await server.discard()
         }
