@@ -180,13 +180,17 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
         defer { mdb_txn_abort(transaction) }
         // The file begins with two root pages.
         var pages = 2
+        // LMDB's counts have no checksum, so a damaged one must not overflow the sums.
+        let filePages = Int(min(UInt(truncatingIfNeeded: info.me_last_pgno), 1 << 40)) + 1
         for case let table? in [MDB_dbi(0), MDB_dbi(1), revisions, meta, catalogTable] {
             var statistics = MDB_stat()
             guard mdb_stat(transaction, table, &statistics) == 0 else { continue }
-            pages += statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages
+            for count in [statistics.ms_branch_pages, statistics.ms_leaf_pages, statistics.ms_overflow_pages] {
+                pages += min(max(count, 0), filePages)
+            }
         }
         let inUseBytes = pages * pageBytes
-        let fileBytes = occupiedBytes ?? (info.me_last_pgno + 1) * pageBytes
+        let fileBytes = occupiedBytes ?? filePages * pageBytes
         return BackendSizes(fileBytes: max(fileBytes, inUseBytes), inUseBytes: inUseBytes)
     }
 
