@@ -31,9 +31,13 @@ final class Rig {
     private var due: [BackupLane: Int] = [:]
     private(set) var last = EntryID(term: Term(2), index: LogIndex(2))
 
-    init(snapshotSeconds: Int = 3600, keep: Int = 24, isBucket: Bool = true, isEncrypted: Bool = false) {
+    init(
+        snapshotSeconds: Int = 3600, keep: Int = 24, isBucket: Bool = true, isEncrypted: Bool = false,
+        isContinuous: Bool = true
+    ) {
         schedule = BackupSchedule(
-            rule: RetentionRule(.init(newest: keep), intervalSeconds: snapshotSeconds), changesMilliseconds: 10_000,
+            rule: RetentionRule(.init(newest: keep), intervalSeconds: snapshotSeconds),
+            changesMilliseconds: isContinuous ? 10_000 : 0,
             isEncrypted: isEncrypted, isBucket: isBucket)
         let lineage = BackupLineage(history: 7, branch: Branch(entry: last))
         member = BackupMember(id: MemberID(1), lineage: lineage, milliseconds: 0, seconds: Self.monday)

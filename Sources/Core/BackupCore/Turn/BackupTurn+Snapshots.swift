@@ -181,8 +181,9 @@ extension BackupTurn {
         if let obstacle = obstacle() { return waitForSnapshot(after: obstacle) }
         guard let history = member.lineage.history else { invariantFailed("a snapshot needs a history") }
         guard let chain = snapshots.round.chain else {
-            return .writeImage(
-                as: BackupName(member: member.id, history: history, end: end, isEncrypted: schedule.isEncrypted))
+            let name = BackupName(member: member.id, history: history, end: end, isEncrypted: schedule.isEncrypted)
+            // The same state in the same second has the same name, and a bad upload would replace the verified one.
+            return name == snapshots.verified?.receipt.name ? waitForSnapshot(1000) : .writeImage(as: name)
         }
         return .writeImage(
             as: BackupName(.snapshot, of: chain, first: end.index, end: end, isEncrypted: schedule.isEncrypted))
