@@ -209,6 +209,8 @@ test-servers: libraries
 	@$(TEST) suites $(call only,$(SUITES))
 	@$(TEST) servers $(call only,$(SERVERS))
 	./scripts/cluster --check
+	@$(MAKE) --no-print-directory dev-build
+	./scripts/test-installation --pattern last_readme.py
 
 # The packages and the image on booted hosts, the console in a browser, lives, and real control planes.
 test-system: libraries

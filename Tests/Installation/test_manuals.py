@@ -33,16 +33,14 @@ class Manuals(Case):
     def test_first_commands(self):
         """FirstStepsTests check the README's transcripts. This test has the commands around them."""
         [make] = blocks("README.md", "Try it")
-        first, *others = [line.split("#")[0].strip() for line in make.splitlines()]
-        self.assertEqual(others, ["make test"])
+        # last_readme.py runs the first.
+        self.assertEqual([line.split("#")[0].strip() for line in make.splitlines()], ["make run", "make test"])
         [install] = blocks("README.md", "Put it under k3s")
         # The tests of these guides run the same commands.
         guides = blocks("docs/getting-started/install.md", "") + blocks("docs/getting-started/k3s.md", "Set it up")
         guides += blocks("docs/reference/by-hand.md", "One member")
         guides += blocks("docs/reference/by-hand.md", "With the socket")
         self.assertLessEqual(set(install.splitlines()), set("".join(guides).splitlines()))
-        self.start(f"ETCD_DATA_DIR={self.folder}/data {first}", ready="Try in another terminal", cwd=ROOT)
-        self.assertEqual(run("martletctl put /hello world; martletctl get /hello").split(), ["OK", "/hello", "world"])
         [check] = blocks("README.md", "Check any endpoint")
         guide = blocks("conformance/README.md", "Install it") + blocks("conformance/README.md", "Run it")
         shown = [line.replace(".build/packages/conformance/", "") for line in check.splitlines()]
