@@ -45,6 +45,7 @@ class Disk:
         run("mkfs.ext4", "-q", "-b", 4096, "-E", "lazy_itable_init=0,lazy_journal_init=0", f"{folder}.image", "4G")
         run("mount", "-o", "loop", f"{folder}.image", folder)
         cleanup.callback(run, "umount", "--lazy", folder)
+        self.name = Path(run("findmnt", "-no", "SOURCE", folder).strip()).name
 
     def written_bytes(self) -> int:
         run("sync", "--file-system", self.folder)

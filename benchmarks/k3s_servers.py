@@ -1,4 +1,4 @@
-"""The table of bench-kubernetes for k3s servers: the wear of an idle one, and its fate when the card stalls."""
+"""The table of bench-kubernetes for a single k3s server: its wear when idle, and its fate when the disk stalls."""
 import base64
 import contextlib
 import os
@@ -11,7 +11,7 @@ from pathlib import Path
 
 from control_planes import CONFIG_MAPS, ROOT, STOP_SECONDS, Plane, Store, launch, run, say, wait_until
 from k3s_doctor import DoctorTimer
-from k3s_timers import JOINED_TIMERS, K3S_TIMERS
+from k3s_timers import K3S_TIMERS
 from k3s_writes import K3sWrites
 from server_process import Failure, ServerProcess
 
@@ -41,13 +41,24 @@ def k3s_settings(names: list[str], folder: Path, run_folder: str = "/run/") -> l
     return sorted(folder.iterdir())
 
 
+def fill(plane: Plane) -> None:
+    """Adds objects that compress as real ones do. Schemas stand for the definitions of custom resources."""
+    schemas = plane.read("/openapi/v3/apis/apps/v1")
+    for number in range(FILLING_COUNT):
+        start = number * FILLING_BYTES % (len(schemas) - FILLING_BYTES)
+        value = schemas[start:start + FILLING_BYTES]
+        if number % 5 == 0:
+            value = base64.b64encode(os.urandom(FILLING_BYTES * 3 // 4)).decode()
+        if not plane.request("POST", CONFIG_MAPS, {"metadata": {"name": f"f{number}"}, "data": {"v": value}}):
+            raise Failure(f"the store was not filled: {plane.store.name}")
+
+
 @dataclass
 class Setup:
     """A row of the table of k3s servers."""
     title: str
     store: str
     settings: list[str]
-    member_count: int = 1
     is_filled: bool = False
     # Backups on the card, and the timer of `doctor`.
     is_tended: bool = False
@@ -66,8 +77,6 @@ SETUPS = [
     Setup("the same with 10 MB, backups and doctor", "Martlet", IN_MEMORY, is_filled=True, is_tended=True),
     Setup("the same with hourly snapshots", "Martlet", IN_MEMORY, is_filled=True, is_tended=True,
           snapshot_interval="1h"),
-    Setup("three members of etcd, 10 MB", "etcd", [], member_count=3, is_filled=True),
-    Setup("three members as join leaves them, 10 MB", "Martlet", [], member_count=3, is_filled=True, is_tended=True),
 ]
 
 
@@ -88,14 +97,13 @@ class K3sServer:
         elections = [] if setup.store == "kine" else ["k3s"]
         if "--leader-elect=false" not in run(ROOT / "scripts/k3s-flags", "kube-cloud-controller-manager", *files):
             elections.append("k3s-cloud-controller-manager")
-        self.writes = K3sWrites(self.plane.request, elections, setup.member_count)
+        self.writes = K3sWrites(self.plane.request, elections)
         cleanup.callback(self.writes.stop)
         if setup.is_filled:
-            self.fill()
+            fill(self.plane)
         if setup.store == "kine":
             self.age()
-        self.doctors = [DoctorTimer(store, index, self.memory / f"doctor-{index}")
-                        for index in range(setup.member_count if setup.is_tended else 0)]
+        self.doctors = [DoctorTimer(store, 0, self.memory / "doctor")] if setup.is_tended else []
         for doctor in self.doctors:
             cleanup.callback(doctor.stop)
 
@@ -103,17 +111,12 @@ class K3sServer:
         setup = self.setup
         (self.memory / "martlet").mkdir(parents=True)
         socket = f"unix://{self.memory}/martlet/martlet.sock"
-        tls = folder / "tls" if setup.member_count > 1 else None
-        if tls:
-            run(ROOT / "scripts/certificates", tls, "127.0.0.1")
-        store = Store(setup.store, programs[setup.store], setup.member_count, port, tls,
-                      programs["Martlet"].with_name("martletctl"), folder, cleanup)
+        store = Store(setup.store, programs[setup.store], 1, port, None, programs["Martlet"].with_name("martletctl"),
+                      folder, cleanup)
         if setup.store == "kine":
             store.clients = [socket]
         elif setup.store == "etcd":
             store.more_flags = K3S_TIMERS.flags()
-        elif setup.member_count > 1:
-            store.more_flags = JOINED_TIMERS.flags()
         else:
             store.more_flags = [f"--listen-client-urls={store.clients[0]},{socket}"]
         if setup.is_tended:
@@ -132,17 +135,6 @@ class K3sServer:
         socket = f"unix://{self.memory}/martlet-volatile/martlet.sock"
         wait_until(lambda: run(store.martletctl, "--endpoints", socket, "get", "/"), [process])
         return process
-
-    def fill(self) -> None:
-        """Adds objects that compress as real ones do. Schemas stand for the definitions of custom resources."""
-        schemas = self.plane.read("/openapi/v3/apis/apps/v1")
-        for number in range(FILLING_COUNT):
-            start = number * FILLING_BYTES % (len(schemas) - FILLING_BYTES)
-            value = schemas[start:start + FILLING_BYTES]
-            if number % 5 == 0:
-                value = base64.b64encode(os.urandom(FILLING_BYTES * 3 // 4)).decode()
-            if not self.plane.request("POST", CONFIG_MAPS, {"metadata": {"name": f"f{number}"}, "data": {"v": value}}):
-                raise Failure(f"the store was not filled: {self.setup.title}")
 
     def age(self) -> None:
         """Makes enough revisions that kine compacts from the start, as it does on a server that is an hour old."""
@@ -175,8 +167,6 @@ class K3sServer:
 
     def stall(self) -> list[str]:
         """Freezes the card of a single server. Returns the longest pause of k3s' own election, and k3s' fate."""
-        if self.setup.member_count > 1:
-            return ["", ""]
         plane, begin = self.plane, time.monotonic()
         with ThreadPoolExecutor(1) as pool, plane.store.disks[0].frozen():
             # An idle store would not notice.

@@ -10,8 +10,6 @@ Request = Callable[[str, str, object], bool]
 NODE = "server"
 # The defaults of client-go's elections and of the kubelet.
 ELECTION_SECONDS, NODE_LEASE_SECONDS, NODE_STATUS_SECONDS = 2, 10, 300
-# An API server renews its Lease, its address, and its address for peers, each at this interval.
-API_SERVER_SECONDS = 10
 
 
 def now() -> str:
@@ -30,19 +28,16 @@ def node_status() -> dict[str, object]:
 class K3sWrites:
     """Writes in the background until `stop`."""
 
-    def __init__(self, request: Request, elections: list[str], server_count: int) -> None:
+    def __init__(self, request: Request, elections: list[str], node_count: int = 1,
+                 election_seconds: int = ELECTION_SECONDS) -> None:
         self.request = request
         self.stopped = threading.Event()
         # The times of the successful writes, by the object's name.
         self.times: dict[str, list[float]] = {}
-        for number in range(server_count):
+        for number in range(node_count):
             self.add_node(f"{NODE}-{number}")
-        # Only the first server's API server runs. Leases stand in for the writes of the others.
-        for number in range(1, server_count):
-            for kind in ("identity", "address", "peer-address"):
-                self.renew("kube-system", f"{kind}-{number}", API_SERVER_SECONDS)
         for name in elections:
-            self.renew("kube-system", name, ELECTION_SECONDS)
+            self.renew("kube-system", name, election_seconds)
 
     def add_node(self, name: str) -> None:
         if not self.request("POST", "/api/v1/nodes", {"metadata": {"name": name}, "status": node_status()}):

@@ -33,6 +33,7 @@ struct LogDriver {
             retainedBytes: [0, 0, 20000][random.next(in: 0..<3)],
             indexStrideBytes: [1, 500, 4096][random.next(in: 0..<3)], recyclesSegments: !random.chance(oneIn: 3))
         if seed % 2 == 1 { options.zeroedAheadBytes = 2048 }
+        if seed % 3 == 2 { options.paddedBytesMax = 768 }
         self.random = random
         if isTight { fileSystem.setCapacity(bytes: capacityBytes) }
     }

@@ -14,6 +14,9 @@ package struct LessorConfiguration: Sendable {
     package var detachedKeysMax = 2048
     /// The time after which a lease that was offered for revocation, but was not revoked, is offered again.
     package var revokeRetryNanoseconds: UInt64 = 3_000_000_000
+    /// The longest wait of an expired lease without keys for another write, and the shortest time to live of such a lease.
+    package var deferralNanoseconds: UInt64 = 2_000_000_000
+    package var deferredSecondsMin: Int64 = .max
     /// The interval at which the remaining time of a long lease is saved through the log; 0 turns checkpoints off.
     package var checkpointIntervalNanoseconds: UInt64 = 300_000_000_000
     /// The time after which the cancellation of a checkpoint is proposed again if it was not applied.

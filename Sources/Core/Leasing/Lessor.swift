@@ -127,9 +127,15 @@ package final class Lessor: Sendable {
     /// `revokesPerSecondMax` per second. At most `revokesPendingMax` leases are offered and not yet revoked. Other
     /// expired leases wait, still alive, and are offered later in the same order. A lease that is not revoked within
     /// `revokeRetryNanoseconds` is offered again.
+    ///
+    /// A long lease without keys is offered only after `deferralNanoseconds` or `endDeferrals`, so that its revocation
+    /// can share the sync of another write. Each API server leaves two such leases every ten seconds.
     package func expired(now: UInt64, limit: Int = Int.max) -> [LeaseID] {
         state.withLock { $0.expired(now: now, limit: limit) }
     }
+
+    /// Lets the next `expired` return the leases that wait for another write.
+    package func endDeferrals() { state.withLock { $0.endDeferrals() } }
 
     /// True if a renewal may wait for the cancellation of its lease's checkpoint.
     package var hasCancellations: Bool { state.withLock { $0.hasCancellations } }
@@ -137,7 +143,7 @@ package final class Lessor: Sendable {
     /// A time before which `expired`, `checkpointsDue` and `sweep` have nothing to do, unless a lease or key changes.
     package var idleUntil: UInt64 { state.withLock { $0.idleUntil } }
 
-    /// True if `expired` has returned leases that are not revoked yet.
+    /// True if `expired` has returned or deferred leases that are not revoked yet.
     package var isRevoking: Bool { state.withLock { !$0.offered.isEmpty } }
 
     /// Returns the checkpoints to propose as `LeaseCheckpoint`, at most `limit`. A lease that has more than

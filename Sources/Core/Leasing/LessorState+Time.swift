@@ -28,6 +28,7 @@ extension LessorState {
         expiries = Heap()
         checkpoints = Heap()
         offered = []
+        deferred = []
         cancellations = Heap()
         windowCount = 0
         windowStart = 0
@@ -73,6 +74,16 @@ extension LessorState {
         return min(expiries.min?.time ?? .max, checkpoints.min?.time ?? .max)
     }
 
+    mutating func endDeferrals() {
+        for index in offered.indices where deferred.contains(offered[index].id) { offered[index].time = 0 }
+        deferred = []
+    }
+
+    /// Returns whether the revocation of an expired lease should wait for another write. Many at once share a sync anyway.
+    private func defers(_ lease: Lease) -> Bool {
+        lease.keys.isEmpty && lease.ttlSeconds >= configuration.deferredSecondsMin && offered.count < 8
+    }
+
     mutating func expired(now: UInt64, limit: Int) -> [LeaseID] {
         guard isPrimary else { return [] }
         if windowCount == 0 || now - windowStart >= nanosecondsPerSecond {
@@ -82,9 +93,11 @@ extension LessorState {
         let room = min(limit, configuration.revokesPerSecondMax - windowCount)
         guard room > 0 else { return [] }
         var result: [LeaseID] = []
+        if offered.isEmpty { deferred = [] }
         for index in offered.indices where offered[index].time <= now && result.count < room {
             offered[index].time = later(now, by: configuration.revokeRetryNanoseconds)
             result.append(offered[index].id)
+            deferred.removeAll { [id = offered[index].id] in $0 == id }
         }
         while result.count < room, offered.count < configuration.revokesPendingMax,
             let entry = expiries.min, entry.time <= now
@@ -96,10 +109,11 @@ extension LessorState {
                 continue
             }
             leases[entry.id]!.isOffered = true
-            let retry = later(now, by: configuration.revokeRetryNanoseconds)
-            offered.append(TimedEntry(time: retry, id: entry.id, serial: entry.serial))
+            let isDeferred: Bool = defers(lease)
+            let wait: UInt64 = isDeferred ? configuration.deferralNanoseconds : configuration.revokeRetryNanoseconds
+            offered.append(TimedEntry(time: later(now, by: wait), id: entry.id, serial: entry.serial))
             totals.expired += 1
-            result.append(entry.id)
+            if isDeferred { deferred.append(entry.id) } else { result.append(entry.id) }
         }
         windowCount += result.count
         return result

@@ -61,6 +61,8 @@ struct LessorState {
     var checkpoints = Heap<TimedEntry>()
     /// The leases offered for revocation, with the time at which to offer them again. At most `revokesPendingMax`.
     var offered: [TimedEntry] = []
+    /// Those of `offered` that have not been returned yet.
+    var deferred: [LeaseID] = []
     /// Checkpoints to cancel. An entry is valid only if its time is the `cancellationTime` of its lease.
     var cancellations = Heap<TimedEntry>()
 

@@ -8,7 +8,7 @@ enum RecordType: UInt8 {
     case hardState = 2
     /// Body: u64 index, u64 term, hard state. Removes all earlier entries; the next entry follows that index.
     case restart = 3
-    /// No body. Marks a clean shutdown.
+    /// Holds nothing. Without a body it marks a clean shutdown, and with a body of zeros it fills a block.
     case mark = 4
 }
 

@@ -28,6 +28,9 @@ package struct WALOptions: Hashable, Sendable {
     /// The number of zero bytes written after a small batch that reaches an unwritten part of the segment. The syncs of
     /// the next batches then write no metadata. A batch is small up to an eighth of this size.
     package var zeroedAheadBytes = 256 << 10
+    /// A sync of a few records fills the rest of their block of 4096 bytes, if that rest is smaller than this. The next
+    /// records then dirty one block, and not two.
+    package var paddedBytesMax: Int = 0
 
     package init(
         segmentBytes: Int = 64 << 20, retainedBytes: Int = 256 << 20, indexStrideBytes: Int = 64 << 10,

@@ -184,6 +184,7 @@ package final class WriteAheadLog {
     package func sync() throws(WALError) {
         try enter()
         if !hasUnsynced { return }
+        try padBlock()
         do throws(IOError) { try segments[segments.count - 1].file.syncData() } catch { throw fail(error) }
         syncedOffset = offset
         statistics.syncs += 1
@@ -251,6 +252,17 @@ package final class WriteAheadLog {
         invariant(hardState.commit <= map.last, "a commit index past the end of the log")
         seal(.hardState, bodyBytes: 24) { Self.store(hardState, in: $0, at: 0) }
         self.hardState = hardState
+    }
+
+    /// See `WALOptions.paddedBytesMax`. The segment keeps room for the record of `close()`.
+    private func padBlock() throws(WALError) {
+        let (blockBytes, rest): (Int, Int) = (4096, -offset & 4095)
+        guard rest >= RecordHeader.bytes, rest < options.paddedBytesMax, offset - syncedOffset < blockBytes,
+            offset + rest < segments[segments.count - 1].size
+        else { return }
+        batch.begin(rest)
+        seal(.mark, bodyBytes: rest - RecordHeader.bytes) { $0.initializeMemory(as: UInt8.self, repeating: 0) }
+        try writeBatch()
     }
 
     private func writeBatch() throws(WALError) {

@@ -55,7 +55,7 @@ package struct ReplacedData {
         else { return }
         clusterID = store.meta[MetaKeys.cluster].flatMap(MetaKeys.parseBigEndian) ?? clusterID
         lacksLog = (try? directory.holdsLog(places.log)) == false
-        // The store is up to a minute behind the log, and each entry makes at most one revision.
+        // The store is minutes behind the log, and each entry makes at most one revision.
         let applied = store.summary.appliedIndex
         let last = max(applied, log?.lastIndex ?? .zero)
         let later = Int64(clamping: last.rawValue - applied.rawValue)

@@ -9,7 +9,7 @@ import SystemIO
 import WriteAheadLog
 
 extension StoreFile {
-    /// Adds the writes that are only in the member's log, because a store commits up to a minute after it. They go into
+    /// Adds the writes that are only in the member's log, because a store commits minutes after it. They go into
     /// a temporary copy, so the member's files stay as they are.
     ///
     /// - Returns: The reason why the store may lack writes; nil if it lacks none that the log knows to be committed.

@@ -61,7 +61,7 @@ private struct StoreRun {
         var run = try StoreRun()
         try run.begin()
         try run.apply(run.fixture.put())
-        try run.run(milliseconds: 59_900)
+        try run.run(milliseconds: 359_900)
         #expect(!run.isPersisted)
         try run.run(milliseconds: 300)
         #expect(run.isPersisted && run.commits == 2)
@@ -72,16 +72,17 @@ private struct StoreRun {
         #expect(run.isPersisted && run.commits == 3)
     }
 
-    @Test("A write of 1 KB a second, with its leases, costs one commit a minute")
+    @Test("A write of 1 KB a second, with its leases, costs one commit in six minutes")
     func idleControlPlane() throws {
         var run = try StoreRun()
         try run.begin()
-        for second in 0..<300 {
+        for second in 0..<800 {
             try run.apply(run.fixture.put(bytes: 1000))
             if second % 10 == 0 { try run.apply(run.fixture.entry(.grant(id: Int64(second + 1), ttlSeconds: 15))) }
             try run.run(milliseconds: 999)
         }
-        #expect((5...6).contains(run.commits))
+        // One is that of the beginning.
+        #expect(run.commits == 3)
     }
 
     @Test("A compaction and its removals, a new member, and 2 MiB are committed at once")

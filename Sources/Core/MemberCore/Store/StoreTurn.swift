@@ -69,11 +69,12 @@ package enum StoreNote: Equatable, Sendable {
 /// See the head of this file. Owner: the backend thread.
 package struct StoreTurn {
     /// The longest wait of a few writes for their commit. The log makes them durable, and each commit writes about 20 KB
-    /// of pages beside its records, which wears a flash disk.
-    package static let lazyDelay: UInt64 = 60_000_000_000
+    /// of pages beside its records, which wears a flash disk. An API server compacts every five minutes, and that
+    /// commit then is the only one of an idle store.
+    package static let lazyDelay: UInt64 = 360_000_000_000
     /// From this many waiting entries on, a commit costs little beside their syncs. Entries that change nothing have no
     /// waiting bytes, so this limits the log that a restart applies again.
-    static let lazyEntriesMax: UInt64 = 256
+    static let lazyEntriesMax: UInt64 = 2048
 
     private let store: Store
     private let writer: BackendWriter

@@ -34,7 +34,11 @@ extension ServerConfiguration {
 
     /// The sizes of the log. A volatile store has no followers to keep entries for.
     var logOptions: WALOptions {
-        volatile.durableURL == nil ? WALOptions() : WALOptions(segmentBytes: 512 << 10, retainedBytes: 0)
+        guard volatile.durableURL == nil else { return WALOptions(segmentBytes: 512 << 10, retainedBytes: 0) }
+        var options = WALOptions()
+        // Most writes of an idle control plane are smaller.
+        options.paddedBytesMax = 768
+        return options
     }
 
     /// Fills in the settings of a volatile store, and refuses those that would let another machine reach it.
