@@ -254,14 +254,14 @@ let package = Package(
             [
                 "Doctor", "Host", "HostPlans", "Restore", "Backups", "Client", "DataTransfer", "EtcdAPI",
                 "IOInterfaces", "Kine", "MemberCore", "Peers", "Primitives", "SystemIO", "ToolSupport", "Transport",
-                "TransportSecurity", nio, protobuf,
+                "TransportSecurity", "Versioning", nio, protobuf,
             ], in: "Sources/Operations"),
         executable(
             "martletctl",
             [
                 "Host", "HostPlans", "HostSteps", "Restore", "Doctor", "Undelete",
                 "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
-                "TransportSecurity", "MemberCore", "Versioning", "Kine",
+                "TransportSecurity", "MemberCore", "Versioning", "Kine", "Peers",
                 "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
                 "Backups", "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
             ]),

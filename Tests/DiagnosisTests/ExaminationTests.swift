@@ -54,6 +54,23 @@ struct ExaminationTests {
         #expect(old.map(\.command) == ["martletctl backup remove \(isSetUp ? "" : "PLACE ")--history ab"])
     }
 
+    @Test func aStoreOnlyMemberGetsItsOwnAdvice() {
+        func found(_ change: (inout ObservedMember) -> Void) -> [Finding] {
+            findings(isSetUp: true) {
+                ($0.isStoreOnly, $0.isContainer) = (true, true)
+                change(&$0)
+            }
+        }
+        #expect(found { _ in }.isEmpty)
+        let down = found { $0.answers = false }
+        #expect(down.map(\.command) == ["docker restart martlet"] && down[0].remedy.contains("invite --store-only"))
+        #expect(down[0].problem.hasPrefix("The store-only member m1 does not"))
+        let slow = found { ($0.report!.disk.recentSyncs, $0.report!.disk.syncP99Seconds) = (100, 0.2) }
+        #expect(slow.map(\.severity) == [.note])
+        let two = findings(size: 2, isSetUp: true) { $0.report?.access.hasOwnAuthority = true }
+        #expect(two.map(\.command) == ["martletctl invite --store-only"])
+    }
+
     @Test func clockThatJumpsAtBootMakesNoBackupOverdue() {
         func isOverdue(after uptime: Double) -> Bool {
             rules {

@@ -222,6 +222,23 @@ def shrink(world: World, user: User, machine: Machine) -> None:
         raise Violation(f"leave does not say to drain the node: {output}")
 
 
+@event(on_store, lambda world: len(world.servers) == 2, weight=4, has_manner=True)
+def third_vote(world: World, user: User, machine: Machine) -> None:
+    """A host without k3s votes for a while, so that one server is enough."""
+    third = world.spare(is_new=True)
+    user.perform(third, invite(user, machine, "--store-only"), renew=lambda: invite(user, machine, "--store-only"))
+    promise.check_doctor(world, third)
+    [other] = others(world, machine)
+    other.power_off()
+    promise.check_cluster(world, machine)
+    other.power_on()
+    promise.check_cluster(world, other)
+    user.perform(third, "martletctl leave")
+    if third.is_enabled("martlet"):
+        raise Violation(f"{third.name} has left, and still starts its member")
+    third.power_off()
+
+
 @event(on_store, alone, weight=2, has_manner=True)
 def go_back(world: World, user: User, machine: Machine) -> None:
     # A k3s that was installed after `setup` has come from nowhere.

@@ -40,7 +40,8 @@ import Testing
         (Situation("setup on etcd", .onEtcd, .setup()), End(served: "cluster own", token: "own")),
         (
             Situation("setup on the last of several servers", shrunk, .setup()),
-            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: PlanTableTests.shared)
+            End(
+                served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sElections], peerURL: PlanTableTests.shared)
         ),
         (Situation("a server leaves etcd", oneOfThree, .leave), without(nil)),
         (Situation("a removed server leaves etcd", three { $0.isRemoved = true }, .leave), without(nil)),

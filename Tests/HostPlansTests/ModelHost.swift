@@ -229,26 +229,28 @@ struct ModelHost: Sendable {
         case .restore: replaceStore(by: "backup")
         case .fetchSecrets: write(.inheritance, secrets.text)
         case .removeMember: found.store?.own = nil
+        case .removeStoreOnly(let id, _): found.store?.others.removeAll { $0.id == id }
         default: break
         }
     }
 
     private mutating func write(_ file: HostFile, _ text: String) {
         found.files[file] = text
-        if file == .k3sShared { readSharedSettings(text) }
+        if file == .k3sShared || file == .k3sElections { readSettings(text, of: file) }
         found.keys[file] = text.split(separator: "\n").filter { $0.hasPrefix("AGE-") }.map {
             RecoveryFile.Key(
                 secret: String($0), recipient: "age1" + $0.dropFirst("AGE-SECRET-KEY-1".count).lowercased())
         }
     }
 
-    private mutating func readSharedSettings(_ text: String) {
-        let origin = HostFile.k3sShared.rawValue
+    private mutating func readSettings(_ text: String, of file: HostFile) {
+        let origin = file.rawValue
         found.k3s.settings.removeAll { $0.origin == origin }
         for line in text.split(separator: "\n") where !line.hasPrefix("#") {
             let values = line.split(separator: "'").dropFirst().map { String($0) }
             guard !line.hasPrefix(" ") else {
-                found.k3s.settings[found.k3s.settings.count - 1].values += values
+                found.k3s.settings[found.k3s.settings.count - 1].values +=
+                    values.isEmpty ? [String(line.dropFirst(4))] : values
                 continue
             }
             var setting = K3sFindings.Setting(

@@ -125,25 +125,27 @@ struct Situation: Sendable, CustomTestStringConvertible {
             Situation(
                 "a new address", .member(beside: [ModelHost.partner]).changed { $0.found.addresses = ["10.0.9.1"] },
                 .setup()),
-            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: "https://10.0.9.1:2380", asks: false)
+            End(
+                served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sElections],
+                peerURL: "https://10.0.9.1:2380", asks: false)
         ),
         (
             Situation("invite", .single, .invite()),
-            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sElections], peerURL: shared)
         ),
         (
             Situation(
                 "replace one of three", .member(beside: [ModelHost.partner, ModelHost.third]), .invite(replacing: "pi2")
             ),
-            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sElections], peerURL: shared)
         ),
         (
             Situation("replace one of two", oneOfTwo, .invite(replacing: "pi2")),
-            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sElections], peerURL: shared)
         ),
         (
             Situation("replace two of three", oneOfThree, .invite(replacing: "pi2,3")),
-            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS], peerURL: shared)
+            End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sElections], peerURL: shared)
         ),
         (
             Situation("a list in the unit", k3s(K3sFindings.unitOrigin, "kube-apiserver-arg", "v=2"), .setup()),

@@ -11,7 +11,7 @@ NAMES = ["store-0", "store-1", "store-2"]
 
 
 def address(name):
-    return f"10.0.0.{10 + NAMES.index(name)}"
+    return f"10.0.0.{10 + int(name.removeprefix('store-'))}"
 
 
 class Host:

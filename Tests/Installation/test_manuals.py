@@ -11,7 +11,7 @@ class Manuals(Case):
     def test_every_section_with_commands_has_a_test(self):
         tests = "".join(path.read_text() for path in Path(__file__).parent.glob("test_*.py"))
         names = ["backups", "certificates", "full-store", "sizing", "upgrade"]
-        names += ["monitoring", "restore", "troubleshooting", "uninstall"]
+        names += ["monitoring", "restore", "troubleshooting", "two-servers", "uninstall"]
         guides = [f"docs/operating/{name}.md" for name in names]
         guides += ["docs/reference/backups-by-hand.md", "docs/reference/restore-by-hand.md"]
         guides += [f"docs/getting-started/{name}.md" for name in ["api-server", "install", "statefulset"]]

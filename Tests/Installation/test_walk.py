@@ -179,7 +179,8 @@ class Walk(HostCase):
             host.run(f"""
                 test ! -e /run/martlet-once.env
                 test -z "$(grep -rE '^ETCD_(JOIN|CLUSTER_INIT)' /etc/martlet /etc/default)"
-                test -z "$(grep -rE 'leader-elect|volatile' {K3S_SETTINGS})"
+                test -z "$(grep -rE 'leader-elect=|volatile' {K3S_SETTINGS})"
+                grep -q leader-elect-renew-deadline=40s {K3S_SETTINGS}/martlet-elections.yaml
                 grep -q {self.url} /etc/martlet/host.conf
             """)
             self.assertEqual((host.home / "martlet-recovery.key").read_text(), self.recovery)

@@ -17,6 +17,7 @@ from .ledger import Ledger
 from .network import Network
 
 # Members are founded together with etcd's flags, grown from one with them as kubeadm does, or joined by tokens.
+# The kind `third` has tokens too, and a member that joins two servers is store-only.
 KINDS = ["flags", "grown", "tokens"]
 BACKUP_SETTINGS = {"backup-changes-interval": "1s", "backup-interval": "20s", "backup-keep": "3"}
 # Answers after which an operator repeats a command.
@@ -34,7 +35,7 @@ def empty(folder: pathlib.Path) -> None:
 class Cluster:
     def __init__(self, kind: str, work: pathlib.Path, programs: Programs) -> None:
         self.kind = kind
-        self.has_tokens = kind == "tokens"
+        self.has_tokens = kind in ("tokens", "third")
         self.work = work
         self.programs = programs
         self.hosts: list[Host] = []
@@ -253,7 +254,9 @@ class Cluster:
     def add(self, host: Host) -> None:
         """Makes a member of a host with an empty disk."""
         if self.has_tokens:
-            self.start_with_token(host, self.command(self.hosts[:1], "token", "create"))
+            host.is_store_only = self.kind == "third" and [each.is_store_only for each in self.hosts] == [False] * 2
+            role = ["--store-only"] * host.is_store_only
+            self.start_with_token(host, self.command(self.hosts[:1], "token", "create", *role))
         else:
             output = self.command(self.hosts[:1], "member", "add", host.name, "--peer-urls", host.peer_url)
             self.start_with_settings(host, output)
@@ -309,6 +312,7 @@ class Cluster:
         if self.has_tokens:
             others = self.others(first)
             self.command([], *self.restore_command(first))
+            first.is_store_only = False
             self.continue_alone(first)
             self.add_again(others)
             return
@@ -337,6 +341,7 @@ class Cluster:
 
     def _reset(self, host: Host) -> None:
         empty(host.disk.path)
+        host.is_store_only = False
         for name in ("join", "cluster-init", "force-new-cluster", "initial-cluster-state"):
             host.settings.pop(name, None)
 

@@ -30,6 +30,9 @@ def grow(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
 
 @event(Area.EVERYTHING, May.STAY_DOWN, sizes=(2, 3))
 def shrink(cluster: Cluster, host: Host, chance: random.Random) -> Iterator[None]:
+    # As `leave` does, the operator does not keep a store-only member beside one server.
+    host = next((each for each in cluster.hosts if each.is_store_only), host)
+    host.excuse |= May.STAY_DOWN
     cluster.remove(host)
     yield
     wait(lambda: host.exits, f"{host.name} was removed, and keeps running")
@@ -78,6 +81,7 @@ def restore_before_members_boot(cluster: Cluster, host: Host, chance: random.Ran
     yield
     cluster.ledger.allow_loss(cluster.promised_revision)
     cluster.command([], *cluster.restore_command(host))
+    host.is_store_only = False
     cluster.continue_alone(host)
     cluster.ledger.await_writes()
     cluster.hosts = hosts

@@ -104,6 +104,7 @@ class Host:
         self.settings = {"name": name, "data-dir": str(self.disk.path)}
         # The operator knows this, and some advice depends on it.
         self.has_lost_disk = False
+        self.is_store_only = False
         # The exits in a row, and all of them.
         self.exits = 0
         self.exit_count = 0

@@ -18,6 +18,8 @@ from .cluster import KINDS, Cluster
 from .host import EXITS_MAX, Programs, Violation, wait
 
 SHAPES = [f"{kind}-{size}" for size in (3, 2, 1) for kind in KINDS]
+# It comes from every tenth seed, so that the others keep their shapes.
+THIRD = "third-3"
 OVERLAP_SHARE = 0.5
 # Faults that show that the test can fail, each with the words of the violation that it must cause.
 PLANTS = {"refusing-server": "has ended without need", "stale-reads": "serves a stale read"}
@@ -118,7 +120,7 @@ def check_backups(cluster: Cluster, revision: int) -> None:
 
 def live(seed: int, options: argparse.Namespace, drawn: collections.Counter[str]) -> bool:
     """Runs one life, and counts the steps that pass. False after a violation, or if a planted fault causes none."""
-    shape = options.shape or SHAPES[seed % len(SHAPES)]
+    shape = options.shape or (THIRD if seed % 10 == 0 else SHAPES[seed % len(SHAPES)])
     kind, _, size = shape.partition("-")
     work = pathlib.Path(tempfile.mkdtemp(prefix=f"martlet-life-{seed}-"))
     programs = Programs(options.programs / "martlet", options.programs / "martletctl")
@@ -173,7 +175,7 @@ def main() -> None:
     parser.add_argument("--seeds", type=parse_seeds, default=f"{int(time.time())}..", help="such as 1,2,3 or 100..")
     parser.add_argument("--steps", type=int, default=20, help="of each life (default: 20)")
     parser.add_argument("--total", type=int, help="begins no life after this many steps")
-    parser.add_argument("--shape", choices=SHAPES, help="the kind and size of cluster (default: by the seed)")
+    parser.add_argument("--shape", choices=[*SHAPES, THIRD], help="the kind and size of cluster (default: by the seed)")
     parser.add_argument("--events", type=parse_steps, help="steps in the place of drawn ones, such as wipe:0,kill:1")
     parser.add_argument("--skip", action="append", default=[], choices=EVENTS, metavar="EVENT", help="is not drawn")
     parser.add_argument("--plant", choices=PLANTS, help="passes only if the test finds this fault")

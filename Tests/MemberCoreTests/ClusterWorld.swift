@@ -72,10 +72,14 @@ final class ClusterWorld {
     private let configure: (inout MemberOptions) -> Void
 
     /// Creates a new cluster of the members 1 to `count`, and opens them.
-    init(seed: UInt64, count: Int, configure: @escaping (inout MemberOptions) -> Void = { _ in }) throws {
+    init(
+        seed: UInt64, count: Int, isLastStoreOnly: Bool = false,
+        configure: @escaping (inout MemberOptions) -> Void = { _ in }
+    ) throws {
         random = PRNG(seed: seed)
         self.configure = configure
-        let members = (1...count).map { Self.member(UInt64($0)) }
+        var members = (1...count).map { Self.member(UInt64($0)) }
+        if isLastStoreOnly { members[count - 1].role = .storeOnlyContainer }
         for member in members { try add(member.id, .new(clusterID: Self.clusterID, members: members)) }
     }
 

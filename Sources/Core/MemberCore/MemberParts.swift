@@ -59,6 +59,13 @@ package struct StartError: Error, CustomStringConvertible, Sendable {
     package let description: String
     /// True if the store is damaged or gone, so that another member's could take its place.
     package var isLossOfStore = false
+    /// True if the member will not start before its operator acts.
+    package private(set) var isFinal = false
+
+    package init(_ refusal: StartRefusal, _ remedies: Remedies) {
+        description = refusal.text(remedies)
+        isFinal = refusal.isFinal
+    }
 
     package init(_ description: String) { self.description = description }
 

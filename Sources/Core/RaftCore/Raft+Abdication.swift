@@ -2,20 +2,23 @@ package import Primitives
 
 /// Lets a leader give up leadership, and sets the timer of the first election.
 extension Raft {
-    /// The best successor of this leader: the other voter that answers and has most of the log. `.none` without another
-    /// voter, and on a member that does not lead.
+    /// The best successor of this leader: the other voter that answers and has most of the log. A reserve is the
+    /// last choice. `.none` without another voter, and on a member that does not lead.
     package func transferCandidate(where isEligible: (MemberID, Progress) -> Bool = { _, _ in true }) -> MemberID {
         guard role == .leader else { return .none }
         // A member that has just stopped still counts as active, but is no longer replicated to.
-        func rank(_ progress: Progress) -> (Int, Int, LogIndex) {
-            (progress.recentlyActive ? 1 : 0, progress.state == .replicate ? 1 : 0, progress.match)
+        func rank(_ member: MemberID, _ progress: Progress) -> (Int, Int, Int, LogIndex) {
+            (
+                reserves.contains(member) ? 0 : 1, progress.recentlyActive ? 1 : 0,
+                progress.state == .replicate ? 1 : 0, progress.match
+            )
         }
         let voters = progress.filter { member, progress in
             member != id && tracker.configuration.voters.incoming.contains(member)
                 && progress.counts(commit: log.commit)
                 && isEligible(member, progress)
         }
-        return voters.max { rank($0.progress) < rank($1.progress) }?.member ?? .none
+        return voters.max { rank($0.member, $0.progress) < rank($1.member, $1.progress) }?.member ?? .none
     }
 
     /// Gives up leadership, for example because the disk does not answer. Transfers it to the best successor. When no

@@ -44,6 +44,17 @@ extension Raft {
         randomizedElectionTicks = configuration.electionTicks + random.next(in: 0..<configuration.electionTicks)
     }
 
+    /// The ticks without a leader after which this member campaigns. A reserve lets the others try twice first.
+    var campaignTicks: Int { randomizedElectionTicks + (reserves.contains(id) ? 3 * configuration.electionTicks : 0) }
+
+    /// Ends a reserve's wait, because a candidate has a shorter log. That candidate may be the only other voter left.
+    private mutating func noteShorterLog() {
+        guard reserves.contains(id), role == .follower,
+            leader == .none || electionElapsedTicks >= configuration.electionTicks
+        else { return }
+        electionElapsedTicks = campaignTicks
+    }
+
     private var isVoteUnwritten: Bool {
         vote != .none && (durableHardState.term != term || durableHardState.vote != vote)
     }
@@ -174,6 +185,7 @@ extension Raft {
             vote == message.from || (vote == .none && leader == .none) || (isPreVote && message.term > term)
         guard canVote, log.isUpToDate(last) else {
             refuseVote(response, to: message.from)
+            if canVote { noteShorterLog() }
             return
         }
         if !isPreVote {

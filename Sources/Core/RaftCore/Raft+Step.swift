@@ -8,10 +8,12 @@ extension Raft {
         electionElapsedTicks += 1
         guard role == .leader else {
             if isPromotable || isRecovering, electionElapsedTicks >= randomizedElectionTicks {
-                electionElapsedTicks = 0
-                campaign()
-                // This member may not campaign before a membership change is applied. It does not hear the leader
-                // either, so it must not refuse other candidates.
+                if electionElapsedTicks >= campaignTicks {
+                    electionElapsedTicks = 0
+                    campaign()
+                }
+                // This member may be a reserve, or may not campaign before a membership change is applied. It does not
+                // hear the leader either, so it must not refuse other candidates.
                 if role == .follower { leader = .none }
             }
             return

@@ -71,6 +71,8 @@ package struct Raft: ~Copyable {
     var wasEmpty = false
     /// This member supports no candidate whose log ends before this entry, and is no such candidate.
     package var candidateLastMin = EntryID.zero
+    /// The voters that should lead only if no other can. That changes when they campaign, and not who can win.
+    package var reserves: [MemberID] = []
 
     // Volatile on leaders.
     /// The member to which leadership is being transferred, or `.none`.

@@ -7,7 +7,7 @@ import Wire
 /// token names, so a token is used once that ID has existed.
 ///
 /// Format: `prefix`, then in Base64 for URLs the claims, the seal, and four bytes of their SHA-256. The claims are
-/// `TextFields`, and the founding as field 2, which 0.3.0 skips.
+/// `TextFields`, the founding as field 2, which 0.3.0 skips, and field 3 for a store-only member.
 package struct JoinToken: Sendable {
     private static let prefix = "martlet1."
     private static let sealBytes = 32
@@ -24,6 +24,8 @@ package struct JoinToken: Sendable {
     package let replaced: MemberID
     /// The founding of the cluster's history; 0 if the token's maker did not know it, or ran 0.3.0.
     package let founding: UInt64
+    /// True if the new member only votes and stores.
+    package let isStoreOnly: Bool
     package let text: String
     private let claims: [UInt8]
     private let seal: [UInt8]
@@ -31,14 +33,15 @@ package struct JoinToken: Sendable {
     /// Makes the text of a token for a new member ID.
     package static func make(
         urls: [String], root: PeerCertificate, expiry: Int64, replaced: MemberID, founding: UInt64,
-        authority: CertificateAuthority
+        isStoreOnly: Bool = false, authority: CertificateAuthority
     ) -> String {
         let member = UInt64.random(in: 1...UInt64.max)
         let texts = TextFields.encode(
             ["\(expiry)", "\(member)", "\(replaced.rawValue)", TextFields.text(root.der)] + urls)
-        let history = Bytes(count: ProtoSize.uint64(2, founding)) { buffer in
+        let history = Bytes(count: ProtoSize.uint64(2, founding) + ProtoSize.bool(3, isStoreOnly)) { buffer in
             var writer = ProtoWriter(buffer)
             writer.uint64(2, founding)
+            writer.bool(3, isStoreOnly)
             writer.finish()
         }
         let claims = texts.array + history.array
@@ -60,16 +63,17 @@ package struct JoinToken: Sendable {
         self.replaced = MemberID(replaced)
         self.text = text
         self.claims = claims
-        founding = (try? Self.founding(in: Bytes(claims))) ?? 0
+        founding = (try? Self.number(2, in: Bytes(claims))) ?? 0
+        isStoreOnly = (try? Self.number(3, in: Bytes(claims))) == 1
         root = fields[3]
         seal = Array(sealed.suffix(Self.sealBytes))
     }
 
-    private static func founding(in claims: Bytes) throws(WireError) -> UInt64 {
+    private static func number(_ field: UInt32, in claims: Bytes) throws(WireError) -> UInt64 {
         try claims.withUnsafeBytes { (bytes) throws(WireError) in
             var reader = ProtoReader(bytes)
             while let tag = try reader.nextField() {
-                if tag == .varint(2) { return try reader.uint64() }
+                if tag == .varint(field) { return try reader.uint64() }
                 try reader.skip(tag)
             }
             return 0

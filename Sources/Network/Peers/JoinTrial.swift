@@ -35,24 +35,31 @@ package struct JoinTrial: Sendable {
 
     /// Returns the first objection of a member. One that is down or cannot tell has none.
     ///
-    /// - Parameter rootFile: A file with the token's `rootPEM`.
-    package func objection(trusting rootFile: String) async -> String? {
+    /// - Parameters:
+    ///   - rootFile: A file with the token's `rootPEM`.
+    ///   - needsConsent: True to make it an objection if no member has agreed.
+    package func objection(trusting rootFile: String, needsConsent: Bool = false) async -> String? {
         var tls = PeerTLS()
         tls.trustedCAFile = rootFile
         let request = TextFields.encode([Self.word, token.text, name, peerURL.description])
         var strangers: [String] = []
+        var failures: [String] = []
         for url in token.urls {
             do {
                 _ = try await PeerNetwork.join(
                     at: url, body: request, tls: tls, timeout: .seconds(20),
                     group: MultiThreadedEventLoopGroup.singleton)
             } catch {
+                failures.append("\(url): \((error as? RPCStatus)?.message ?? "\(error)")")
                 guard let status = error as? RPCStatus else { continue }
                 if status.code == Self.refusal, status.message != Self.unreadable { return status.message }
                 if status.code == .unauthenticated { strangers.append("\(url): \(status.message)") }
             }
         }
-        guard strangers.count == token.urls.count else { return nil }
+        guard strangers.count == token.urls.count else {
+            guard needsConsent, failures.count == token.urls.count else { return nil }
+            return "no member has accepted the token: \(failures.joined(separator: "; "))"
+        }
         return "the token is not of the cluster that answers, or a clock is wrong: \(strangers.joined(separator: "; "))"
     }
 }

@@ -108,7 +108,7 @@ package struct ClusterVisit {
 
     /// The IDs of the silent members whose host takes connections at k3s' port, and none at the peer port.
     private func respondingServers(ofSilentMembersIn cluster: ClusterReport) async -> [String] {
-        let silent = cluster.members.filter { !$0.answers }
+        let silent = cluster.members.filter { !$0.answers && !$0.isStoreOnly }
         guard !silent.isEmpty, host?.record != nil, let k3s = host?.k3s else { return [] }
         let port = k3s.setting("https-listen-port").flatMap { Int($0.value) } ?? 6443
         var found: [String] = []
@@ -135,7 +135,7 @@ package struct ClusterVisit {
         var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
         if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
-        if let host, host.record != nil, let found = try? HostLook.files(root: host.root) {
+        if let host, host.record?.isStoreOnly == false, let found = try? HostLook.files(root: host.root) {
             var servers = ServerVisit(host: found)
             try await servers.read(through: sight.client)
             verdict.add(servers.findings)
@@ -184,10 +184,14 @@ package struct ClusterVisit {
         sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
         let leases = try? await sampler.seed.leaseLeases().leases.count
         if leases == nil { sight.notChecked.append("leases (no answer)") }
+        let listed: [StoreFindings.Member] = (try? await sampler.seed.memberList(isLinearizable: false).findings) ?? []
         for sample in samples {
             let name = sample.member.name
             var member = ObservedMember(id: sample.member.id.hex(), name: name, isLearner: sample.member.isLearner)
             (member.peerURLs, member.clientURLs) = (sample.member.peerUrls, sample.member.clientUrls)
+            if let role = listed.first(where: { $0.id == sample.member.id }) {
+                (member.isStoreOnly, member.isContainer) = (role.isStoreOnly, role.isContainer)
+            }
             (member.answers, member.report) = (sample.report != nil, sample.report)
             if sample.syncs != nil {
                 member.report?.store.leases = leases ?? 0

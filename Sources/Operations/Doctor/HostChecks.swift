@@ -20,9 +20,9 @@ struct HostChecks {
     var findings: [Finding] { [backups, ports, boot, datastore].compactMap { $0 } + location }
 
     private var location: [Finding] {
-        guard let host, let record = host.record else { return [] }
-        return LocationChecks(record: record, mounts: MountTable(root: host.root), memberCount: cluster.members.count)
-            .findings
+        guard let host, let record = host.record, !record.isStoreOnly else { return [] }
+        let count: Int = cluster.members.count { !$0.isStoreOnly }
+        return LocationChecks(record: record, mounts: MountTable(root: host.root), memberCount: count).findings
     }
 
     private var backups: Finding? {

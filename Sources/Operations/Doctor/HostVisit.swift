@@ -39,7 +39,7 @@ package struct HostVisit {
             verdict.add([Self.metricsPort(of: host, isListening: isListening)].compactMap { $0 })
         }
         // A missing key has a finding of its own, with the remedy.
-        if host?.canReadOwnBackups != false, let obstacle { verdict.add([obstacle]) }
+        if host?.canReadOwnBackups != false, own.record?.isStoreOnly != true, let obstacle { verdict.add([obstacle]) }
     }
 
     private static func unfinished(_ progress: HostState.Progress) -> Finding? {

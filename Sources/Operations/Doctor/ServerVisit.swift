@@ -6,7 +6,7 @@ import HostPlans
 
 /// The rules for the servers' records: a restore must find k3s' token, and all servers must share some settings.
 struct ServerVisit {
-    static let rules: [Rule] = [.recoveryFileStale, .k3sSettingsDiffer, .serverRecordIncomplete]
+    static let rules: [Rule] = [.recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .serverRecordIncomplete]
 
     let host: HostFindings
     /// The authentic records of the present members.
@@ -25,7 +25,7 @@ struct ServerVisit {
         }
     }
 
-    var findings: [Finding] { [token, contradiction, gap].compactMap { $0 } }
+    var findings: [Finding] { [token, timers, contradiction, gap].compactMap { $0 } }
 
     private var token: Finding? {
         guard !hasSavedToken else { return nil }
@@ -34,6 +34,40 @@ struct ServerVisit {
             why: "On a new machine, k3s cannot read a restored store without that token.",
             remedy: "Save it from a server whose k3s runs. After a rotation, that is the one on which you rotated:",
             command: "martletctl setup")
+    }
+
+    /// It judges by the records, so it is quiet until k3s has run on this server and on another.
+    private var timers: Finding? {
+        let others: [ServerRecord] = records.filter { $0.name != host.memberName }
+        guard host.isK3sAttached, !others.isEmpty, let own = records.first(where: { $0.name == host.memberName }) else {
+            return nil
+        }
+        let plan = ElectionPlan(
+            host.record?.electionTimers, beside: others.map(\.name), records: [own] + others, on: host)
+        let choice: Elections.Choice = plan.choice ?? others.compactMap(\.elections.choice).first ?? .patient
+        let command: String = "martletctl setup --election-timers \(choice.rawValue)"
+        guard plan.presentRivals.isEmpty else {
+            let rivals: String = plan.presentRivals.joined(separator: " and ")
+            return Finding(
+                .warning, .electionTimers, "The election timers of this server and of \(rivals) do not fit together.",
+                why: "With k3s before 1.27, a controller can have two leaders while a server is slow.",
+                remedy: "Give all servers the same leader-elect arguments, or remove yours, and run this on each:",
+                command: command)
+        }
+        guard plan.isReached, plan.dissenters.isEmpty else {
+            return Finding(
+                .warning, .electionTimers, "The change of the election timers is unfinished.",
+                why: "A server may still exit when its disk stalls, or may not use the timers that you have set.",
+                remedy: "Run this on each server, one at a time, until none changes anything:", command: command)
+        }
+        guard plan.choice == nil, !plan.isLeftToUser else { return nil }
+        return Finding(
+            .note, .electionTimers, "The servers have Kubernetes' own election timers.",
+            why:
+                "k3s exits when its disk stalls for about 10 s, and the elections cause most writes of an idle cluster.",
+            remedy: "Patient timers avoid both, but controllers then take about a minute to fail over. To keep the "
+                + "present ones and end this note, choose kubernetes instead. Run this on each server, one at a time:",
+            command: command)
     }
 
     private var contradiction: Finding? {

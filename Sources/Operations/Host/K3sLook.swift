@@ -35,6 +35,9 @@ package enum K3sLook {
             if path.hasPrefix("/") { k3s.tokenFiles.append(path) }
             k3s.settings[index].values = [path.isEmpty ? "" : try HostFiles.read(root + path) ?? ""]
         }
+        k3s.hasElectionVariables = (unit.usersNames + unit.files.flatMap(\.settings.values.keys)).contains {
+            $0.hasPrefix("CATTLE_ELECTION_") || $0 == "CATTLE_DEV_MODE"
+        }
         var layout = HostLayout()
         layout.k3sData = root + k3s.dataFolder
         let token = try HostFiles.read(layout.k3sServer + "/token").map(HostRecord.secret(ofK3sToken:))

@@ -25,8 +25,11 @@ package struct OwnHost {
         record = (try? HostFiles.read(root + HostRecord.path)).map { HostRecord(text: $0) }
     }
 
-    /// Nil on a host without a k3s server, and if one of its files cannot be read.
-    package var k3s: K3sFindings? { (try? K3sLook.findings(root: root)).flatMap { $0.program == nil ? nil : $0 } }
+    /// Nil on a host without a k3s server, if one of its files cannot be read, and beside a store-only member.
+    package var k3s: K3sFindings? {
+        guard record?.isStoreOnly != true else { return nil }
+        return (try? K3sLook.findings(root: root)).flatMap { $0.program == nil ? nil : $0 }
+    }
 
     /// The state by which the commands decide. The member is not asked, so its membership is unknown.
     package var state: HostState { HostLook.outline(root: root).state }

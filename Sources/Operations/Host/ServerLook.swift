@@ -21,6 +21,7 @@ package enum ServerLook {
         record.nodeName = host.nodeName
         record.tokens = [host.k3s.token, host.k3s.handMadeSecret].compactMap { $0 }.distinct
         record.settings = host.k3s.recordedSettings
+        record.elections = host.elections
         var about = stat()
         if let program = host.k3s.program, stat(root + program, &about) == 0 {
             record.programStamp = "\(about.st_size) \(about.st_mtim.tv_sec)"

@@ -15,6 +15,8 @@ package struct ServiceSettings {
     package let hasUnit: Bool
     /// The variables of the unit and its drop-ins.
     private(set) var environment = Settings()
+    /// The names of those that another file than `HostFile.k3sDropIn` sets.
+    private(set) var usersNames: [String] = []
     /// The environment files that exist, in the order in which they override the unit and each other.
     private(set) var files: [(file: String, settings: Settings)] = []
     /// The words of `ExecStart`, with the variables' values.
@@ -37,7 +39,8 @@ package struct ServiceSettings {
                 let value = Self.expandingSpecifiers(text, of: unit)
                 switch name {
                 case "Environment" where value.isEmpty: environment = Settings()
-                case "Environment": adopt(Settings.words(value[...]))
+                case "Environment":
+                    adopt(Settings.words(value[...]), isUsers: path != root + HostFile.k3sDropIn.rawValue)
                 case "EnvironmentFile" where value.isEmpty: paths = []
                 case "EnvironmentFile": paths.append(String(value.drop { $0 == "-" }))
                 case "ExecStart": command = Settings.words(value.drop { "-+!:".contains($0) })
@@ -80,10 +83,11 @@ package struct ServiceSettings {
         return paths.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    private mutating func adopt(_ words: [String]) {
+    private mutating func adopt(_ words: [String], isUsers: Bool) {
         for word in words {
             if let name = Settings.name(inLine: word[...]) {
                 environment[name] = String(word.dropFirst(name.count + 1))
+                if isUsers { usersNames.append(name) }
             }
         }
     }

@@ -9,6 +9,7 @@ import NIOCore
 import NIOPosix
 import Primitives
 package import StateMachine
+import SwiftProtobuf
 import ToolSupport
 import TransportSecurity
 
@@ -36,20 +37,33 @@ package enum StoreLook {
         let ownID = stored?.ownID.rawValue ?? 0
         store.list(members, ownID: ownID == 0 && members.count == 1 ? members[0].id : ownID)
         store.revision = ReplacedData(directory).revision
-        // The store's file can be a minute behind this one.
+        // After a power cut, the store's file can be behind this one.
         let peers = (try HostFiles.read(StoreAccess.keyFolder + "peers") ?? "").split(separator: ",").map { String($0) }
         for url in peers where !members.contains(where: { $0.peerURL == url }) {
             store.others.append(StoreFindings.Member(id: 0, name: "", peerURL: url))
         }
-        let endpoints = HostNetwork.answering(store.others.map(\.peerURL)).compactMap(MemberURL.host)
-            .map { MemberURL.make($0, port: 2379) }
+        let endpoints = HostNetwork.answering(store.others.map(\.peerURL)).compactMap(MemberURL.client)
         if !endpoints.isEmpty, ownID != 0,
             let list = try? await StoreAccess.withClient(endpoints, { try await $0.memberList() })
         {
-            store.list(list.members.map(StoreFindings.Member.init), ownID: ownID)
+            store.list(list.findings, ownID: ownID)
             store.hasQuorum = true
         }
         return store
+    }
+
+    /// Asks the other servers that respond for their versions.
+    package static func addReleases(to host: inout HostFindings) async {
+        for (index, other) in (host.store?.others ?? []).enumerated()
+        where !other.isStoreOnly && host.answering.contains(other.peerURL) {
+            let endpoints: [String] = [MemberURL.client(ofPeer: other.peerURL)].compactMap { $0 }
+            let text: String? = try? await StoreAccess.withClient(endpoints) {
+                try await $0.send(HTTPClient.Request("/version"), timeout: .seconds(10)).text
+            }
+            // The response is a flat JSON object.
+            let words: [Substring] = (text ?? "").split { "{}\":,".contains($0) }
+            host.store?.others[index].release = words.drop { $0 != "martlet" }.dropFirst().first.map { String($0) }
+        }
     }
 
     /// Returns whether another host answers as this member at the address that the cluster records for it.
@@ -86,7 +100,7 @@ package enum StoreLook {
     {
         var store = known
         let list = try await client.memberList(isLinearizable: false)
-        store.list(list.members.map(StoreFindings.Member.init), ownID: list.header.memberID)
+        store.list(list.findings, ownID: list.header.memberID)
         store.revision = try await client.status().header.revision
         store.cluster = try? await client.cluster()
         // This read needs a majority.
@@ -199,9 +213,26 @@ extension StoreFindings.Member {
         self.init(
             id: member.id.rawValue, name: member.name, peerURL: member.peerURLs.first ?? "", isLearner: member.isLearner
         )
+        take(member.role)
+    }
+
+    fileprivate mutating func take(_ role: ClusterMember.Role) {
+        (isStoreOnly, isContainer) = (role != .server, role == .storeOnlyContainer)
     }
 
     package init(_ member: Etcdserverpb_Member) {
         self.init(id: member.id, name: member.name, peerURL: member.peerUrls.first ?? "", isLearner: member.isLearner)
+    }
+}
+
+extension Etcdserverpb_MemberListResponse {
+    /// The members with their roles.
+    package var findings: [StoreFindings.Member] {
+        let roles: [MemberID: ClusterMember.Role] = MemberRoles.decode(Bytes(Array(unknownFields.data)))
+        return members.map { member in
+            var found = StoreFindings.Member(member)
+            found.take(roles[MemberID(member.id)] ?? .server)
+            return found
+        }
     }
 }

@@ -19,7 +19,7 @@ extension Step {
         case .start(.k3s), .retireK3s, .blockSQLite, .blockEtcd, .exportEtcd, .removeFromEtcd:
             .irreversible
         case .startMember(.join), .startMember(.forceNewCluster), .startMemberAtNewAddress, .findMembers, .awaitVote,
-            .removeMember, .restore, .setUp:
+            .removeMember, .removeStoreOnly, .restore, .setUp:
             .irreversible
         case .mark, .write, .remove, .takeOver, .install, .makeFolder, .writeAttachment, .fetchSecrets, .put, .delete:
             .reversible
@@ -28,7 +28,8 @@ extension Step {
         case .setAsideStore, .placeStore, .setAsideK3s, .setAsideK3sKeys, .setAsideManifests, .setAsideEtcd, .saveEtcd,
             .importSQLite, .importEtcd, .exportSQLite, .unblockSQLite, .unblockEtcd, .giveUpHistories:
             .reversible
-        case .checkClosed, .checkK3s, .releaseFinalizers, .recordServer, .trialRestore, .invite, .report:
+        case .checkClosed, .checkK3s, .releaseFinalizers, .recordServer, .trialRestore, .invite, .inviteStoreOnly,
+            .report:
             .verifies
         }
     }

@@ -82,12 +82,15 @@ package enum Step: Equatable, Sendable {
     case checkK3s(uid: String?)
     case trialRestore(Settings)
     case invite(replacing: UInt64?, seconds: Int64)
+    case inviteStoreOnly(replacing: UInt64?, seconds: Int64)
     /// Asks the members whether they would take this host, and can dial it.
     case tryJoin(token: String, name: String, peerURL: String)
     /// Waits until the member votes and has the CA's key.
     case awaitVote
     case fetchSecrets(Invitation)
     case removeMember(UInt64, through: [String])
+    /// Removes another member.
+    case removeStoreOnly(UInt64, through: [String])
     /// Looks at the host again, and runs the plan of `setup`. `expected` has its steps, if they can be foreseen.
     case setUp(SetupRequest, expected: [Step])
     case report(Line)
@@ -145,11 +148,12 @@ extension Step {
         case .checkClosed: "check that the store refuses other users"
         case .checkK3s: "check that k3s serves the right cluster"
         case .trialRestore: "check that a write can be restored from the backups"
-        case .invite: "make a code"
+        case .invite, .inviteStoreOnly: "make a code"
         case .tryJoin: "check that the members would take this host"
         case .awaitVote: "wait until the member votes"
         case .fetchSecrets: "fetch the backups' key and k3s' token"
         case .removeMember: "remove this member from the cluster"
+        case .removeStoreOnly: "remove the store-only member from the cluster"
         case .setUp: "go on as `martletctl setup` does"
         }
     }

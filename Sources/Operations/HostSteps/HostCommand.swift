@@ -61,11 +61,17 @@ package struct HostCommand {
         try await carryOut(try HostPlan.setup(request, on: host), on: host)
     }
 
-    package func invite(replacing name: String?, address: String?, seconds: Int64) async throws {
+    package func invite(
+        replacing name: String?, address: String?, seconds: Int64, electionTimers: String?, isStoreOnly: Bool
+    ) async throws {
         try lock()
         var host = try await HostLook.findings()
         host.answering = await HostNetwork.answeringMembers(host.store?.others.map(\.peerURL) ?? [])
-        try await carryOut(try HostPlan.invite(replacing: name, address: address, seconds: seconds, on: host), on: host)
+        if isStoreOnly || name != nil { await StoreLook.addReleases(to: &host) }
+        let plan = try HostPlan.invite(
+            replacing: name, address: address, seconds: seconds, electionTimers: electionTimers,
+            isStoreOnly: isStoreOnly, on: host)
+        try await carryOut(plan, on: host)
     }
 
     package func join(code: String, _ request: SetupRequest) async throws {

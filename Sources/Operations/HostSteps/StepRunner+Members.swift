@@ -9,6 +9,7 @@ import Peers
 import Primitives
 import ToolSupport
 import Transport
+import Versioning
 
 /// The steps that add and remove members.
 extension StepRunner {
@@ -21,11 +22,11 @@ extension StepRunner {
             throw CommandError.failure("\(HostFile.identity.rawValue) is missing: run `martletctl setup`")
         }
         secrets.server = try await ServerRecords.renew(on: host)
+        secrets.elections = host.elections
         let settings = secrets.settings
         var invitation = Invitation()
-        invitation.id = AgeIdentity.randomBytes().prefix(8).hex()
         invitation.secret = AgeIdentity.randomBytes()
-        invitation.expiry = Int64(UTCTime.now) + seconds
+        invitation.elections = host.elections
         if let folder = settings[Settings.location], !settings.hasBucket {
             invitation.settings = Settings(
                 settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
@@ -34,25 +35,51 @@ extension StepRunner {
             invitation.hasBackupsElsewhere = !found.isOnStoreDisk && found.mountPoint != ""
         }
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))
-        let key = invitation.storeKey
         invitation.server = secrets.server?.outline
         let bootstrap = try await StoreAccess.withClient {
             try await $0.entry(StoreLook.bootstrapKey(of: secrets.k3sToken))
         }
         if bootstrap != nil { invitation.tokenHint = Invitation.hint(of: secrets.k3sToken) }
         invitation.cluster = try await StoreAccess.withClient { try await $0.cluster() }
+        try await complete(&invitation, replacing: replaced, seconds: seconds)
+        let key = invitation.storeKey
+        _ = try await StoreAccess.withClient {
+            try await $0.set(key, to: sealed, forSeconds: seconds + Self.transferSeconds)
+        }
+        let time = GoDuration.seconds(seconds)
+        Line("", "Install the package on the new host, and run this there within \(time). It works once:").print()
+        Line("", "martletctl join \(invitation.code)").print()
+    }
+
+    func inviteStoreOnly(replacing replaced: UInt64?, seconds: Int64) async throws {
+        var invitation = Invitation()
+        invitation.isStoreOnly = true
+        try await complete(&invitation, replacing: replaced, seconds: seconds)
+        let lines: [String] = [
+            "Run one of these two commands on the third machine within \(GoDuration.seconds(seconds)). The code works once.",
+            "", "On a host with the package:", "martletctl join \(invitation.code)", "",
+            "In a container, with that machine's address in place of ADDRESS:",
+            "docker run --detach --name martlet --restart unless-stopped --user 65532:65532 --volume "
+                + "martlet:/var/lib/etcd --publish 2379-2380:2379-2380 martlet:\(Release.version) martlet --store-only "
+                + "ADDRESS --join \(invitation.token)",
+        ]
+        for line in lines { Line("", line).print() }
+    }
+
+    /// Adds what every code has: its ID and its expiry, the members that stay, and the token.
+    private func complete(_ invitation: inout Invitation, replacing replaced: UInt64?, seconds: Int64) async throws {
+        invitation.id = AgeIdentity.randomBytes().prefix(8).hex()
+        invitation.expiry = Int64(UTCTime.now) + seconds
         let members = try await StoreAccess.withClient { client in
-            try await client.set(key, to: sealed, forSeconds: seconds + Self.transferSeconds)
-            return try await client.memberList().members.filter { $0.id != replaced && !$0.isLearner }
+            try await client.memberList().members.filter { $0.id != replaced && !$0.isLearner }
         }
         invitation.names = members.map(\.name)
         invitation.peerURLs = members.flatMap(\.peerUrls)
-        let time = GoDuration.seconds(seconds)
+        let query: String =
+            (replaced.map { "&replace=" + $0.hex() } ?? "") + (invitation.isStoreOnly ? "&role=store-only" : "")
         invitation.token = try await StoreAccess.withClient(seconds: 30) {
-            try await $0.issue("token", for: time, replaced.map { "&replace=" + $0.hex() } ?? "").trimmed
+            try await $0.issue("token", for: GoDuration.seconds(seconds), query).trimmed
         }
-        Line("", "Install the package on the new host, and run this there within \(time). It works once:").print()
-        Line("", "martletctl join \(invitation.code)").print()
     }
 
     func tryJoin(_ text: String, name: String, peerURL: String) async throws {
@@ -131,7 +158,6 @@ extension StepRunner {
         }
         // The timers of the others remove it too.
         try? await StoreAccess.withClient(endpoints) { try await $0.remove(ServerRecords.key(of: id)) }
-        Line("store", "has left the cluster").print()
     }
 }
 

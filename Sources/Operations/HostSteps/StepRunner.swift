@@ -162,10 +162,17 @@ final class StepRunner {
         case .checkK3s(let uid): try await checkK3s(uid: uid)
         case .trialRestore(let settings): try await trialRestore(settings)
         case .invite(let replaced, let seconds): try await invite(replacing: replaced, seconds: seconds)
+        case .inviteStoreOnly(let replaced, let seconds):
+            try await inviteStoreOnly(replacing: replaced, seconds: seconds)
         case .tryJoin(let token, let name, let peerURL): try await tryJoin(token, name: name, peerURL: peerURL)
         case .awaitVote: try await awaitVote()
         case .fetchSecrets(let invitation): try await fetchSecrets(invitation)
-        case .removeMember(let id, let endpoints): try await removeMember(id, through: endpoints)
+        case .removeMember(let id, let endpoints):
+            try await removeMember(id, through: endpoints)
+            Line("store", "has left the cluster").print()
+        case .removeStoreOnly(let id, let endpoints):
+            try await removeMember(id, through: endpoints)
+            Line("store", "the store-only member is removed").print()
         case .setUp(let request, _): try await run(try HostPlan.setup(request, on: try await HostLook.findings()))
         case .report(let line): line.print()
         }

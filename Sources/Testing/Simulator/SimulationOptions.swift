@@ -32,6 +32,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var segmentBytes = 8192
     var retainedBytes = 0
     var recyclesSegments = false
+    /// The log fills its blocks, and revocations wait for other writes.
+    var sparesFlash = false
     var tailBytesMax = 1 << 20
     var markBytesMin = 500
 
@@ -88,6 +90,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
     var comparesAtStart = false
     /// The members have keys, and a new one needs a token.
     var hasTokens = false
+    /// The last founder is a store-only member.
+    var hasStoreOnly = false
 
     // The phases after the first convergence.
     /// The failure in the phase `failover`; nil without that phase.
@@ -127,6 +131,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
         drawDamage(&random)
         drawPhases(&random)
         stallsReads = random.chance(oneIn: 2) && bug == nil
+        hasStoreOnly = random.chance(oneIn: 3) && bug == nil && memberCount >= 3
+        sparesFlash = random.chance(oneIn: 2) && bug == nil
         if let bug { adapt(to: bug) }
         resolveConflicts()
     }
@@ -340,7 +346,8 @@ package struct SimulationOptions: Sendable, CustomStringConvertible {
             (autoCompaction != nil, "auto-compaction"), (checksChangesStrictly, "strict changes"),
             (comparesAtStart, "initial check"), (hasSmallInbox, "small inbox"), (slowsDisks, "slow disks"),
             (cutsLogs, "cut logs"), (repairs, "repairs"), (wipes, "wipes"), (leavesForceOn, "force left on"),
-            (hasTokens, "tokens"), (stallsReads, "stalled reads"),
+            (hasTokens, "tokens"), (stallsReads, "stalled reads"), (hasStoreOnly, "store-only member"),
+            (sparesFlash, "padded log"),
         ]
         words += switches.filter(\.0).map(\.1)
         if let mishap { words.append("mishap \(mishap)") }

@@ -54,6 +54,16 @@ final class ManagedHost {
             output: path("log-\(starts)"), errors: path("log-\(starts)"))
     }
 
+    /// Starts the member with the flags of a store-only container.
+    func launchContainer(_ code: String, _ arguments: String...) throws {
+        starts += 1
+        process = try ChildProcess(
+            [try Binaries.martlet(), "--data-dir", data, "--store-only", "127.0.0.1:\(port + 1)", "--join", code]
+                + arguments, output: path("log-\(starts)"), errors: path("log-\(starts)"))
+    }
+
+    var isRunning: Bool { process != nil && process?.exitStatus == nil }
+
     /// Starts the member and waits until it serves.
     func start(_ arguments: String..., scheme: String = "https") async throws {
         try launch(arguments, scheme: scheme)

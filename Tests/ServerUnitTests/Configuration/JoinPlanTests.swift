@@ -32,6 +32,27 @@ struct JoinPlanTests {
     private func waits(_ plan: JoinPlan) -> Bool { if case .wait = plan.next() { true } else { false } }
     private func refuses(_ plan: JoinPlan) -> Bool { if case .refuse = plan.next() { true } else { false } }
 
+    @Test("a store-only member needs two servers, and a machine of its own")
+    func storeOnly() {
+        func plan(servers: Int, hasThird: Bool = false, replacing: UInt64 = 0, at url: String, asServer: Bool = false)
+            -> JoinPlan
+        {
+            var (third, new) = (Self.member(3), Self.member(9, isLearner: true))
+            (third.role, new.role, new.peerURLs) = (.storeOnlyHost, asServer ? .server : .storeOnlyContainer, [url])
+            let table = MemberTable(members: Self.voters.prefix(servers) + (hasThird ? [third] : []))
+            var situation = MembershipChecks.Situation(table: table, leader: MemberID(1))
+            for member in table.members { situation.noteConnection(with: member.id, ageNanoseconds: .max) }
+            return JoinPlan(new: new, replaced: MemberID(replacing), situation: situation)
+        }
+        #expect(plan(servers: 2, at: "https://h9:2380").next() == .add)
+        #expect(refuses(plan(servers: 1, at: "https://h9:2380")))
+        #expect(refuses(plan(servers: 2, at: "https://h1:12380")))
+        #expect(refuses(plan(servers: 2, hasThird: true, at: "https://h9:2380")))
+        #expect(plan(servers: 2, hasThird: true, replacing: 3, at: "https://h9:2380").next() == .add)
+        #expect(refuses(plan(servers: 2, hasThird: true, at: "https://h3:12380", asServer: true)))
+        #expect(plan(servers: 2, hasThird: true, at: "https://h9:2380", asServer: true).next() == .add)
+    }
+
     @Test("a predecessor that runs is not removed at the join")
     func runningPredecessor() {
         #expect(plan(replacing: 3).next() == .add)

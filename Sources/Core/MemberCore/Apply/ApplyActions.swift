@@ -31,6 +31,8 @@ package struct AppliedView: Equatable, Sendable {
     package var isCorrupt: Bool
     /// This member has no vote yet.
     package var isLearner: Bool
+    /// This member raises no alarm about space.
+    package var isStoreOnly: Bool
 
     package init(_ stateMachine: StateMachine) {
         let (state, member) = (stateMachine.published.withLock { $0 }, stateMachine.identity.memberID)
@@ -40,6 +42,7 @@ package struct AppliedView: Equatable, Sendable {
         hasDiskAlarm = state.alarms.contains(Alarm(member: member, kind: .diskFull))
         isCorrupt = state.isCorrupt(member)
         isLearner = state.members.first { $0.id == member }?.isLearner == true
+        isStoreOnly = state.table.storeOnly.contains(member)
     }
 }
 

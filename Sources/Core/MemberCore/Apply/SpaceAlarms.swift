@@ -27,6 +27,8 @@ package struct AlarmProposal: Equatable, Sendable {
 /// has left behind, and applies compactions faster than it removes their history. So its history counts only once the
 /// removal has ended and the store has then stayed too large for a while. The leader guards the quota meanwhile.
 ///
+/// A store-only member raises neither alarm: one would stop the servers' writes, and the other would shorten their history.
+///
 /// Owner: `ApplyTurn`.
 struct SpaceAlarms {
     /// The time for which a follower's store must exceed the quota before its history counts, in nanoseconds.
@@ -52,13 +54,15 @@ struct SpaceAlarms {
         let countedBytes = countedBytes(numbers, view, now: now)
         upkeep.countedBytes = countedBytes
         let quotaAction = quotaWatch.next(
-            isActive: applied.hasQuotaAlarm, isShort: quota.isExceeded(liveBytes: countedBytes, growth: 0),
+            isActive: applied.hasQuotaAlarm,
+            isShort: !applied.isStoreOnly && quota.isExceeded(liveBytes: countedBytes, growth: 0),
             hasRoom: quota.hasRoom(liveBytes: numbers.liveBytes, refusedGrowth: view.refusedGrowth), now: now)
         if let quotaAction {
             upkeep.alarms.append(AlarmProposal(quotaAction, Alarm(member: member, kind: .noSpace)))
         }
         let diskAction = diskWatch.next(
-            isActive: applied.hasDiskAlarm, isShort: view.isDiskFull, hasRoom: !view.isDiskFull, now: now)
+            isActive: applied.hasDiskAlarm, isShort: !applied.isStoreOnly && view.isDiskFull, hasRoom: !view.isDiskFull,
+            now: now)
         if let diskAction {
             upkeep.alarms.append(AlarmProposal(diskAction, Alarm(member: member, kind: .diskFull)))
         }

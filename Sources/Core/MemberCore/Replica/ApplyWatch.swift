@@ -32,6 +32,9 @@ struct ApplyWatch {
 
     mutating func hear(_ member: MemberID, applied: LogIndex) { peers[member] = applied }
 
+    /// False if the member has told that it lacks entries which were committed seconds ago.
+    func keepsUp(_ member: MemberID) -> Bool { peers[member].map { $0 >= commits.previous } ?? true }
+
     /// True if the member has passed the entry at which this one hangs, and does not hang at a later one.
     func doesBetter(_ member: MemberID) -> Bool {
         peers[member].map { $0 > applied && $0 >= commits.previous } ?? false

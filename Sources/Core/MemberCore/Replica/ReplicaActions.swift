@@ -65,6 +65,8 @@ package enum ReplicaNote: Sendable {
     case handsOverToStop(to: MemberID)
     /// Leadership goes to another member because this member's state is wrong.
     case handsOverCorrupt(to: MemberID)
+    /// Leadership goes to a server, because this member is store-only.
+    case handsOverToServer(to: MemberID)
     /// Leadership goes to a member with a faster disk, because the log's disk has stalled for `nanoseconds`.
     case abdicatesStalled(nanoseconds: UInt64)
     /// Leadership goes to a member that applies entries, because this one has applied none for `nanoseconds`.

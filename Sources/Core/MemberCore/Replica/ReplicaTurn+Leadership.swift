@@ -9,6 +9,10 @@ extension ReplicaTurn {
     /// A successor must acknowledge entries this many times faster than the leader's disk answers. One operation of the
     /// log can take several syncs, and an election costs two more.
     private static let successorSpeedup: UInt64 = 4
+    /// The election timeouts between two attempts of a store-only leader to hand over. Writes wait during each.
+    private static let handOverPauseElections: UInt64 = 4
+
+    var isStoreOnly: Bool { replica.raft.reserves.contains(replica.id) }
 
     mutating func leaveLeadership(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         guard replica.hasPeers else { return }
@@ -17,6 +21,27 @@ extension ReplicaTurn {
         if applyWatch.hangs { abdicateForApply(into: &actions) }
         if view.isStopping { handOverToStop(into: &actions) }
         if view.isCorrupt { handOverCorrupt(into: &actions) }
+        if isStoreOnly, now >= nextHandOver { handOverToServer(now: now, into: &actions) }
+    }
+
+    /// A store-only member leads only until a server has caught up.
+    private mutating func handOverToServer(now: UInt64, into actions: inout ReplicaActions) {
+        guard replica.transferTarget == .none, replica.isReadyLeader else { return }
+        let state = stateMachine.published.withLock { $0 }
+        let successor: MemberID = serverToLead { member, progress in
+            progress.recentlyActive && progress.match >= replica.commit && applyWatch.keepsUp(member)
+                && !state.isCorrupt(member)
+        }
+        guard successor != .none else { return }
+        nextHandOver = now + Self.handOverPauseElections * options.electionNanoseconds
+        actions.notes.append(.handsOverToServer(to: successor))
+        replica.handle(.transferLeadership(to: successor))
+    }
+
+    /// The best successor that is no store-only member, which would only hand the leadership back.
+    private func serverToLead(where isEligible: (MemberID, Progress) -> Bool) -> MemberID {
+        let reserves: [MemberID] = replica.raft.reserves
+        return replica.raft.transferCandidate { !reserves.contains($0) && isEligible($0, $1) }
     }
 
     /// Gives leadership up when the log's disk has not answered for an election timeout, and another member does better:
@@ -24,7 +49,7 @@ extension ReplicaTurn {
     private func abdicateIfStalled(now: UInt64, _ view: ReplicaView, into actions: inout ReplicaActions) {
         guard view.logBusySince != 0, now > view.logBusySince + options.electionNanoseconds else { return }
         let (nanoseconds, durable) = (now - view.logBusySince, replica.raft.durableIndex)
-        let successor = replica.raft.transferCandidate { member, progress in
+        let successor = serverToLead { member, progress in
             progress.match > durable && ackTimes.nanoseconds(of: member) < nanoseconds / Self.successorSpeedup
         }
         guard successor != .none else { return }
@@ -48,7 +73,7 @@ extension ReplicaTurn {
     private func abdicateForApply(into actions: inout ReplicaActions) {
         guard replica.transferTarget == .none else { return }
         let state = stateMachine.published.withLock { $0 }
-        let successor = replica.raft.transferCandidate { member, progress in
+        let successor = serverToLead { member, progress in
             progress.recentlyActive && applyWatch.doesBetter(member) && !state.isCorrupt(member)
         }
         guard successor != .none else { return }

@@ -17,7 +17,8 @@ extension ReplicaTurn {
         revokeExpired(now: now, view, into: &actions)
         published.isRevokingLeases = lessor.isRevoking
         proposeCheckpoints(now: now, into: &actions)
-        compact(now: now, view, into: &actions)
+        // The disk and the flags of a store-only member must not shorten the servers' history.
+        if !isStoreOnly { compact(now: now, view, into: &actions) }
     }
 
     /// Proposes to revoke expired leases. The lessor returns a few at a time, so that they do not displace clients'

@@ -42,6 +42,8 @@ package struct ReplicaTurn {
     var autoCompactor: AutoCompactor
     var ackTimes = AcknowledgementTimes()
     var applyWatch = ApplyWatch()
+    /// The earliest time at which a store-only leader tries to hand over again.
+    var nextHandOver: UInt64 = 0
     private var commitWatch = CommitWatch()
     /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
@@ -93,6 +95,11 @@ package struct ReplicaTurn {
         _ events: [ReplicaEvent], now: UInt64, view: ReplicaView, into actions: inout ReplicaActions
     ) {
         actions.removeAll()
+        // Revocations that have waited for a write go before it, so that it cannot use their leases.
+        if published.isRevokingLeases, events.contains(where: \.isProposal) {
+            lessor.endDeferrals()
+            revokeExpired(now: now, view, into: &actions)
+        }
         var hasApplied = false
         for event in events {
             if case .applied = event { hasApplied = true }
@@ -143,6 +150,7 @@ package struct ReplicaTurn {
         let state = stateMachine.published.withLock { $0 }
         pair = state.table.pair(clusterID: stateMachine.identity.clusterID)
         replica.started = state.members.filter { !$0.clientURLs.isEmpty }.map(\.id)
+        replica.raft.reserves = state.table.storeOnly
         replica.raft.isPairSettled = pair != nil && pair == state.recordedPair
         awaitsStarts = replica.started.count < state.members.count || (pair != nil && pair != state.recordedPair)
     }
@@ -199,5 +207,16 @@ package struct ReplicaTurn {
     mutating func makeRequestID() -> UInt64 {
         defer { nextRequestID &+= 1 }
         return nextRequestID
+    }
+}
+
+extension ReplicaEvent {
+    /// True for a write of this member's clients, or of another member's.
+    fileprivate var isProposal: Bool {
+        switch self {
+        case .propose: true
+        case .received(let message): if case .proposals = message.content { true } else { false }
+        default: false
+        }
     }
 }

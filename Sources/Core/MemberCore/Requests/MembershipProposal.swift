@@ -39,8 +39,9 @@ package struct MembershipProposal {
     private let message: MemberRequest
     private let addresses: Addresses
     private var mayLookAgain = true
-    /// The key of a member that joins.
+    /// The key and the role of a member that joins.
     private var key: [UInt8] = []
+    private var role: ClusterMember.Role = .server
 
     package init(_ request: LeaderRequest, _ message: MemberRequest, addresses: Addresses) {
         self.request = request
@@ -53,7 +54,7 @@ package struct MembershipProposal {
         if request == .memberJoin {
             guard let member = try? MemberCodec.decode(body) else { throw .malformed }
             self.init(request, MemberRequest(id: member.id.rawValue, peerURLs: member.peerURLs), addresses: addresses)
-            key = member.key
+            (key, role) = (member.key, member.role)
             return
         }
         let message = try? body.withUnsafeBytes { (bytes) throws(WireError) in
@@ -104,7 +105,7 @@ package struct MembershipProposal {
             return .add(member, learnersMax: situation.learnersMax)
         case .memberJoin:
             var member = ClusterMember(id: id, name: "", peerURLs: try normalized(message.peerURLs), isLearner: true)
-            member.key = key
+            (member.key, member.role) = (key, role)
             try MembershipChecks.add(member, situation)
             return .add(member, learnersMax: situation.learnersMax)
         case .memberRemove:

@@ -39,6 +39,8 @@ package struct Remedies: Sendable {
     package var hasOwnAuthority = false
     /// True on a host that `martletctl setup` has made, whose commands also look after k3s and the settings.
     package var isSetUp = false
+    /// True for a store-only member. It has nothing that the servers lack, so a new one takes its place.
+    package var isStoreOnly = false
     /// `--auto-repair`.
     package var repairs = true
     /// `--backup-to`; empty without backups.
@@ -49,8 +51,17 @@ package struct Remedies: Sendable {
 
     package init(dataDirectory: String) { self.dataDirectory = dataDirectory }
 
+    /// How a store-only member gets back into its cluster.
+    package var replacementOfStoreOnly: String {
+        "Run `martletctl invite --store-only` on a server. Then "
+            + (isSetUp ? "run its join command on this host" : "recreate this container with the new code")
+            + ", which sets the old data aside. If all servers are lost, keep that data, and see \"Two servers\" in "
+            + "the manual"
+    }
+
     package func text(_ remedy: Remedy) -> String {
-        switch remedy {
+        if isStoreOnly, remedy != .restart, remedy != .startOthers { return replacementOfStoreOnly }
+        return switch remedy {
         case .restart: "Start the member again: it then repairs itself from the other members, or says what else to do"
         case .rebuild(let member): "To give it the cluster's data, \(rebuilding(member))"
         case .restore: "To go on, \(restoring)"
@@ -97,6 +108,8 @@ package struct Remedies: Sendable {
     package func text(rebuilding member: ClusterMember?) -> String {
         var elsewhere = self
         elsewhere.dataDirectory = "DATA-DIR"
+        elsewhere.isStoreOnly = member?.isStoreOnly == true
+        if elsewhere.isStoreOnly { elsewhere.isSetUp = member?.role == .storeOnlyHost }
         elsewhere.logDirectory = logDirectory.isEmpty ? "" : "WAL-DIR"
         return elsewhere.text(.rebuild(member))
     }

@@ -86,6 +86,14 @@ package struct StartRefusal: Sendable, Equatable {
         }
     }
 
+    /// False if another attempt may succeed with the same files and flags.
+    var isFinal: Bool {
+        switch cause {
+        case .unusable, .noProgress, .nobodyAnswers: false
+        default: true
+        }
+    }
+
     /// The cause and the remedy, in one line.
     package func text(_ remedies: Remedies) -> String {
         let cause: String = causeText(directory: remedies.dataDirectory)

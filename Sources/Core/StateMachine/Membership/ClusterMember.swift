@@ -5,6 +5,16 @@ package import Primitives
 
 /// One member of the cluster.
 package struct ClusterMember: Sendable, Equatable {
+    /// What a member is for. It is set when the member is added. The numbers are stored.
+    package enum Role: UInt64, Sendable {
+        /// It serves clients, and may lead.
+        case server = 0
+        /// It votes and keeps all data, and leads only until a server can. It runs on a host with the package.
+        case storeOnlyHost = 1
+        /// The same in a container. Only advice tells the two apart.
+        case storeOnlyContainer = 2
+    }
+
     package var id: MemberID
     /// The member's name; empty until the member has started and published itself.
     package var name: String
@@ -14,6 +24,9 @@ package struct ClusterMember: Sendable, Equatable {
     package var isLearner: Bool
     /// The SHA-256 of the public key by which peers admit the member; empty unless the cluster has a CA of its own.
     package var key: [UInt8] = []
+    package var role: Role = .server
+
+    package var isStoreOnly: Bool { role != .server }
 
     package init(id: MemberID, name: String, peerURLs: [String], clientURLs: [String] = [], isLearner: Bool = false) {
         self.id = id

@@ -3,13 +3,14 @@ package import Wire
 
 /// Encodes a member for the store: the protobuf message `membershippb.Member`. Its nested messages are `RaftAttributes`
 /// (field 2: peer URLs, learner) and `Attributes` (field 3: name, client URLs). Martlet adds the member's key
-/// to `Attributes`, and omits it if it is empty.
+/// to `Attributes` and its role to `RaftAttributes`, and omits an empty key and the role of a server.
 package enum MemberCodec {
     /// Far from etcd's numbers.
     private static let keyField: UInt32 = 100
+    private static let roleField: UInt32 = 101
 
     package static func encode(_ member: ClusterMember) -> Bytes {
-        let raft = attributes(texts: [(1, member.peerURLs)], flag: member.isLearner ? 2 : nil)
+        let raft = attributes(texts: [(1, member.peerURLs)], flag: member.isLearner ? 2 : nil, role: member.role)
         let own = attributes(
             texts: [(1, member.name.isEmpty ? [] : [member.name]), (2, member.clientURLs)], flag: nil, key: member.key)
         let size =
@@ -78,17 +79,19 @@ package enum MemberCodec {
             switch tag {
             case .bytes(1): member.peerURLs.append(String(decoding: try reader.bytes(), as: UTF8.self))
             case .varint(2): member.isLearner = try reader.bool()
+            case .varint(roleField): member.role = ClusterMember.Role(rawValue: try reader.uint64()) ?? .storeOnlyHost
             default: try reader.skip(tag)
             }
         }
     }
 
     /// Encodes a message of repeated strings, and of one flag with value true if `flag` is a field number.
-    private static func attributes(texts: [(number: UInt32, values: [String])], flag: UInt32?, key: [UInt8] = [])
-        -> Bytes
-    {
+    private static func attributes(
+        texts: [(number: UInt32, values: [String])], flag: UInt32?, key: [UInt8] = [],
+        role: ClusterMember.Role = .server
+    ) -> Bytes {
         var size = flag.map { ProtoSize.bool($0, true) } ?? 0
-        size += ProtoSize.bytes(keyField, count: key.count)
+        size += ProtoSize.bytes(keyField, count: key.count) + ProtoSize.uint64(roleField, role.rawValue)
         for (number, values) in texts {
             for value in values { size += ProtoSize.message(number, count: value.utf8.count) }
         }
@@ -99,6 +102,7 @@ package enum MemberCodec {
             }
             if let flag { writer.bool(flag, true) }
             writer.bytes(keyField, Bytes(key))
+            writer.uint64(roleField, role.rawValue)
             writer.finish()
         }
     }

@@ -28,6 +28,13 @@ package struct MemberTable: Sendable, Equatable {
 
     package var voters: [MemberID] { members.filter { !$0.isLearner }.map(\.id) }
     package var learners: [MemberID] { members.filter(\.isLearner).map(\.id) }
+    /// The voters that are not store-only.
+    package var servers: [MemberID] { members.filter { !$0.isLearner && !$0.isStoreOnly }.map(\.id) }
+    /// The members that act as store-only ones. Without a server, as after `--force-new-cluster`, none does.
+    package var storeOnly: [MemberID] {
+        let found: [MemberID] = members.filter(\.isStoreOnly).map(\.id)
+        return found.isEmpty || servers.isEmpty ? [] : found
+    }
 
     /// Applies a change, or throws and changes nothing. The rules are etcd's, and in addition the last voter cannot be
     /// removed.

@@ -9,11 +9,13 @@ extension HostFindings {
     ]
 
     /// Throws if a hand-made setting contradicts the commands' own files, and names all of them.
-    package func checkHandMadeSettings() throws(Refusal) {
+    ///
+    /// - Parameter asStoreOnly: True if the host's k3s does not matter; nil for the host's present role.
+    package func checkHandMadeSettings(asStoreOnly: Bool? = nil) throws(Refusal) {
         guard installed.contains(.martlet) else {
             throw Refusal("systemd has no unit martlet.service: install the package, or the tarball's units")
         }
-        let all = serviceContradictions + k3sContradictions
+        let all = serviceContradictions + (asStoreOnly ?? isStoreOnly ? [] : k3sContradictions)
         guard let first = all.first else { return }
         throw Refusal(all.count == 1 ? first : "these settings are in the way:" + all.map { "\n  " + $0 }.joined())
     }

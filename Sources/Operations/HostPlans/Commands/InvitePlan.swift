@@ -4,10 +4,13 @@ extension HostPlan {
     ///   - replaced: The name of the member whose successor is invited. Without a majority, the names of all other
     ///     members, with commas between them.
     ///   - seconds: The time for which the code is valid.
+    ///   - electionTimers: See `SetupRequest`.
     package static func invite(
-        replacing replaced: String?, address: String?, seconds: Int64, on host: HostFindings
+        replacing replaced: String?, address: String?, seconds: Int64, electionTimers: String? = nil,
+        isStoreOnly: Bool = false, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
         let state = host.state
+        guard !host.isStoreOnly else { throw Refusal("this host is a store-only member: run this command on a server") }
         if state.isSetUp, state.holder == .lostStore, state.progress == .idle {
             throw Refusal("\(HostPath.data) has lost its data: run this command on another member")
         }
@@ -19,6 +22,13 @@ extension HostPlan {
         var lost: [StoreFindings.Member] = []
         for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
             if let old = try predecessor(String(name), in: store, on: host) { lost.append(old) }
+        }
+        if isStoreOnly || store.hasQuorum && lost.count == 1 && lost[0].isStoreOnly {
+            guard lost.allSatisfy(\.isStoreOnly), address == nil, electionTimers == nil else {
+                throw Refusal(
+                    "a store-only member replaces no server, and needs no --address or --election-timers here")
+            }
+            return try inviteStoreOnly(to: store, seconds: seconds, on: host)
         }
         var after = host
         var forcing: [Step] = []
@@ -45,6 +55,7 @@ extension HostPlan {
         var request = SetupRequest()
         request.isGrowing = true
         request.address = address
+        request.electionTimers = electionTimers
         var plan = try setupWithoutSaving(request, on: after)
         // A host that is ready for others needs no check of its k3s.
         if !plan.steps.contains(where: { $0 == .mark(.changing) }) { plan.steps = [] }
@@ -59,6 +70,12 @@ extension HostPlan {
         } else if let old = lost.first, host.answering.contains(old.peerURL) {
             plan.tell("store", "\(old.title) answers. It is removed, and stops, when its successor has joined")
             plan.question = "Replace \(old.title) all the same?"
+        }
+        if forcing.isEmpty, lost.isEmpty, store.otherServers.count == 1,
+            let third = store.others.first(where: \.isStoreOnly)
+        {
+            plan.tell(
+                "store", "three servers need no store-only member. Afterwards: martletctl member remove \(third.title)")
         }
         let invitation = Step.invite(replacing: forcing.isEmpty ? lost.first?.id : nil, seconds: seconds)
         plan.steps = forcing + plan.steps.filter { $0 != .mark(nil) } + [invitation]

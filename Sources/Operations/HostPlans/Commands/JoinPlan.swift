@@ -4,7 +4,8 @@ extension HostPlan {
     package static func join(
         _ invitation: Invitation, _ request: SetupRequest, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
-        try host.checkHandMadeSettings()
+        if invitation.isStoreOnly { return try joinStoreOnly(invitation, request, on: host) }
+        try host.checkHandMadeSettings(asStoreOnly: false)
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()
         var request = request
@@ -39,7 +40,10 @@ extension HostPlan {
         var member = try MemberSettings(request, isShared: true, on: host)
         let transfer = invitation.server.map { ServerTransfer(record: $0, host: host, takesManifests: false) }
         if !isResumed {
-            if !request.keepsK3sSettings { try transfer?.check() }
+            if !request.keepsK3sSettings {
+                try transfer?.check()
+                try invitation.checkElections(on: host)
+            }
             try check(invitation, for: member, on: host)
             plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
         }
@@ -61,6 +65,7 @@ extension HostPlan {
             plan.tell("data", "k3s gets \(cluster.title(now: host.now))")
         }
         transfer?.describe(in: &plan)
+        plan.summary += invitation.electionPlan(on: host).summary
         if let metrics = member.metrics { plan.summary.append(metrics.summary) }
         plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
@@ -90,7 +95,7 @@ extension HostPlan {
         return plan
     }
 
-    private static func check(_ invitation: Invitation, for member: MemberSettings, on host: HostFindings)
+    static func check(_ invitation: Invitation, for member: MemberSettings, on host: HostFindings)
         throws(Refusal)
     {
         if invitation.peerURLs.contains(where: host.isOwn) {
@@ -140,7 +145,21 @@ extension Invitation {
         file.settings = Settings([Settings.location: "s3://", Settings.recipients: recipient]).overridden(by: settings)
         let own = host.k3s.token.flatMap { Self.hint(of: $0) == tokenHint ? $0 : nil }
         file.k3sToken = host.k3s.handMadeSecret ?? own ?? host.freshToken
-        file.server = server
+        (file.server, file.elections) = (server, elections)
         return file
+    }
+
+    fileprivate func electionPlan(on host: HostFindings) -> ElectionPlan {
+        var record: ServerRecord = server ?? ServerRecord()
+        record.elections = elections
+        return ElectionPlan(elections.choice, beside: [record.name], records: [record], inviter: elections, on: host)
+    }
+
+    /// Throws if the user's own timers could give a component two leaders.
+    fileprivate func checkElections(on host: HostFindings) throws(Refusal) {
+        guard elections.choice != nil, !electionPlan(on: host).rivals.isEmpty else { return }
+        throw Refusal(
+            "this host has its own leader-elect timers. Beside the cluster's, and with k3s before 1.27, they could give "
+                + "a controller two leaders. Remove them, or give --keep-k3s-settings")
     }
 }

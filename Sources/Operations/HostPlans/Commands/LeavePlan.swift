@@ -12,6 +12,8 @@ extension HostPlan {
 
     /// - Parameter choice: Where the last member puts the data; nil for where it came from.
     package static func leave(to choice: K3sDatastore? = nil, on host: HostFindings) throws(Refusal) -> HostPlan {
+        if host.isStoreOnly { return try leaveAsStoreOnly(on: host) }
+        if let plan = try leaveAfterStoreOnly(to: choice, on: host) { return plan }
         let state = host.state
         switch state.progress {
         case .leavingEtcd(let member): return try leaveEtcd(resuming: member, on: host)
@@ -95,10 +97,10 @@ extension HostPlan {
         }
         tell("store", "leave \(store.others.map(\.title).joined(separator: ", ")), and set this host's data aside")
         if voters.count == 2 { tell("", "Two members stop when either fails. Add another, or let one more leave.") }
-        if host.hasServerOnStore { describeServer(leaving: voters, on: host) }
+        if host.hasServerOnStore { describeServer(leaving: voters.filter { !$0.isStoreOnly }, on: host) }
         question = "Go on?"
         steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
-        let endpoints = up.compactMap { MemberURL.host(of: $0.peerURL) }.map { MemberURL.make($0, port: 2379) }
+        let endpoints: [String] = up.filter { !$0.isStoreOnly }.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
         steps += store.own.map { [.removeMember($0.id, through: endpoints)] } ?? []
         // With its directory, this k3s would start a second cluster with the keys of the first.
         if !host.hasK3sOwnData { steps.append(.setAsideK3s(keeping: host.k3s.usersFiles)) }
@@ -154,8 +156,12 @@ extension HostPlan {
         }
         // A k3s that has not started yet still needs the token of its data.
         let keepsToken = host.k3s.token == nil && hasCluster
-        steps += [.mark(.left)] + host.removing(HostFile.k3sConnections + [.k3sVolatile, .k3sOneServer])
+        steps += [.mark(.left)] + host.removing(HostFile.k3sConnections + [.k3sVolatile, .k3sOneServer, .k3sElections])
         steps += host.removing(keepsToken ? [] : [.k3sToken, .k3sEarlierToken, .k3sDropIn])
+        if keepsToken, let unit = host.files[.k3sDropIn] {
+            let lines: [Substring] = unit.split(separator: "\n").filter { !$0.hasPrefix("Environment=CATTLE_") }
+            steps += host.writing(.k3sDropIn, lines.map { $0 + "\n" }.joined())
+        }
         if host.k3s.isSQLiteBlocked { steps.append(.unblockSQLite) }
         if hasCluster, host.k3s.isEtcdBlocked { steps.append(.unblockEtcd) }
         // Beside the cluster that goes on without it, this server must not found another.
@@ -185,7 +191,7 @@ extension HostPlan {
                 "you have drained this node, stop its pods with k3s-killall.sh. Only then, on another server: k3s "
                 + "kubectl delete node \(host.nodeName)"
             guard host.mayReturnToEtcd else { return [.report(Line("k3s", "stopped and disabled. Unless \(gone)"))] }
-            let way = host.wayIntoEtcd(through: host.store?.others.first { !$0.isLearner })
+            let way = host.wayIntoEtcd(through: host.store?.otherServers.first { !$0.isLearner })
             return [
                 .report(Line("k3s", "stopped and disabled. Its pods keep running")),
                 .report(

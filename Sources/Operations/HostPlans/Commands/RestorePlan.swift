@@ -63,6 +63,9 @@ extension HostPlan {
     package static func restore(
         _ request: RestoreRequest, from backup: BackupFindings, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
+        guard !host.isStoreOnly else {
+            throw Refusal("this host is a store-only member. Restore on a server, or run `martletctl leave` here first")
+        }
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()
@@ -86,6 +89,7 @@ extension HostPlan {
         let isNewServer = host.isNewServer(of: backup)
         if isNewServer, !request.keepsK3sSettings { try transfer?.check() }
         inheritance.server = isNewServer ? backup.server : nil
+        inheritance.elections = inheritance.server?.elections
 
         var plan = HostPlan(summary: backup.summary)
         if backup.cluster.uid != nil { plan.tell("data", "k3s gets \(backup.cluster.title(now: host.now))") }
@@ -132,6 +136,11 @@ extension HostPlan {
         for path in after.folders.keys { after.folders[path]?.problem = nil }
         try plan.goOnAsSetup(rest, with: restored, secrets: inheritance, on: after)
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
+        if let third = others.first(where: \.isStoreOnly) {
+            let command: String = "martletctl invite --store-only"
+            plan.steps.append(
+                .report(Line("next", "Once two servers run again, bring \(third.title) back: \(command)")))
+        }
         return plan
     }
 
@@ -152,10 +161,14 @@ extension HostPlan {
         guard !request.ignoresMembers else {
             return tell("warning", "what answers at \(names) is not stopped, and may go on as a second cluster")
         }
+        let members = others.filter { running.contains($0.title) }
+        let stops: [String] = members.map(\.commandToStop).distinct.map { command in
+            let names: [String] = members.filter { $0.commandToStop == command }.map(\.title).distinct
+            return "run this on \(names.joined(separator: " and ")):\n  \(command)\n"
+        }
         var refusal = Refusal(
             "other members still run, and would go on as a second cluster. If one of them is restored already, "
-                + "run `martletctl invite` there instead. Otherwise first run this on \(names):\n"
-                + "  systemctl disable --now k3s martlet\n"
+                + "run `martletctl invite` there instead. Otherwise first " + stops.joined(separator: "Then ")
                 + "For a host that belongs to another cluster now, give --ignore-members")
         refusal.summary = summary
         throw refusal

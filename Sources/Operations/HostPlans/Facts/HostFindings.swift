@@ -97,6 +97,12 @@ package struct HostFindings: Sendable {
 
     package var record: HostRecord? { files[.record].map { HostRecord(text: $0) } }
 
+    /// True if this host's member is store-only, and no command is making a server of it.
+    package var isStoreOnly: Bool {
+        if case .joined = state.progress { return false }
+        return record?.isStoreOnly == true
+    }
+
     /// The location to which the member sends its backups; nil unless a command has made this host.
     package var backupLocation: String? {
         record.map { record in settings[Settings.location].flatMap { $0.isEmpty ? nil : $0 } ?? record.backupLocation }
@@ -148,6 +154,11 @@ package struct StoreFindings: Sendable {
         package var name: String
         package var peerURL: String
         package var isLearner = false
+        package var isStoreOnly: Bool = false
+        /// True for a store-only member that no host command manages.
+        package var isContainer: Bool = false
+        /// Its version of Martlet, if it was asked and has responded.
+        package var release: String?
 
         package init(id: UInt64, name: String, peerURL: String, isLearner: Bool = false) {
             self.id = id
@@ -177,6 +188,8 @@ package struct StoreFindings: Sendable {
     /// This member as the cluster lists it; nil if it was removed, or is unknown.
     package var own: Member?
     package var others: [Member] = []
+    /// The other members that may run k3s.
+    package var otherServers: [Member] { others.filter { !$0.isStoreOnly } }
     /// True if a majority has confirmed the members. Otherwise they are from this host's disk.
     package var hasQuorum = false
     /// Nil unless this member serves.

@@ -77,6 +77,8 @@ package struct K3sFindings: Sendable {
     package var hasRun = false
     /// The UID that a k3s without Martlet has told; nil if it was not asked, or has not answered.
     package var servedUID: String?
+    /// True if the user's variables set the timers of k3s' own election.
+    package var hasElectionVariables: Bool = false
     /// A unit that the installer has made with `INSTALL_K3S_NAME`.
     package var renamedUnit: String?
 

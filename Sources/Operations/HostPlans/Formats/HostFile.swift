@@ -19,6 +19,8 @@ package enum HostFile: String, CaseIterable, Sendable {
     case k3sTLS = "/etc/rancher/k3s/config.yaml.d/martlet-tls.yaml"
     case k3sOneServer = "/etc/rancher/k3s/config.yaml.d/martlet-one-server.yaml"
     case k3sVolatile = "/etc/rancher/k3s/config.yaml.d/martlet-volatile.yaml"
+    /// Its content is `ElectionPlan.fileText`.
+    case k3sElections = "/etc/rancher/k3s/config.yaml.d/martlet-elections.yaml"
     /// k3s' `kubectl` opens every file in `config.yaml.d`, so secrets are outside of it.
     case k3sToken = "/etc/rancher/k3s/martlet-token.env"
     case k3sAgentToken = "/etc/rancher/k3s/martlet-agent-token"
@@ -45,7 +47,7 @@ package enum HostFile: String, CaseIterable, Sendable {
     package var isSecret: Bool {
         ![
             .dropIn, .unfinished, .k3sDropIn, .k3sTLS, .k3sOneServer, .k3sVolatile, .k3sShared, .k3sSQLite,
-            .k3sNoRestart, .metricsSocket, .metricsProxy,
+            .k3sNoRestart, .metricsSocket, .metricsProxy, .k3sElections,
         ].contains(self)
     }
 

@@ -27,6 +27,20 @@ package struct HostRecord: Equatable, Sendable {
     package var k3sToken = ""
     /// The ID of the invitation by which the member has joined.
     package var invitation = ""
+    private var elections: String = ""
+    private var role: String = ""
+
+    /// Nil unless `--election-timers` was given, or the host has become one of several servers since that flag exists.
+    package var electionTimers: Elections.Choice? {
+        get { Elections.Choice(rawValue: elections) }
+        set { elections = newValue?.rawValue ?? "" }
+    }
+
+    /// True if the host's member is store-only. The host then has no backups, and no k3s that belongs to the cluster.
+    package var isStoreOnly: Bool {
+        get { role == "store-only" }
+        set { role = newValue ? "store-only" : "" }
+    }
 
     private static var fields: [(name: String, value: WritableKeyPath<HostRecord, String>)] {
         [
@@ -34,6 +48,7 @@ package struct HostRecord: Equatable, Sendable {
             ("BACKUP_TO", \.backupLocation), ("IDENTITY", \.identityFile), ("NOTIFY", \.notifyURL),
             ("HEARTBEAT", \.heartbeatURL), ("RECOVERY_FILE", \.recoveryFile), ("K3S_TOKEN", \.k3sToken),
             ("INVITATION", \.invitation), ("BACKUP_MOUNT", \.backupMount), ("MEANT_FOR", \.meantLocation),
+            ("ELECTION_TIMERS", \.elections), ("ROLE", \.role),
         ]
     }
 
@@ -52,7 +67,8 @@ package struct HostRecord: Equatable, Sendable {
     package var text: String {
         // Without the later fields, the file of an earlier release needs no change.
         let written = Self.fields.filter {
-            !["BACKUP_MOUNT", "MEANT_FOR"].contains($0.name) || !self[keyPath: $0.value].isEmpty
+            !["BACKUP_MOUNT", "MEANT_FOR", "ELECTION_TIMERS", "ROLE"].contains($0.name)
+                || !self[keyPath: $0.value].isEmpty
         }
         return "# Written by martletctl. To change it, run `martletctl setup` with the new values.\n"
             + written.map { "\($0.name)=\(self[keyPath: $0.value])\n" }.joined()

@@ -5,11 +5,19 @@ import Primitives
 /// It has no lasting secret. Those wait in the store under `storeKey`, encrypted for `secret` and on a lease. The new
 /// member receives them with the data, over the connection that the join token pins, and deletes the key.
 ///
-/// Format: the join token, a dot, then in Base64 for URLs lines of `Settings` and their CRC-32C in hexadecimal.
+/// The code of a store-only member has no `secret`, so 0.6.0 refuses it.
+///
+/// Format: the join token, a dot, then in Base64 for URLs lines of `Settings` and their CRC-32C in hexadecimal. `suffix`
+/// follows if 0.6.0 must refuse the code, because it would not set the election timers that the cluster needs.
 package struct Invitation: Equatable, Sendable {
+    private static let suffix: String = ".timers"
+
     package var token = ""
     package var id = ""
-    /// 32 bytes.
+    package var isStoreOnly: Bool = false
+    /// The timers of the inviting server.
+    package var elections: Elections = Elections()
+    /// 32 bytes; empty for a store-only member.
     package var secret: [UInt8] = []
     /// In seconds since 1970.
     package var expiry: Int64 = 0
@@ -31,7 +39,7 @@ package struct Invitation: Equatable, Sendable {
 
     package init(code: String) throws(Refusal) {
         let code = code.filter { !$0.isWhitespace }
-        let parts = code.split(separator: ".")
+        let parts = code.dropLast(code.hasSuffix(Self.suffix) ? Self.suffix.count : 0).split(separator: ".")
         guard parts.count == 3, let bytes = Base64.url.decode(parts[2].utf8), bytes.count > 8 else {
             throw Refusal("this is not a code of `martletctl invite`, or only a part of one: copy the whole line")
         }
@@ -39,7 +47,7 @@ package struct Invitation: Equatable, Sendable {
         let text = String(decoding: bytes.dropLast(8), as: UTF8.self)
         let fields = Settings(text: text)
         guard bytes.suffix(8).elementsEqual(Self.checksum(token + text).utf8), let id = fields["i"],
-            let secret = Base64.url.decode((fields["s"] ?? "").utf8), secret.count == 32,
+            let secret = Base64.url.decode((fields["s"] ?? "").utf8), secret.count == (fields["o"] == nil ? 32 : 0),
             let expiry = fields["e"].flatMap({ Int64($0) })
         else { throw Refusal("the code is cut off or mistyped: copy the whole line") }
         self.id = id
@@ -49,6 +57,8 @@ package struct Invitation: Equatable, Sendable {
         peerURLs = (fields["p"] ?? "").split(separator: ",").map { String($0) }
         hasBackupsElsewhere = fields["b"] != nil
         settings = fields.shared
+        isStoreOnly = fields["o"] != nil
+        elections = fields["g"].flatMap { Elections(text: $0) } ?? Elections()
         tokenHint = fields["t"]
         server = fields["r"].map { ServerRecord(text: String($0.map { $0 == "," ? " " : $0 == ";" ? "\n" : $0 })) }
         cluster = fields["k"].flatMap { Int64($0) }.map {
@@ -64,7 +74,8 @@ package struct Invitation: Equatable, Sendable {
     package var code: String {
         var fields = settings
         fields["i"] = id
-        fields["s"] = Self.encode(secret)
+        fields[isStoreOnly ? "o" : "s"] = isStoreOnly ? "1" : Self.encode(secret)
+        fields["g"] = elections.text.isEmpty ? nil : elections.text
         fields["e"] = "\(expiry)"
         fields["n"] = names.joined(separator: ",")
         fields["p"] = peerURLs.joined(separator: ",")
@@ -74,7 +85,10 @@ package struct Invitation: Equatable, Sendable {
         fields["u"] = cluster?.uid
         fields["c"] = cluster?.createdSeconds.map { "\($0)" }
         fields["k"] = cluster.map { "\($0.keyCount)" }
+        let needsTimers: Bool =
+            elections.endangersOldServers && Elections.respectsHolder(server?.release ?? "") == false
         return token + "." + Self.encode(Array((fields.text + Self.checksum(token + fields.text)).utf8))
+            + (needsTimers ? Self.suffix : "")
     }
 
     private static func encode(_ bytes: [UInt8]) -> String { String(decoding: Base64.url.encode(bytes), as: UTF8.self) }

@@ -35,6 +35,8 @@ package struct RecoveryFile: Equatable, Sendable {
     var meantLocation = ""
     /// The record that a new server follows. Only `join` and `restore` hand one over.
     package var server: ServerRecord?
+    /// The timers that a new server takes over. Only `join` and `restore` hand them over.
+    package var elections: Elections?
 
     package init() {}
 
@@ -57,6 +59,7 @@ package struct RecoveryFile: Equatable, Sendable {
             case "heartbeat:": heartbeatURL = value
             case "other-members:": hadOtherMembers = true
             case "meant-for:": meantLocation = value
+            case "elections:": elections = Elections(text: value)
             case "server:":
                 server = Base64.standard.decode(value.utf8).map {
                     ServerRecord(text: String(decoding: $0, as: UTF8.self))
@@ -94,7 +97,7 @@ package struct RecoveryFile: Equatable, Sendable {
         fields += earlierK3sTokens.map { ("earlier-k3s-token", $0) }
         fields += k3sSettings.sorted { $0.key < $1.key }.map { ("k3s-setting", "\($0)=\($1)") }
         fields += [("notify", notifyURL), ("heartbeat", heartbeatURL), ("other-members", hadOtherMembers ? "yes" : "")]
-        fields.append(("meant-for", meantLocation))
+        fields += [("meant-for", meantLocation), ("elections", elections?.text ?? "")]
         fields += settings.text.split(separator: "\n").map { ("setting", String($0)) }
         for (path, text) in attachments.sorted(by: { $0.key < $1.key }) {
             fields.append(("file", String(decoding: Base64.standard.encode(text.utf8), as: UTF8.self) + " " + path))

@@ -59,10 +59,13 @@ package struct ServerRecord: Equatable, Sendable {
     package var leftOut: [String] = []
     /// The directories that the path of a file leaves again by `..`. That path works only if they exist.
     package var passedDirectories: [String] = []
+    /// The timers that k3s gets, also those that the commands have set.
+    package var elections: Elections = Elections()
 
     package init() {}
 
     package init(text: String) {
+        var recorded: Elections?
         for line in text.split(separator: "\n") {
             let words = line.split(separator: " ", omittingEmptySubsequences: false)
             let fields = words.dropFirst().compactMap { Base64.standard.decode($0.utf8) }
@@ -74,6 +77,7 @@ package struct ServerRecord: Equatable, Sendable {
             case "release": release = first
             case "program": programStamp = first
             case "token": tokens.append(first)
+            case "elections": recorded = Elections(text: first)
             case "left-out": leftOut.append(first)
             case "directory" where Self.isPlain(first, .policy): passedDirectories.append(first)
             case "setting": settings[first] = Array(texts.dropFirst())
@@ -83,6 +87,8 @@ package struct ServerRecord: Equatable, Sendable {
             default: continue
             }
         }
+        // A record of 0.6.0 has only the user's own timers.
+        elections = recorded ?? Elections(nil) { [settings] in settings[$0] ?? [] }
     }
 
     package var text: String {
@@ -91,7 +97,10 @@ package struct ServerRecord: Equatable, Sendable {
             return ([word] + fields.map { String(decoding: Base64.standard.encode($0), as: UTF8.self) })
                 .joined(separator: " ") + "\n"
         }
-        let head = [("name", name), ("node", nodeName), ("release", release), ("program", programStamp)]
+        let head = [
+            ("name", name), ("node", nodeName), ("release", release), ("program", programStamp),
+            ("elections", elections.text),
+        ]
         var lines: [String] = head.filter { !$0.1.isEmpty }.map { line($0.0, [$0.1]) }
         lines += tokens.map { line("token", [$0]) } + leftOut.map { line("left-out", [$0]) }
         lines += passedDirectories.map { line("directory", [$0]) }
@@ -106,6 +115,7 @@ package struct ServerRecord: Equatable, Sendable {
     package var outline: ServerRecord {
         var outline = ServerRecord()
         outline.release = release
+        outline.elections = elections
         outline.settings = shared.settings.filter { $0.key != SharedSettings.agentToken }
         outline.files = files.filter { $0.role == .policy || $0.role == .registry || $0.isSkip }.map {
             File($0.role, $0.path, nil, checksum: $0.checksum)

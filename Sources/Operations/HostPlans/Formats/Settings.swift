@@ -7,6 +7,7 @@ package struct Settings: Equatable, Sendable {
     package static let logFolder = "ETCD_WAL_DIR"
     static let name = "ETCD_NAME"
     static let peerURL = "ETCD_INITIAL_ADVERTISE_PEER_URLS"
+    static let storeOnly: String = "ETCD_STORE_ONLY"
     static let movedMembers = "ETCD_MOVED_MEMBERS"
     static let urls = ["ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", peerURL]
     static let oneTime = ["ETCD_CLUSTER_INIT", "ETCD_JOIN", "ETCD_FORCE_NEW_CLUSTER"]
@@ -139,6 +140,14 @@ package enum MemberURL {
         guard parts.count > 1, parts[0].hasPrefix("http") else { return nil }
         if parts[1].hasPrefix("[") { return String(parts[1].dropFirst().prefix { $0 != "]" }) }
         return String(parts[1].prefix { $0 != ":" })
+    }
+
+    /// The port of a peer URL.
+    static func port(of url: String) -> Int { url.split(separator: ":").last.flatMap { Int($0) } ?? 2380 }
+
+    /// The client URL of a member that the commands have added. Its port is the one below the peer port.
+    package static func client(ofPeer url: String) -> String? {
+        host(of: url).map { make($0, port: port(of: url) - 1) }
     }
 
     package static func make(_ host: String, port: Int) -> String {

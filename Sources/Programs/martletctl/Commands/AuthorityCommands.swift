@@ -3,6 +3,7 @@ import Client
 import EtcdAPI
 import Glibc
 import Host
+import Peers
 import Primitives
 import ToolSupport
 import TransportSecurity
@@ -44,12 +45,20 @@ struct TokenCreateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Print a token with which one server joins the cluster")
 
+    @Flag(help: "For the third vote of two servers: a member that leads only until a server can.")
+    var storeOnly: Bool = false
+
     @OptionGroup var token: TokenOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
         try token.check()
-        let answer = try await global.session { try await $0.issue("token", for: token.ttl) }
+        let query: String = storeOnly ? "&role=store-only" : ""
+        let answer = try await global.session { try await $0.issue("token", for: token.ttl, query) }
+        // A member of 0.6.0 ignores the role.
+        guard !storeOnly || JoinToken(answer.trimmed)?.isStoreOnly == true else {
+            throw CommandError.failure("a store-only member needs Martlet 0.7.0 on all servers: upgrade them")
+        }
         token.write(answer, after: "Within \(token.ttl), start one new member with its name, its URLs and --join:")
     }
 }

@@ -39,6 +39,9 @@ struct BackupSaveCommand: AsyncParsableCommand {
     )
     var spare: String?
 
+    @Option(help: "Read the data directory of a stopped member instead of asking an endpoint.", completion: .directory)
+    var dataDir: String?
+
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -58,12 +61,20 @@ struct BackupSaveCommand: AsyncParsableCommand {
         }
         while true {
             let snapshot = try failingCommand { try TimerSnapshot(in: settings) }
-            try await SnapshotSaveCommand.receive(.martlet, global) { snapshot }
+            try await receive(into: snapshot)
             guard let full = snapshot.full else { return try failingCommand { try adopt(at: place) } }
             guard try failingCommand({ try prune(place, newest: nil, try checked(snapshot.identity())) }) else {
                 throw CommandError.failure("\(full). Make room, or lower --keep, --keep-daily or --keep-weekly")
             }
         }
+    }
+
+    private func receive(into snapshot: TimerSnapshot) async throws {
+        guard let dataDir else { return try await SnapshotSaveCommand.receive(.martlet, global) { snapshot } }
+        let gap: String? = try failingCommand {
+            try DataDirectory(dataDir, logDirectory: "").writeSnapshot(to: snapshot)
+        }
+        if let gap { Output.error("Warning: the snapshot may lack the last writes, because \(gap)") }
     }
 
     /// Waits for other runs on this folder, because all of them write the same unchecked file.

@@ -82,17 +82,25 @@ struct MemberRemoveCommand: AsyncParsableCommand {
         commandName: "remove", abstract: "Remove a member",
         usage: "martletctl member remove MEMBER_ID [<options>]")
 
-    @Argument(help: ArgumentHelp("The member, in hexadecimal.", valueName: "member-id"))
+    @Argument(help: ArgumentHelp("The member's ID in hexadecimal, or its name.", valueName: "member-id"))
     var words: [String] = []
 
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        let id = try memberID(words)
+        let id = try await idOfName() ?? memberID(words)
         let printer = try global.printer()
         let response = try await global.session { client in try await client.memberRemove(id: id) }
         Output.write(
             try printer.memberChange(response, response.header, response.members, member: id, change: "removed from"))
+    }
+
+    /// Nil unless the argument is no ID, and exactly one member has it as its name.
+    private func idOfName() async -> UInt64? {
+        guard words.count == 1, !words[0].isEmpty, UInt64(words[0], radix: 16) == nil else { return nil }
+        let members: [Etcdserverpb_Member]? = try? await global.session { try await $0.memberList().members }
+        let named: [UInt64] = (members ?? []).filter { $0.name == words[0] }.map(\.id)
+        return named.count == 1 ? named[0] : nil
     }
 }
 

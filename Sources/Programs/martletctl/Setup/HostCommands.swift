@@ -36,6 +36,16 @@ struct K3sSettingsOption: ParsableArguments {
     var keeps = false
 }
 
+/// The flag for the timers with which the controllers of several servers elect their leaders.
+struct ElectionOption: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "For k3s on several servers: patient outlasts a stalled disk, and fails over in about a minute; kubernetes "
+                + "fails over in 15 s. A single server that grows gets patient unless given.", valueName: "timers"),
+        completion: .list(Elections.Choice.allCases.map(\.rawValue)))
+    var electionTimers: String?
+}
+
 /// A bucket's URL as it is, and a folder as an absolute path without a slash at its end.
 private func backupLocation(_ text: String) throws(CommandError) -> String {
     guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
@@ -95,6 +105,7 @@ struct SetupCommand: AsyncParsableCommand {
             "If k3s and the store have different data: set the store's aside, or keep them and set those of k3s aside.")
     var afresh: Bool?
 
+    @OptionGroup var elections: ElectionOption
     @OptionGroup var k3s: K3sSettingsOption
     @OptionGroup var consent: ConsentOptions
 
@@ -110,6 +121,7 @@ struct SetupCommand: AsyncParsableCommand {
             request.keyPath = key
             request.movedMembers = moved?.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed) ?? []
             request.startsAfresh = afresh
+            request.electionTimers = elections.electionTimers
             request.keepsK3sSettings = k3s.keeps
             try await command.setup(request)
         }
@@ -121,7 +133,8 @@ struct InviteCommand: AsyncParsableCommand {
         commandName: "invite", abstract: "Print the command with which one more host joins",
         discussion: """
             A single server is first made ready for others: its member listens on the network, and k3s restarts with \
-            its Leases on disk and its elections on.
+            its Leases on disk and its elections on. Two servers survive a failure only with a third vote: \
+            --store-only adds one on any small machine, without k3s.
             """)
 
     @Option(
@@ -133,13 +146,21 @@ struct InviteCommand: AsyncParsableCommand {
     @Option(help: "The time for which the code is valid.")
     var ttl = GoDuration.seconds(3600)
 
+    @Flag(help: "Invite a member that votes and keeps the data, but runs no k3s. It replaces the present one.")
+    var storeOnly: Bool = false
+
+    @OptionGroup var elections: ElectionOption
     @OptionGroup var network: AddressOption
     @OptionGroup var consent: ConsentOptions
 
     func run() async throws {
         let seconds = ttl.nanoseconds / 1_000_000_000
         guard seconds > 0 else { throw CommandError.badArguments("--ttl must be at least 1s") }
-        try await consent.run { try await $0.invite(replacing: replace, address: network.address, seconds: seconds) }
+        try await consent.run {
+            try await $0.invite(
+                replacing: replace, address: network.address, seconds: seconds,
+                electionTimers: elections.electionTimers, isStoreOnly: storeOnly)
+        }
     }
 }
 

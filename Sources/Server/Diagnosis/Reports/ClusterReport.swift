@@ -33,6 +33,10 @@ package struct ObservedMember: Report {
     /// Empty until the member has started for the first time.
     package var name = ""
     package var isLearner = false
+    /// True for the third vote of two servers.
+    package var isStoreOnly: Bool = false
+    /// True if that member runs in a container.
+    package var isContainer: Bool = false
     /// The URLs that the cluster records.
     package var peerURLs: [String] = []
     package var clientURLs: [String] = []
@@ -67,6 +71,8 @@ package struct ObservedMember: Report {
         field("id", &id)
         field("name", &name)
         field("isLearner", &isLearner)
+        field("isStoreOnly", &isStoreOnly)
+        field("isContainer", &isContainer)
         field("peerURLs", &peerURLs)
         field("clientURLs", &clientURLs)
         field("answers", &answers)

@@ -81,15 +81,9 @@ extension Examination {
         return !given.isEmpty && !member.peerURLs.isEmpty && given != member.peerURLs.sorted()
     }
 
-    private static let newAddress = (
-        remedy: "If the host has a new address, run martletctl setup there. On a host that you have set up by hand, "
-            + "write the address into --initial-advertise-peer-urls and --advertise-client-urls, and restart the "
-            + "member. On its host, this shows the addresses:",
-        command: "ip -brief address"
-    )
-
     private func isForeign(_ url: String, to member: ObservedMember) -> Bool {
-        member.report?.access.foreignURLs.contains(url) == true
+        // A container never has the address of its machine.
+        member.isContainer || member.report?.access.foreignURLs.contains(url) == true
     }
 
     /// Returns whether another member has a connection that it has dialled at `url`.
@@ -138,8 +132,8 @@ extension Examination {
         var command = "ss -ltnp | grep \(service)"
         var evidence = evidence
         if member.report?.access.givenPeerURLs.contains(where: { isForeign($0, to: member) }) == true {
-            evidence += ", and its host does not have the address that it advertises"
-            (remedy, command) = Self.newAddress
+            if !member.isContainer { evidence += ", and its host does not have the address that it advertises" }
+            (remedy, command) = newAddress(of: member)
         } else if hasMoved(member), cluster.newest?.leader == "" {
             remedy =
                 "If the others have moved too, run this on one member's host, with the name and the new peer URL of "
@@ -180,7 +174,7 @@ extension Examination {
                 remedy: "Unless a firewall is the cause, correct --advertise-client-urls on its host, and run:",
                 command: "systemctl restart \(service)"
             )
-            let advice = isForeign(url, to: member) ? Self.newAddress : restart
+            let advice = isForeign(url, to: member) ? newAddress(of: member) : restart
             add(
                 reachesClients ? .warning : .note, .clientURLDead,
                 "The recorded client URL of \(member.title), \(url), takes no connection from this host: \(reason).",
@@ -198,7 +192,7 @@ extension Examination {
                     remedy: "Unless a firewall is the cause, record a peer URL that works, in place of URL:",
                     command: "martletctl member update \(member.id) --peer-urls=URL"
                 )
-                let advice = isForeign(url, to: member) ? Self.newAddress : update
+                let advice = isForeign(url, to: member) ? newAddress(of: member) : update
                 add(
                     .note, .peerURLDead, problem + "\(url), takes no connection from this host: \(reason).",
                     why: "Other members may be unable to dial it there.", remedy: advice.remedy,

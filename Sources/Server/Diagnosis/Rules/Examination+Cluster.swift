@@ -4,9 +4,10 @@ extension Examination {
         let voters = cluster.members.count { !$0.isLearner }
         let answering = cluster.members.count { !$0.isLearner && $0.answers && $0.report?.isRecovering != true }
         let needed = voters / 2 + 1
-        let silent = cluster.members.filter { !$0.answers }
+        let silent = silentMembers
         let problem =
-            silent.map { $0.title }.joined(separator: ", ") + (silent.count == 1 ? " does" : " do")
+            silent.map { silent.count == 1 ? $0.titleWithRole : $0.title }.joined(separator: ", ")
+            + (silent.count == 1 ? " does" : " do")
             + " not answer; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
         let links = silent.compactMap { member in brokenLinks.first { $0.to.id == member.id } }
         let reasons =
@@ -79,6 +80,7 @@ extension Examination {
     }
 
     private func replacement(of member: ObservedMember) -> String {
+        if member.isStoreOnly { return "run martletctl invite --store-only on a server" }
         if isSetUp { return "run martletctl invite --replace \(member.title) on another host" }
         return hasOwnAuthority
             ? "replace it with martletctl invite --replace (martletctl member replace without the package)"
@@ -88,7 +90,16 @@ extension Examination {
     /// The next step from two voters to three. With join tokens, the cluster promotes a learner by itself.
     private var thirdVoter: (remedy: String, command: String) {
         switch (cluster.members.first(where: \.isLearner), hasOwnAuthority) {
-        case (nil, true) where isSetUp: ("Add a third host with the command that this prints:", "martletctl invite")
+        case (nil, true) where cluster.members.contains(where: \.isStoreOnly):
+            (
+                "A store-only member needs two servers. Add the second with the command that this prints:",
+                "martletctl invite"
+            )
+        case (nil, true) where isSetUp:
+            (
+                "Add a third server with martletctl invite. Or let a NAS or any other small machine vote, without k3s, "
+                    + "with a command that this prints:", "martletctl invite --store-only"
+            )
         case (nil, true):
             ("Start a third member with --join and the token that this prints:", "martletctl token create")
         case (nil, false):
@@ -133,8 +144,14 @@ extension Examination {
     }
 
     mutating func checkFlags() {
-        for flag in cluster.newest?.flags ?? [] {
-            guard let values = differences({ $0.flags.first { $0.name == flag.name }?.value }) else { continue }
+        // A store-only member reports fewer flags for backups.
+        var servers: ClusterReport = cluster
+        servers.members.removeAll(where: \.isStoreOnly)
+        for flag in servers.newest?.flags ?? [] {
+            let members = cluster.members.filter { !$0.isStoreOnly || Self.flagsOfStoreOnly.contains(flag.name) }
+            guard let values = differences(among: members, { $0.flags.first { $0.name == flag.name }?.value }) else {
+                continue
+            }
             add(
                 .warning, .flagsDiffer, "--\(flag.name) differs: \(values).",
                 why: flag.name.hasPrefix("backup-keep")
@@ -143,18 +160,20 @@ extension Examination {
                 remedy: "Set the same value everywhere, and restart the changed members one at a time:",
                 command: "systemctl restart \(service)")
         }
-        guard let versions = differences({ $0.version }) else { return }
+        guard let versions = differences(among: cluster.members, { $0.version }) else { return }
+        let image: String =
+            cluster.members.contains(where: \.isContainer) ? "Recreate the container with the new image. " : ""
         add(
             .note, .versionsDiffer, "The versions differ: \(versions).",
             why: "New features are safe only when all members have them.",
-            remedy: "Install the new version on the remaining hosts, and restart one member at a time:",
+            remedy: image + "Install the new version on the remaining hosts, and restart one member at a time:",
             command: "systemctl restart \(service)")
     }
 
     /// Lists the members' values; nil if the known ones are equal.
-    private func differences(_ value: (MemberReport) -> String?) -> String? {
+    private func differences(among members: [ObservedMember], _ value: (MemberReport) -> String?) -> String? {
         var (values, parts) = ([String](), [String]())
-        for member in cluster.members {
+        for member in members {
             guard let value = member.report.flatMap(value) else { continue }
             values.append(value)
             parts.append("\(member.title) has \(value)")

@@ -6,7 +6,8 @@ extension Examination {
         var remedy = "Enlarge the disk or delete other files. This returns the store's free pages at once:"
         var command = "martletctl defrag --cluster"
         // Pages that hold history are not free, so a defragmentation alone returns none of them.
-        if let store = member.report?.store, store.historyBytes > max(store.usedBytes / 4, 8 << 20) {
+        if !member.isStoreOnly, let store = member.report?.store, store.historyBytes > max(store.usedBytes / 4, 8 << 20)
+        {
             remedy =
                 "Enlarge the disk, delete other files, or compact: the history takes "
                 + "\(Wording.bytes(store.historyBytes)). " + Self.compaction
@@ -14,7 +15,9 @@ extension Examination {
         }
         add(
             disk.isFull ? .critical : .warning, .diskSpace, "The disk of \(member.title) \(state).",
-            why: "A member with a full disk refuses writes that grow the store.",
+            why: member.isStoreOnly
+                ? "With a full disk it stores no new writes, so the cluster would stop if a server failed."
+                : "A member with a full disk refuses writes that grow the store.",
             remedy: remedy, command: command)
     }
 
@@ -24,7 +27,9 @@ extension Examination {
             "Give the write-ahead log a disk of its own with --wal-dir, or give the running member priority on the "
             + "disk:"
         var command = "ionice -c2 -n0 -p $(ls /proc/$(pidof -s \(service))/task)"
-        let faster = cluster.members.first { !$0.isLearner && $0.id != member.id && $0.report?.disk.isSlow == false }
+        let faster = cluster.members.first {
+            !$0.isLearner && !$0.isStoreOnly && $0.id != member.id && $0.report?.disk.isSlow == false
+        }
         if report.leader == member.id, let faster {
             remedy = "Give the write-ahead log a faster disk with --wal-dir. Until then, let \(faster.title) lead:"
             command = "martletctl move-leader \(faster.id)"
@@ -41,8 +46,11 @@ extension Examination {
                 command: "journalctl -k -n 100")
         } else if disk.isSlow {
             add(
-                .warning, .slowDisk, slow("syncs", disk.syncP99Seconds, Limits.syncSeconds),
-                why: "Every write waits for the syncs of a majority.", remedy: remedy, command: command)
+                member.isStoreOnly ? .note : .warning, .slowDisk,
+                slow("syncs", disk.syncP99Seconds, Limits.syncSeconds),
+                why: member.isStoreOnly
+                    ? "Writes wait for this member only while a server is down."
+                    : "Every write waits for the syncs of a majority.", remedy: remedy, command: command)
         } else if disk.recentCommits >= DiskReport.operationsMin, disk.commitP99Seconds ?? 0 > Limits.commitSeconds {
             add(
                 isEtcd ? .warning : .note, .slowDisk, slow("commits", disk.commitP99Seconds, Limits.commitSeconds),

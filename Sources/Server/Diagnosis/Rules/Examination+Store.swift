@@ -11,7 +11,10 @@ extension Examination {
             var remedy =
                 "Compare the members' hashes. If they are equal, run martletctl alarm disarm. This prints the hashes:"
             var command = "martletctl endpoint hashkv --cluster"
-            if member != nil, hasSoundMajority, hasOwnAuthority {
+            if member?.isStoreOnly == true, hasSoundMajority {
+                remedy = "Replace the member with a command that this prints on a server:"
+                command = "martletctl invite --store-only"
+            } else if member != nil, hasSoundMajority, hasOwnAuthority {
                 remedy =
                     "Stop the member, and start it with an empty data directory, --join and the token that this "
                     + "prints:"

@@ -13,7 +13,7 @@ package struct Examination {
     package var silentBesideK3s: [String] = []
     private var found: [Finding] = []
     /// See `about`.
-    private var subject = ""
+    private var subject: ObservedMember?
 
     package init(_ cluster: ClusterReport, usage: UsageReport? = nil, isEtcd: Bool = false) {
         self.cluster = cluster
@@ -30,13 +30,15 @@ package struct Examination {
     package mutating func add(
         _ severity: Finding.Severity, _ rule: Rule, _ problem: String, why: String, remedy: String, command: String
     ) {
-        found.append(Finding(severity, rule, problem, why: why, remedy: remedy, command: command, member: subject))
+        let command: String = subject?.isContainer == true ? Self.inContainer(command) : command
+        found.append(
+            Finding(severity, rule, problem, why: why, remedy: remedy, command: command, member: subject?.title ?? ""))
     }
 
     /// Applies rules whose findings are about one member.
     mutating func about(_ member: ObservedMember?, _ rules: (inout Examination) -> Void) {
         let outer = subject
-        subject = member?.title ?? ""
+        subject = member
         rules(&self)
         subject = outer
     }
@@ -48,7 +50,7 @@ package struct Examination {
             if let report = member.report { about(member) { $0.checkRecovery(member, report) } }
         }
         about(cluster.members.first { $0.report?.isCommitStalled == true }) { $0.checkReplication() }
-        about(cluster.members.first { !$0.answers }) { $0.checkQuorum() }
+        about(silentMembers.first) { $0.checkQuorum() }
         about(brokenLinks.first { $0.to.answers }?.from) { $0.checkLinks() }
         checkData()
         checkElections()
@@ -85,6 +87,12 @@ package struct Examination {
         }
         checkCompaction(newest)
         checkLeases(newest.store)
+    }
+
+    /// The members that do not respond, servers first.
+    var silentMembers: [ObservedMember] {
+        let silent: [ObservedMember] = cluster.members.filter { !$0.answers }
+        return silent.filter { !$0.isStoreOnly } + silent.filter(\.isStoreOnly)
     }
 
     /// The name of the systemd unit.

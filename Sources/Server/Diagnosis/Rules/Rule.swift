@@ -73,6 +73,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case k3sDown = "k3s-down"
     case restoreBlocked = "restore-blocked"
     case recoveryFileStale = "recovery-file-stale"
+    case electionTimers = "election-timers"
     case k3sSettingsDiffer = "k3s-settings-differ"
     case serverRecordIncomplete = "server-record-incomplete"
     case metricsPort = "metrics-port"
@@ -86,7 +87,7 @@ package enum Rule: String, CaseIterable, Sendable {
         switch self {
         case .noBackup, .openPort, .notEnabled, .k3sElsewhere: .kubernetes
         case .backupEdited, .backupOnCard, .backupSplit, .unfinished, .addressLost, .k3sDown, .restoreBlocked,
-            .recoveryFileStale, .k3sSettingsDiffer, .serverRecordIncomplete, .metricsPort:
+            .recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .serverRecordIncomplete, .metricsPort:
             .host
         default: .cluster
         }
@@ -134,7 +135,8 @@ package enum Rule: String, CaseIterable, Sendable {
         case .frequentElections: "The leader changed four times in 15 minutes."
         case .clocksApart: "Two clocks differ by more than 1 s and the error of the measurement."
         case .flagsDiffer:
-            "Members differ in quota, timeouts, limits, compaction, authentication or backup flags."
+            "Members differ in quota, timeouts, limits, compaction, authentication or backup flags. Of a store-only "
+                + "member, only the quota and the timeouts count."
         case .versionsDiffer: "A note: the members run different versions."
         case .certificateEnds: "A certificate expires within 30 days; critical within 7."
         case .clientCertificateEnds:
@@ -220,6 +222,10 @@ package enum Rule: String, CaseIterable, Sendable {
         case .restoreBlocked: "A setting would make `martletctl restore` refuse."
         case .recoveryFileStale:
             "Neither a server's record nor the recovery file has the token of k3s' data."
+        case .electionTimers:
+            "A note: several servers have Kubernetes' own [election timers](../operating/k3s-settings.md#election-timers), "
+                + "and nobody has chosen them. It is a warning if a change of the timers is unfinished, or if two "
+                + "servers could both lead."
         case .k3sSettingsDiffer:
             "[A setting that all servers share](../operating/k3s-settings.md#what-the-backups-have) differs "
                 + "between them."

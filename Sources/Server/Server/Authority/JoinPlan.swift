@@ -1,6 +1,7 @@
 import MemberCore
 import Primitives
 import StateMachine
+import Transport
 
 /// Decides the next change of the membership for a server that shows a genuine token. It is a pure function of what the
 /// answering member sees. The leader checks each change again.
@@ -38,6 +39,7 @@ struct JoinPlan {
     private var table: MemberTable { situation.table }
 
     func next() -> Step {
+        let advice: String = new.isStoreOnly ? ", run `martletctl invite --store-only` on a server" : advice
         if let own = table[new.id], own.key == new.key {
             if own.peerURLs == new.peerURLs { return .admit }
             if own.isLearner, expiry == nil { return .updateURLs }
@@ -49,6 +51,7 @@ struct JoinPlan {
                     + "If it needs a token" + advice)
         }
         if let expiry { return .refuse(expiry + advice) }
+        if let objection = objectionToRole { return .refuse(objection) }
         // Nothing is removed for a server that would be refused afterwards.
         for other in table.members where other.id != replaced && !isSilentLearner(other) {
             guard let shared = shared(with: other) else { continue }
@@ -57,6 +60,30 @@ struct JoinPlan {
                     + "`martletctl member replace \(other.id)`")
         }
         return makeRoomForLearner() ?? makeRoomForSuccessor() ?? .add
+    }
+
+    /// A store-only member helps only beside two servers, and on a machine of its own.
+    private var objectionToRole: String? {
+        let others: [ClusterMember] = table.members.filter { $0.id != replaced && !isSilentLearner($0) }
+        if new.isStoreOnly {
+            if let other = others.first(where: \.isStoreOnly) {
+                return
+                    "the cluster already has the store-only member \(other.id). To replace it, run `martletctl invite "
+                    + "--store-only` again"
+            }
+            guard table.servers.count(where: { $0 != replaced }) >= 2 else {
+                return "a store-only member needs two servers: add the second server first"
+            }
+        }
+        func machines(_ member: ClusterMember) -> [String] {
+            member.peerURLs.compactMap { try? ServerURL($0) }.filter { !$0.isLoopback }.compactMap(\.host)
+        }
+        for other in others where other.isStoreOnly != new.isStoreOnly {
+            guard let address = machines(other).first(where: machines(new).contains) else { continue }
+            return "member \(other.id) runs at \(address) too. A server and the store-only member need separate "
+                + "machines, because the cluster stops if both fail"
+        }
+        return nil
     }
 
     private func isSilentLearner(_ member: ClusterMember) -> Bool {

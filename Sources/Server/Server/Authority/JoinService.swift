@@ -12,8 +12,9 @@ import Wire
 /// decisions.
 ///
 /// The request has the `TextFields` token, name, public key, peer URLs, hosts for clients and, after 0.3.0,
-/// `removesPredecessor`. The answer has the root for clients, the server certificate and the peer certificate. Owner:
-/// the event loop. A `JoinTrial` has an empty answer.
+/// `removesPredecessor` and perhaps `inContainer`. The answer has the root for clients, the server certificate, the peer
+/// certificate and, for a store-only member, the `FollowedSettings`. A `JoinTrial` has an empty answer. Owner: the event
+/// loop.
 struct JoinService {
     typealias Reply = (Result<Bytes, RPCStatus>) -> Void
 
@@ -21,6 +22,8 @@ struct JoinService {
     static let refusal = JoinTrial.refusal
     /// The field by which a caller promises to remove the member that it replaces, once it votes.
     static let removesPredecessor = "removes-predecessor"
+    /// The field by which a store-only caller says that no host command manages it.
+    static let inContainer: String = "container"
     private static let withoutKey = RPCStatus(.unavailable, "this member does not have the CA's key")
 
     private struct Candidate {
@@ -34,6 +37,7 @@ struct JoinService {
 
     let eventLoop: any EventLoop
     let pki: MemberPKI
+    let settings: FollowedSettings
     let requests: LoopRequests
     let leader: LeaderRequests
     let membership: MembershipChanges
@@ -54,6 +58,7 @@ struct JoinService {
         var member = ClusterMember(id: token.member, name: trial.name, peerURLs: [url.description], isLearner: true)
         // No member has this key.
         member.key = Array(token.text.utf8)
+        if token.isStoreOnly { member.role = .storeOnlyHost }
         let candidate = Candidate(
             token: token, member: member, answer: Bytes(), removesPredecessor: true, expiry: Self.expiry(of: token))
         requests.linearize { [eventLoop] error in
@@ -65,8 +70,8 @@ struct JoinService {
                 try await OutgoingChannel.connect(to: url.address, on: eventLoop, timeout: JoinTrial.dialTime) { _ in }
                     .close(promise: nil)
             }
-            let text =
-                "a member cannot dial \(url). Open the ports 2379 and 2380 of this host, or give another --address"
+            let ports: String = token.isStoreOnly ? "that port and the one below" : "the ports 2379 and 2380"
+            let text = "a member cannot dial \(url). Open \(ports) of this host, or give another --address"
             dial.assumeIsolated().whenComplete { result in
                 reply(result.map { Bytes() }.mapError { _ in RPCStatus(Self.refusal, text) })
             }
@@ -99,7 +104,11 @@ struct JoinService {
             var member = ClusterMember(
                 id: token.member, name: fields[1], peerURLs: urls.map(\.description).sorted(), isLearner: true)
             member.key = peer.certificate.keyDigest
-            let files = [root, server.certificatePEM, peer.certificatePEM].map { String(decoding: $0, as: UTF8.self) }
+            var files = [root, server.certificatePEM, peer.certificatePEM].map { String(decoding: $0, as: UTF8.self) }
+            if token.isStoreOnly {
+                member.role = fields.dropFirst(5).contains(Self.inContainer) ? .storeOnlyContainer : .storeOnlyHost
+                files.append(settings.text)
+            }
             return Candidate(
                 token: token, member: member, answer: TextFields.encode(files),
                 removesPredecessor: fields.dropFirst(5).contains(Self.removesPredecessor),

@@ -56,11 +56,12 @@ final class Joining {
                 "the member at \(url) cannot dial this one at localhost: give --initial-advertise-peer-urls "
                     + "and --listen-peer-urls, as `martletctl token create --print-join-command` shows")
         }
-        let request = [
+        var request = [
             token.text, configuration.name, TextFields.text(publicKey),
             configuration.initialAdvertisePeerURLs.map(\.description).joined(separator: ","),
             renewal.serverHosts.joined(separator: ","), JoinService.removesPredecessor,
         ]
+        if configuration.isInContainer { request.append(JoinService.inContainer) }
         let (url, answer) = try await ask(TextFields.encode(request), tls, isPatient: isPatient)
         guard let files = TextFields.decode(answer), files.count >= 3 else {
             throw refusal("the answer of \(url) cannot be read")
@@ -70,6 +71,7 @@ final class Joining {
         } else {
             try pki.write(Array("\(token.replaced)".utf8), to: pki.replacedFile)
         }
+        if files.count > 3 { try FollowedSettings(text: files[3]).save(in: pki) }
         // The member that has answered knows the new one already.
         try pki.write(peers: url.description)
         try pki.write(token.rootPEM, to: pki.peerRoot)

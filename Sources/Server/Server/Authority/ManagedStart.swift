@@ -23,6 +23,7 @@ struct ManagedStart {
         guard let pki = given.pki else { return given }
         try AddressCheck.run(given)
         for step in try given.directory.settle() { logger.warning("\(step)") }
+        if given.isInContainer { try await ContainerStart(configuration: given, logger: logger).makeRoomForNewCode() }
         var start = ManagedStart(given, pki, logger)
         return try await start.run()
     }
@@ -43,7 +44,7 @@ struct ManagedStart {
             case .showToken(let isPatient): try await showToken(isPatient: isPatient)
             case .renewCertificates: findings.certificates = try renewal.prepare()
             case .proceed: return try proceed()
-            case .refuse(let refusal): throw StartError(refusal.text(given.remedies))
+            case .refuse(let refusal): throw StartError(refusal, given.remedies)
             }
         }
         throw StartError(StartRefusal(.noProgress, member: nil).text(given.remedies))

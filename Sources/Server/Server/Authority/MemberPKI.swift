@@ -51,6 +51,8 @@ struct MemberPKI: Sendable {
     var replacedFile: String { folder + "/replaces" }
     /// Holds the ID that the member's token has named. A restore changes the member's ID, and keeps this file.
     var joinedFile: String { folder + "/joined" }
+    /// Holds the `FollowedSettings` of a store-only member.
+    var settingsFile: String { folder + "/settings" }
 
     /// True if the member has founded or joined a cluster. A refused join leaves only the member's key.
     var isEnrolled: Bool { Self.exists(peerCertificate) || Self.exists(authorityKey) }

@@ -10,8 +10,9 @@ import Transport
 import TransportSecurity
 
 /// The chores of a running member. In a cluster with a CA of its own, a learner asks for its promotion, a voter fetches
-/// the CA's key and removes its predecessor, and every member records a new address and keeps track of its peers. With
-/// etcd's flags, a member only warns of a new address. Owner: a task of its own.
+/// the CA's key and removes its predecessor, and every member records a new address and keeps track of its peers. A
+/// store-only member follows the servers' settings. With etcd's flags, a member only warns of a new address. Owner: a task
+/// of its own.
 struct MemberUpkeep: Sendable {
     private static let timeout = TimeAmount.seconds(5)
     /// Longer than the other member waits for a connection.
@@ -27,12 +28,14 @@ struct MemberUpkeep: Sendable {
     private let side: PeerSide
     private let peers: PeerNetwork
     private let logger: Logger
+    private let endLife: @Sendable (LifeEnd) -> Void
     private let startedAt = NIODeadline.now()
 
     private var hasKey = false
     private var notedPeers = ""
     private var replaced: MemberID?
     private var nextMove = NIODeadline.distantPast
+    private var nextFollowing: NIODeadline = .distantPast
     private var warnings: Set<String> = []
 
     init(_ context: MemberContext, side: PeerSide, peers: PeerNetwork) {
@@ -40,6 +43,7 @@ struct MemberUpkeep: Sendable {
         stateMachine = context.stateMachine
         raft = context.status.raft
         logger = context.logger
+        endLife = context.endLife
         self.side = side
         self.peers = peers
     }
@@ -80,6 +84,7 @@ struct MemberUpkeep: Sendable {
                 if !own.isLearner {
                     await removePredecessor(pki, table)
                     await keepKey(pki, from: others)
+                    if table.storeOnly.contains(own.id) { await followServers(pki, table) }
                 }
             }
             let isBusy = !hasKey && table.members.count != 1 || isMoving && !isSettled
@@ -142,6 +147,23 @@ struct MemberUpkeep: Sendable {
         }
         unlink(pki.replacedFile)
         replaced = nil
+    }
+
+    /// Restarts the member with the servers' settings if all of them respond, agree, and differ from this member.
+    private mutating func followServers(_ pki: MemberPKI, _ table: MemberTable) async {
+        guard .now() >= nextFollowing else { return }
+        nextFollowing = .now() + Self.patience
+        var answers: Set<Bytes?> = []
+        for server in table.servers { answers.insert(await ask(server, .settings)) }
+        guard answers.count == 1, let answer = answers.first ?? nil else { return }
+        let settings = FollowedSettings(text: String(decoding: answer.array, as: UTF8.self))
+        guard let followed = settings.applied(to: configuration),
+            FollowedSettings(followed) != FollowedSettings(configuration)
+        else { return }
+        do { try settings.save(in: pki) } catch {
+            return warnOnce("cannot save the servers' settings", ["error": "\(error)"], about: "settings")
+        }
+        endLife(.settingsChanged)
     }
 
     // MARK: The CA's key

@@ -49,15 +49,7 @@ enum FlagTable {
             "cluster-init",
             "start a new cluster that makes its own certificates, and that other members join with tokens",
             \.foundsAuthority),
-        .custom("join", "TOKEN", "join the cluster that made this token (martletctl token create)") {
-            (configuration, text) throws(ConfigurationError) in
-            configuration.joinToken = JoinToken(text.trimmed)
-            guard configuration.joinToken != nil else {
-                throw ConfigurationError(
-                    "not a join token, or a damaged one: copy the whole last line of `martletctl token create`")
-            }
-        },
-        .certificateHosts, .movedMembers,
+        .join, .storeOnly, .certificateHosts, .movedMembers,
         .custom("initial-cluster", "NAME=URL,...", "members at first start", default: "this member") {
             (configuration, text) throws(ConfigurationError) in
             configuration.initialCluster = Flag.tidy(urls: text, emptyHost: "0.0.0.0")

@@ -90,6 +90,9 @@ extension ServerCommand {
                     "--advertise-client-urls is required when --listen-client-urls is set explicitly")
             }
         }
+        let implied: [Setting] = try configuration.settingsOfStoreOnly(besides: Set(applied.map(\.name)))
+        try configuration.apply(implied)
+        applied += implied
         let choice = DataDirectoryChoice(applied: applied, overridden: overridden, fallback: fallback)
         var settled = configuration
         try? choice.settle(&settled)

@@ -13,7 +13,9 @@ extension ServerConfiguration {
     mutating func adoptOwnAuthority(in directory: String, given: Set<String>) throws(ConfigurationError) {
         var files = MemberPKI(dataDirectory: directory)
         hasGivenPeerURLs = given.contains("initial-advertise-peer-urls")
-        guard foundsAuthority || joinToken != nil || files.isEnrolled else {
+        // A container without data and token waits later, with advice.
+        let isContainer: Bool = storeOnly != nil && !Self.isOfSetUpHost(directory)
+        guard foundsAuthority || joinToken != nil || files.isEnrolled || isContainer else {
             if !certificateHosts.isEmpty { notes.append("--tls-san has no effect without --cluster-init or --join") }
             return try refuseLostFiles(in: directory)
         }

@@ -35,6 +35,7 @@ package struct ServerConfiguration: Sendable {
     /// `--cluster-init` and `--join`.
     var foundsAuthority = false
     var joinToken: JoinToken?
+    var storeOnly: StoreOnlyAddress?
     /// Set if the cluster has a CA of its own.
     var pki: MemberPKI?
     /// `--tls-san`.

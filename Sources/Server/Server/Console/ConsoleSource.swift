@@ -135,9 +135,11 @@ final class ConsoleSource: MonitoredMember {
         cluster.founding = founding == 0 ? "" : founding.hex()
         cluster.observer = stateMachine.identity.memberID.description
         cluster.members = stateMachine.published.withLock { $0.members }.map {
-            ObservedMember(
+            var member = ObservedMember(
                 id: $0.id.description, name: $0.name, isLearner: $0.isLearner, peerURLs: $0.peerURLs,
                 clientURLs: $0.clientURLs)
+            (member.isStoreOnly, member.isContainer) = ($0.isStoreOnly, $0.role == .storeOnlyContainer)
+            return member
         }
         // A member that waits for its first snapshot knows only its peers' IDs.
         if cluster.members.isEmpty {

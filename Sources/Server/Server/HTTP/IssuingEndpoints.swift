@@ -10,6 +10,7 @@ import TransportSecurity
 /// Makes join tokens and client certificates for the administrator. Owner: the event loop.
 ///
 /// - `POST /martlet/token?seconds=N&replace=ID` answers with a token. `replace` is optional, and hexadecimal.
+///   With `&role=store-only`, and for the successor of a store-only member, the token is for such a member.
 /// - `POST /martlet/certificate?seconds=N&name=NAME&key=KEY` answers with a certificate, an empty line and the root. The
 ///   public key is in DER form and Base64 for URLs.
 struct IssuingEndpoints {
@@ -41,12 +42,13 @@ struct IssuingEndpoints {
             return Self.refusal(503, "this member does not have the CA's key yet: name a voter in --endpoints")
         }
         do throws(TLSError) {
-            if isToken { return try token(seconds: seconds, replacing: parameter("replace")) }
+            if isToken { return try token(seconds: seconds, replacing: parameter("replace"), role: parameter("role")) }
             return try certificate(seconds: seconds, name: parameter("name") ?? "", key: parameter("key") ?? "")
         } catch { return Self.refusal(500, error.message) }
     }
 
-    private func token(seconds: Int64, replacing: String?) throws(TLSError) -> HTTPResponse {
+    private func token(seconds: Int64, replacing: String?, role: String?) throws(TLSError) -> HTTPResponse {
+        guard role == nil || role == "store-only" else { return Self.refusal(400, "the role can only be store-only") }
         let table = stateMachine.published.withLock { $0.table }
         let replaced = MemberID(UInt64(replacing ?? "", radix: 16) ?? 0)
         if replacing != nil, table[replaced] == nil { return Self.refusal(400, "member not found") }
@@ -58,7 +60,7 @@ struct IssuingEndpoints {
         let token = JoinToken.make(
             urls: urls, root: try PeerCertificate(file: pki.peerRoot), expiry: MemberPKI.now + seconds,
             replaced: replaced, founding: stateMachine.founding.load(ordering: .acquiring),
-            authority: try pki.authority(of: .peer))
+            isStoreOnly: role != nil || table[replaced]?.isStoreOnly == true, authority: try pki.authority(of: .peer))
         logger.info("made a join token", metadata: ["seconds": "\(seconds)"])
         return HTTPResponse(status: 200, text: token + "\n")
     }

@@ -105,8 +105,8 @@ final class ClientLoop {
         issuing = configuration.pki.map { IssuingEndpoints(pki: $0, stateMachine: stateMachine, logger: logger) }
         joins = configuration.pki.map { [requests] in
             JoinService(
-                eventLoop: inbox.eventLoop, pki: $0, requests: requests, leader: leader, membership: membership,
-                peers: peers, logger: logger)
+                eventLoop: inbox.eventLoop, pki: $0, settings: FollowedSettings(configuration), requests: requests,
+                leader: leader, membership: membership, peers: peers, logger: logger)
         }
         let admission = WriteAdmission(
             requests: requests, member: identity.memberID, quota: SpaceQuota(bytes: configuration.quotaBytes),

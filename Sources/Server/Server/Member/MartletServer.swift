@@ -168,7 +168,7 @@ package final class MartletServer: Sendable {
             case .superseded: .superseded
             case .outgrown: .outgrown
             case .nobodyHasData: .nobodyHasData
-            case .signal, .removed, .calledRemoved: .handled
+            case .signal, .removed, .calledRemoved, .settingsChanged: .handled
             }
         return remains
     }

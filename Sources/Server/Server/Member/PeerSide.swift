@@ -293,6 +293,7 @@ final class PeerSide: PeerDelegate {
         if kind == .repair { return reply(repair.offerStore(to: member, body)) }
         if kind == .backupStance { return reply(.success(backups.stance(configuration.backup))) }
         if kind == .members { return reply(.success(membersBytes())) }
+        if kind == .settings { return reply(.success(Bytes(Array(FollowedSettings(configuration).text.utf8)))) }
         if kind == .meet { return reply(identityWatch.answer(body, .called, from: nil, isLinked: true)) }
         if kind == .dialBack, let pki = configuration.pki {
             let caller = stateMachine.published.withLock { $0.table[member] }

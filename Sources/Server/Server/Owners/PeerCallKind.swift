@@ -20,6 +20,8 @@ enum PeerCallKind: Equatable {
     case dialBack
     /// Exchanges the members' standings (`IdentityWatch`).
     case meet
+    /// Asks a server for its `FollowedSettings`.
+    case settings
 
     /// The numbers go over the wire, so none of them changes or is used again.
     private static let table: [(number: UInt32, kind: PeerCallKind)] = [
@@ -28,6 +30,7 @@ enum PeerCallKind: Equatable {
         (7, .leader(.memberPromote)), (100, .storedHash(.compactions)), (101, .report), (102, .storedHash(.records)),
         (103, .backupStance), (110, .repair),
         (120, .leader(.memberJoin)), (121, .authorityKey), (122, .members), (123, .dialBack), (124, .meet),
+        (125, .settings),
     ]
 
     /// Returns nil for a call of a later release.

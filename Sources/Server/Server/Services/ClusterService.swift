@@ -45,7 +45,7 @@ final class ClusterService {
             // Like in etcd, the header has no revision.
             let response = MemberListResponse(
                 header: headers.make(revision: 0), members: members.map { Wire.Member($0) })
-            call.reply(response.encoded().array)
+            call.reply(response.encoded().array + MemberRoles.encode(members).array)
         }
         guard request.linearizable else { return answer() }
         requests.linearize { error in
@@ -95,6 +95,9 @@ final class ClusterService {
         let answer = { call.reply(size: 0) { _ in } }
         // The target leads already.
         guard target != own else { return answer() }
+        guard !members.contains(where: { $0.id == target && $0.isStoreOnly }) else {
+            return call.fail(RPCStatus(.failedPrecondition, "that member is store-only: choose a server as the leader"))
+        }
         guard replica.push(.transferLeadership(to: target)) else {
             return call.fail(RPCStatus(.tooManyRequests))
         }

@@ -45,6 +45,11 @@ final class WriteAdmission {
     }
 
     private func raiseNoSpace(liveBytes: Int, growth: Int) {
+        // The alarm would stop the servers' writes, also after this member is switched off.
+        guard !status.applied.isStoreOnly.load(ordering: .relaxed) else {
+            for call in admission.takeWaiting() { refuse(call) }
+            return
+        }
         logger.warning(
             "raising alarm NOSPACE: a write does not fit into the quota",
             metadata: ["live-bytes": "\(liveBytes)", "write-bytes": "\(growth)", "quota-bytes": "\(quota.bytes)"])

@@ -20,6 +20,8 @@ package enum LifeEnd: Sendable {
     case outgrown
     /// The member waits for data that no member has, and its flags name a new cluster. It restarts, and founds that.
     case nobodyHasData
+    /// The member is store-only, and restarts with the servers' new settings.
+    case settingsChanged
     /// The member has applied its own removal.
     case removed
     /// Another member says that this one was removed. That may be the work of `--force-new-cluster`.
@@ -35,7 +37,9 @@ extension LifeEnd {
     var isFinal: Bool {
         switch self {
         case .signal, .removed, .calledRemoved: true
-        case .snapshotReceived, .storeDiffers, .lostLog, .met, .superseded, .outgrown, .nobodyHasData: false
+        case .snapshotReceived, .storeDiffers, .lostLog, .met, .superseded, .outgrown, .nobodyHasData,
+            .settingsChanged:
+            false
         }
     }
 }

@@ -29,6 +29,8 @@ extension ServerConfiguration {
         options.replica.heldTicksMax = (5000 + 2 * electionMilliseconds) / heartbeatMilliseconds
         // The shortest lease must last longer than an election.
         options.leases.ttlSecondsMin = Int64((electionMilliseconds * 3 / 2 + 999) / 1000)
+        // Shorter leases serve locks and sessions, whose clients watch the time.
+        options.leases.deferredSecondsMin = 15
         return options
     }
 
@@ -60,6 +62,7 @@ extension ServerConfiguration {
         remedies.logDirectory = directory.log == layout.defaultLog ? "" : directory.log
         remedies.hasOwnAuthority = pki != nil
         remedies.isSetUp = Self.isOfSetUpHost(effectiveDataDirectory)
+        remedies.isStoreOnly = storeOnly != nil
         remedies.repairs = repairsStore
         remedies.backupPlace = backup.place.address
         remedies.encryptsBackups = !backup.recipients.isEmpty

@@ -90,6 +90,18 @@ package enum ServerMain {
         // member restarts.
         let lock = try await StoreDirectory.waitForLock(given, logger: logger)
         try await VolatileStart.prepare(given, logger: logger)
+        guard given.isInContainer else { try await runMembers(given, lock, logger, queue, ends, life, isRunning) }
+        do { try await runMembers(given, lock, logger, queue, ends, life, isRunning) } catch {
+            guard (error as? StartError)?.isFinal == true else { throw error }
+            await ContainerStart(configuration: given, logger: logger).wait("\(error)")
+        }
+    }
+
+    /// Runs one member after the other in the locked directory.
+    private static func runMembers(
+        _ given: ServerConfiguration, _ lock: DirectoryLock, _ logger: Logger, _ queue: LogQueue,
+        _ ends: AsyncStream<LifeEnd>, _ life: AsyncStream<LifeEnd>.Continuation, _ isRunning: RunningFlag
+    ) async throws -> Never {
         let configuration = try await ManagedStart.prepare(given, logger: logger)
         var iterator = ends.makeAsyncIterator()
         var remains: Remains?
@@ -98,8 +110,10 @@ package enum ServerMain {
         func live() async throws {
             let number = lives.value.load(ordering: .acquiring)
             let server = try await MartletServer.launch(
-                configuration, lock: lock, after: remains, logger: logger, logQueue: queue,
+                configuration.followingServers(logger), lock: lock, after: remains, logger: logger, logQueue: queue,
                 onServing: {
+                    // A signal that follows the line below must find a member to stop.
+                    isRunning.value.store(true, ordering: .releasing)
                     logger.info("ready to serve client requests")
                     ProcessControl.notifyReady()
                 },
@@ -115,7 +129,7 @@ package enum ServerMain {
                 })
             isRunning.value.store(true, ordering: .releasing)
             let reason: LifeEnd = await iterator.next() ?? .signal(SIGTERM)
-            if reason.isFinal { await finish(server, reason, configuration, logger, queue) }
+            if reason.isFinal { await finish(server, reason, configuration, logger, queue, isRunning) }
             remains = await server.suspend(for: reason)
         }
         while true {
@@ -137,7 +151,7 @@ package enum ServerMain {
 
     private static func finish(
         _ server: MartletServer, _ reason: LifeEnd, _ configuration: ServerConfiguration, _ logger: Logger,
-        _ queue: LogQueue
+        _ queue: LogQueue, _ isRunning: RunningFlag
     ) async -> Never {
         if case .signal(let received) = reason {
             logger.info(
@@ -159,7 +173,13 @@ package enum ServerMain {
                 // Start scripts wait for these words of etcd.
                 "error": "the member has been permanently removed from the cluster",
             ])
+        // From here on, a signal stops the process at once.
+        if configuration.isInContainer { isRunning.value.store(false, ordering: .releasing) }
         await server.stop(beforeExit: true)
+        if configuration.isInContainer {
+            let container = ContainerStart(configuration: configuration, logger: logger)
+            await container.wait("it was removed from the cluster. \(container.remedy)")
+        }
         end(queue)
         exit(0)
     }

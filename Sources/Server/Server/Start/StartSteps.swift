@@ -51,7 +51,7 @@ final class StartSteps {
             case .refuse(let refusal):
                 // A CA that was made for this start has signed nothing that is in use.
                 if let pki = configuration.pki, pki.isNew, earlier.life == .none { pki.discard() }
-                throw StartError(refusal.text(configuration.remedies))
+                throw StartError(refusal, configuration.remedies)
             default:
                 try prepare(step)
                 try start.carryOut(step, random: &random)

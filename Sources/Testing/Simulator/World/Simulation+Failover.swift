@@ -1,6 +1,8 @@
 import MemberCore
 import Primitives
 import RaftCore
+import StateMachine
+import Synchronization
 
 /// A phase of some runs. The leader of the idle cluster fails, and the members must stop following it within a time limit.
 extension Simulation {
@@ -33,13 +35,15 @@ extension Simulation {
         try runConvergence()
     }
 
-    /// Waits until the faults have no effects any more, and all members serve and follow one leader.
+    /// Waits until the faults have no effects any more, and all members serve and follow one leader. A store-only
+    /// member must have handed the leadership over by then.
     func calmLeader() throws(Violation) -> (Machine, MemberDriver) {
         let (members, calm) = (finalMembers, now + Self.calmNanoseconds)
         var found: (Machine, MemberDriver)?
         try expect("liveness", "the idle cluster has no leader", within: 60 * Duration.second) {
             guard now > calm, let leader = readyLeader, let driver = leader.driver else { return false }
             found = (leader, driver)
+            if driver.core.stateMachine.published.withLock({ $0.table.storeOnly }).contains(leader.id) { return false }
             return members.allSatisfy {
                 $0.acceptsClients && $0.driver?.raft.leader == leader.id && $0.driver?.raft.term == driver.raft.term
             }

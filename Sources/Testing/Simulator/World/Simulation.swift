@@ -76,6 +76,7 @@ package final class Simulation {
 
     private func makeMachines() {
         var members = (0..<options.memberCount).map { Self.member($0) }
+        if options.hasStoreOnly { members[members.count - 1].role = .storeOnlyHost }
         // As in production, founders do not know each other's client URLs.
         if members.count > 1 { for index in members.indices { members[index].clientURLs = [] } }
         if options.hasTokens { for index in members.indices { members[index].key = MachineKeys.founder(index).key } }
@@ -96,6 +97,10 @@ package final class Simulation {
             }
             core.log.segmentBytes = options.segmentBytes
             core.log.retainedBytes = options.retainedBytes
+            if options.sparesFlash {
+                core.log.paddedBytesMax = 768
+                (core.leases.deferredSecondsMin, core.leases.deferralNanoseconds) = (0, 300_000_000)
+            }
             core.log.recyclesSegments = options.recyclesSegments
             core.store.tailBytesMax = options.tailBytesMax
             core.store.markBytesMin = options.markBytesMin

@@ -56,7 +56,7 @@ extension HostGoal {
 
     /// Each host has its own settings for backups and messages.
     var adviceForOtherHosts: [String] {
-        let others = situation.keepsStore ? host.store?.others.map(\.title) ?? [] : []
+        let others = situation.keepsStore ? host.store?.otherServers.map(\.title) ?? [] : []
         // The URLs are secrets.
         let flags = [
             request.backupLocation.map { "--backup-to \(Settings.shellWord($0))" },

@@ -22,6 +22,7 @@ struct HostGoal {
     let recovery: RecoveryFile
     let service: Service
     let transfer: ServerTransfer?
+    let elections: ElectionPlan
     /// The shared settings that k3s gets from the commands' file.
     private let k3sSettings: SharedSettings
     /// The files of the inherited settings that this host lacks.
@@ -63,6 +64,7 @@ struct HostGoal {
         let all = host.k3s.handMadeShared.entries.merging(k3sSettings.entries) { $1 }
         recovery.k3sSettings = all.filter { K3sFindings.sharedNames.contains($0.key) }
         if let path = all[SharedSettings.encryptionFile] { recovery.attachments[path] = host.attachments[path] }
+        elections = try Self.elections(request, inherited, situation, isShared: member.address != nil, on: host)
         self.transfer = transfer
         self.k3sSettings = k3sSettings
         self.request = request
@@ -82,13 +84,33 @@ struct HostGoal {
         try check()
     }
 
-    private static func checkURLs(of request: SetupRequest) throws(Refusal) {
+    static func checkURLs(of request: SetupRequest) throws(Refusal) {
         for (flag, url) in [("--notify", request.notifyURL ?? ""), ("--heartbeat", request.heartbeatURL ?? "")] {
             let isURL = (url.hasPrefix("http://") || url.hasPrefix("https://")) && !url.contains(where: \.isWhitespace)
             guard url.isEmpty || isURL else {
                 throw Refusal("\(flag) takes a URL that begins with https:// or http://")
             }
         }
+    }
+
+    /// A single server that grows gets patient timers. Any other keeps its choice, or takes that of its cluster.
+    private static func elections(
+        _ request: SetupRequest, _ inherited: RecoveryFile?, _ situation: HostSituation, isShared: Bool,
+        on host: HostFindings
+    ) throws(Refusal) -> ElectionPlan {
+        let given: Elections.Choice? = request.electionTimers.flatMap { Elections.Choice(rawValue: $0) }
+        guard given != nil || request.electionTimers == nil else {
+            throw Refusal("--election-timers takes patient or kubernetes")
+        }
+        let servers: [String] = situation.keepsStore ? host.store?.otherServers.map(\.name) ?? [] : []
+        let inviter: Elections? = situation == .joined ? inherited?.elections ?? Elections() : nil
+        var choice: Elections.Choice? = host.record?.electionTimers
+        if let inviter { choice = inviter.choice }
+        if situation == .restored { choice = inherited?.elections?.choice ?? choice }
+        let wasShared: Bool = host.settings[Settings.peerURL].flatMap(MemberURL.host).map(MemberURL.isLoopback) == false
+        if isShared, !wasShared, servers.isEmpty, !situation.isInherited { choice = choice ?? .patient }
+        let records: [ServerRecord]? = servers.isEmpty ? [] : host.store?.contents?.servers
+        return ElectionPlan(given ?? choice, beside: servers, records: records, inviter: inviter, on: host)
     }
 
     private static func hasOtherAPIServer(_ situation: HostSituation, on host: HostFindings) -> Bool {
@@ -114,16 +136,14 @@ struct HostGoal {
     }
 
     var servesK3s: Bool { if case .nothing = service { false } else { true } }
+    var isOneOfSeveral: Bool { if case .shared = service { true } else { false } }
     var keepsLeasesInMemory: Bool { if case .single(true) = service { true } else { false } }
     /// True until the store has noted that its data come from k3s' etcd.
     var takesEtcd: Bool { situation == .onEtcd || situation == .interrupted && state.progress == .importedEtcd }
     var isNewLocation: Bool { location != host.record?.backupLocation || given.backupLocation != nil }
 
     /// Saved URLs are not tried again: their receiver may run in the cluster that is waiting for this command.
-    var testMessage: [Step] {
-        let (notify, heartbeat) = (given.notifyURL ?? "", given.heartbeatURL ?? "")
-        return notify.isEmpty && heartbeat.isEmpty ? [] : [.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat)]
-    }
+    var testMessage: [Step] { given.testMessage }
 
     var leasesLeaveMemory: Bool {
         let wereInMemory = host.files[.k3sVolatile] != nil || host.store?.contents?.hasVolatileMark == true
@@ -143,6 +163,7 @@ struct HostGoal {
         record.heartbeatURL = recovery.heartbeatURL
         record.recoveryFile = HostFile.recovery.rawValue
         record.k3sToken = recovery.k3sToken
+        record.electionTimers = elections.choice
         record.invitation = situation == .restored ? "" : host.record?.invitation ?? ""
         if case .joined(let invitation) = state.progress { record.invitation = invitation }
         return host.writing(.record, record.text)
@@ -159,7 +180,9 @@ struct HostGoal {
     var k3sConnection: [Step] {
         let unwanted = [HostFile.k3sOneServer, .k3sVolatile].filter { !k3sOptions.contains($0) }
         let connection = servesK3s ? host.writing(.k3sTLS, HostFile.k3sTLS.fixedText) : []
-        return k3sSharedSteps + host.removing(unwanted) + connection
+        let timers: String? = isOneOfSeveral ? elections.fileText : nil
+        let electing: [Step] = timers.map { host.writing(.k3sElections, $0) } ?? host.removing([.k3sElections])
+        return k3sSharedSteps + electing + host.removing(unwanted) + connection
     }
 
     /// The changes that need the running stores.
@@ -178,7 +201,8 @@ struct HostGoal {
         let remedy =
             "ExecStartPre=-/bin/sh -c '[ -e \"\(host.layout.path(.k3sTLS))\" ] || echo k3s has lost its settings for "
             + "Martlet, which has its data. Run: martletctl setup'\n"
-        let unit = HostFile.k3sDropIn.fixedText + (host.k3s.asksForEtcd ? remedy : "")
+        let timers: String = isOneOfSeveral ? elections.variables : ""
+        let unit = HostFile.k3sDropIn.fixedText + (host.k3s.asksForEtcd ? remedy : "") + timers
         let dropIn = servesK3s ? host.writing(.k3sDropIn, unit) : []
         let isNeeded = servesK3s && (host.k3s.token == nil || !keepingFolder) && !recovery.k3sToken.isEmpty
         let text = Settings(["K3S_TOKEN": recovery.k3sToken]).text

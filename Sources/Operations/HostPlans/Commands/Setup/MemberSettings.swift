@@ -16,10 +16,10 @@ struct MemberSettings {
     /// The folder to which `HostPath.data` is a link, or will be.
     private var storeTarget: String?
     /// The names that no hand-made file may set any longer.
-    private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name]
+    private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name, Settings.storeOnly]
 
     /// - Parameter isShared: True if other hosts must reach the member, also if they could not so far.
-    init(_ request: SetupRequest, isShared: Bool, on host: HostFindings) throws(Refusal) {
+    init(_ request: SetupRequest, isShared: Bool, isStoreOnly: Bool = false, on host: HostFindings) throws(Refusal) {
         self.host = host
         storeTarget = host.disks.storeTarget
         name = request.name ?? host.settings[Settings.name] ?? host.hostName
@@ -27,10 +27,11 @@ struct MemberSettings {
             throw Refusal("a member's name has letters, digits, dots and dashes: give one with --name")
         }
         address = try Self.address(request.address, isShared: isShared, on: host)
-        metrics = MetricsPort(on: host)
+        metrics = isStoreOnly ? nil : MetricsPort(on: host)
         own = host.ownSettings
         own[MetricsPort.setting] = metrics.map { _ in MetricsPort.memberURL }
         own[Settings.name] = name
+        own[Settings.storeOnly] = isStoreOnly ? address : nil
         let listened = address.map { $0.contains(":") ? "::" : "0.0.0.0" } ?? "localhost"
         own["ETCD_LISTEN_CLIENT_URLS"] = MemberURL.make(listened, port: 2379) + "," + HostPath.socket
         own["ETCD_ADVERTISE_CLIENT_URLS"] = MemberURL.make(address ?? "localhost", port: 2379)
@@ -41,7 +42,7 @@ struct MemberSettings {
         let hasOwnTimers = host.handMade.contains { file in
             Settings.clusterTimers.keys.contains { file.settings[$0] != nil }
         }
-        if address != nil, !hasOwnTimers { own = Settings(Settings.clusterTimers).overridden(by: own) }
+        if address != nil, !hasOwnTimers, !isStoreOnly { own = Settings(Settings.clusterTimers).overridden(by: own) }
     }
 
     var peerURL: String { MemberURL.make(address ?? "localhost", port: 2380) }
@@ -152,6 +153,11 @@ extension HostFindings {
     var removingMetricsPort: [Step] { stopping([.metricsSocket]) + removing([.metricsSocket, .metricsProxy]) }
 
     func enabling(_ unit: Unit) -> [Step] { installed.contains(unit) && !enabled.contains(unit) ? [.enable(unit)] : [] }
+
+    var startingDoctor: [Step] {
+        enabling(.doctorTimer)
+            + (installed.contains(.doctorTimer) && !running.contains(.doctorTimer) ? [.start(.doctorTimer)] : [])
+    }
 
     func disabling(_ units: [Unit]) -> [Step] {
         units.filter { enabled.contains($0) || running.contains($0) }.map { .disable($0) }

@@ -12,7 +12,7 @@ extension HostPlan {
         let moved = try movedMembers(request.movedMembers, among: store.others)
         guard !store.hasQuorum else { return nil }
         try host.checkHandMadeSettings()
-        var member = try MemberSettings(request, isShared: true, on: host)
+        var member = try MemberSettings(request, isShared: true, isStoreOnly: host.isStoreOnly, on: host)
         let recorded = store.own.flatMap { MemberURL.host(of: $0.peerURL) }.flatMap {
             MemberURL.isLoopback($0) ? nil : $0
         }
@@ -32,6 +32,9 @@ extension HostPlan {
             + (moved.isEmpty
                 ? "One host must be told where the others are now: here that is `martletctl setup --moved \(all)`"
                 : "The cluster serves again as soon as most hosts have done so")
+        if let container = store.others.first(where: \.isContainer) {
+            advice += ". If the machine of \(container.title) has moved, recreate its container with the new address"
+        }
         var rest = request
         rest.movedMembers = []
         // The member's settings keep only the name and the address.
@@ -56,11 +59,12 @@ extension HostPlan {
                 words[1].count(where: { $0 == ":" }) != 1
             else { throw Refusal("--moved takes each member's name and new address, such as store-1=10.0.0.21") }
             // After a power cut, the store's file may not have the name of a new member yet.
-            guard others.contains(where: { $0.name == words[0] || $0.name.isEmpty }) else {
+            guard let other = others.first(where: { $0.name == words[0] }) ?? others.first(where: \.name.isEmpty) else {
                 let names = others.map(\.title).joined(separator: ", ")
                 throw Refusal("--moved: no other member is named \(words[0]); the others are: \(names)")
             }
-            parts.append("\(words[0])=\(MemberURL.make(words[1], port: 2380))")
+            let port: Int = other.isStoreOnly ? MemberURL.port(of: other.peerURL) : 2380
+            parts.append("\(words[0])=\(MemberURL.make(words[1], port: port))")
         }
         return parts.joined(separator: ",")
     }

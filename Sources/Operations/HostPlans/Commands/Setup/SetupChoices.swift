@@ -6,6 +6,8 @@ package struct SetupRequest: Equatable, Sendable {
     package var heartbeatURL: String?
     package var name: String?
     package var address: String?
+    /// The name of an `Elections.Choice`.
+    package var electionTimers: String?
     /// The new addresses of other members, each as NAME=ADDRESS.
     package var movedMembers: [String] = []
     /// `--key`.
@@ -22,6 +24,11 @@ package struct SetupRequest: Equatable, Sendable {
     var clusterUID: String?
 
     package init() {}
+
+    var testMessage: [Step] {
+        let (notify, heartbeat) = (notifyURL ?? "", heartbeatURL ?? "")
+        return notify.isEmpty && heartbeat.isEmpty ? [] : [.sendTestMessage(notifyURL: notify, heartbeatURL: heartbeat)]
+    }
 }
 
 /// The secrets of a host after `setup`. No key and no token of the host is dropped.

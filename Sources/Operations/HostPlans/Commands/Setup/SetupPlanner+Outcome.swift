@@ -26,6 +26,7 @@ extension SetupPlanner {
         }
         if goal.servesK3s, host.installed.contains(.k3s) { steps.append(.recordServer) }
         steps += goal.transfer?.advice.map { .report($0) } ?? []
+        if goal.isOneOfSeveral, hasChanges { steps += goal.elections.advice.map { .report($0) } }
         if goal.leasesLeaveMemory { steps.append(.report(Line("", Self.leaseAdvice))) }
         return steps + backupChecks(hasChanges: hasChanges) + advice.map { .report(Line("", $0)) }
     }
@@ -91,6 +92,7 @@ extension SetupPlanner {
             plan.tell("store", "take over \(names.joined(separator: ", ")) from \(file)")
         }
         goal.transfer?.describe(in: &plan)
+        if goal.isOneOfSeveral { plan.summary += goal.elections.summary }
         if goal.isNewLocation { plan.tell("backups", goal.textOfLocation) }
         if goal.leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
         if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, cluster?.uid != nil {

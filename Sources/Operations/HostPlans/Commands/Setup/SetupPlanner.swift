@@ -9,6 +9,7 @@ extension HostPlan {
     static func setupWithoutSaving(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
         try host.checkNoCopy()
         if let plan = try move(request, on: host) { return plan }
+        if host.isStoreOnly { return try setupStoreOnly(request, on: host) }
         var planner = SetupPlanner(try HostGoal(request, on: host))
         return planner.makePlan()
     }
@@ -210,11 +211,7 @@ struct SetupPlanner {
             steps.append(.delete(key: HostKey.volatileMark))
         }
         if goal.makesKeyOfCluster { steps.append(.put(key: HostKey.recipient, value: host.freshKey.recipient)) }
-        steps += host.enabling(.doctorTimer)
-        if host.installed.contains(.doctorTimer), !host.running.contains(.doctorTimer) {
-            steps.append(.start(.doctorTimer))
-        }
-        return steps
+        return steps + host.startingDoctor
     }
 
     var startingK3s: [Step] {

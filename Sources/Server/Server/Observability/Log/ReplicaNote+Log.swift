@@ -12,6 +12,8 @@ extension Logger {
                 "leader failed to send out heartbeat on time", metadata: ["exceeded-duration": .duration(nanoseconds)])
         case .handsOverToStop(let member):
             info("handing leadership over before stopping", metadata: ["to": "\(member)"])
+        case .handsOverToServer(let member):
+            info("this member is store-only: handing leadership over to a server", metadata: ["to": "\(member)"])
         case .handsOverCorrupt(let member):
             error(
                 "this leader's state differs from the others': handing leadership over",

@@ -16,6 +16,7 @@ package final class AppliedStatus: Sendable {
     package let noSpaceAlarm = Atomic<Bool>(false)
     package let isCorrupt = Atomic<Bool>(false)
     package let isLearner = Atomic<Bool>(false)
+    package let isStoreOnly = Atomic<Bool>(false)
     /// Set when the process is about to end because its data contradicts the leader's. Its lock also orders the
     /// writes to `isCorrupt`.
     private let isEnding = Mutex(false)
@@ -34,6 +35,7 @@ package final class AppliedStatus: Sendable {
         appliedIndex.store(view.appliedIndex.rawValue, ordering: .releasing)
         noSpaceAlarm.store(view.hasNoSpaceAlarm, ordering: .releasing)
         isLearner.store(view.isLearner, ordering: .releasing)
+        isStoreOnly.store(view.isStoreOnly, ordering: .releasing)
         return isEnding.withLock { isEnding in
             let refuses = view.isCorrupt || isEnding
             return isCorrupt.exchange(refuses, ordering: .acquiringAndReleasing) != refuses

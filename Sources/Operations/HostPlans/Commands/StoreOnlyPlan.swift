@@ -1,0 +1,203 @@
+/// The plans for a store-only member, the third vote of two servers. Its host has no k3s of the cluster, no backups and
+/// none of their secrets.
+extension HostPlan {
+    /// What the user must know before the data goes to another machine.
+    private static let priceOfStoreOnly: [Line] = [
+        Line(
+            "warning", "whoever can read its data directory or volume has all Secrets, and can administer the cluster"),
+        Line("disk", "it writes every few seconds, so the disks of its machine will not spin down"),
+    ]
+
+    // MARK: On a server
+
+    /// A cluster has at most one store-only member, so the new one replaces the present one.
+    static func inviteStoreOnly(to store: StoreFindings, seconds: Int64, on host: HostFindings) throws(Refusal)
+        -> HostPlan
+    {
+        let servers: [StoreFindings.Member] = store.otherServers.filter { !$0.isLearner }
+        guard !servers.isEmpty else {
+            throw Refusal(
+                "a store-only member needs two servers. Beside one, the cluster would stop if either machine failed. "
+                    + "Add the second server first: martletctl invite")
+        }
+        guard !servers.count.isMultiple(of: 2) else {
+            throw Refusal(
+                "\(servers.count + 1) servers need no further vote: it would not let the cluster survive more")
+        }
+        for server in servers {
+            guard let release = server.release, store.hasQuorum else {
+                throw Refusal("\(server.title) does not respond. Start it: all servers must run for this command")
+            }
+            guard !release.split(separator: ".").map({ Int($0) ?? 0 }).lexicographicallyPrecedes([0, 7]) else {
+                throw Refusal(
+                    "\(server.title) runs Martlet \(release), and a store-only member needs 0.7.0: upgrade it")
+            }
+        }
+        var plan = HostPlan()
+        plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and makes no backups")
+        let old: StoreFindings.Member? = store.others.first(where: \.isStoreOnly)
+        if let old { plan.tell("store", "it replaces \(old.title), which stays a member until the code is used") }
+        plan.summary += priceOfStoreOnly
+        plan.steps = [.inviteStoreOnly(replacing: old?.id, seconds: seconds)]
+        return plan
+    }
+
+    /// The plan of `leave` if fewer than two servers stay beside a store-only member; nil otherwise. That member is
+    /// removed first, so an interruption leaves a cluster of servers.
+    static func leaveAfterStoreOnly(to choice: K3sDatastore?, on host: HostFindings) throws(Refusal) -> HostPlan? {
+        guard let store = host.store, !store.isCopy, store.own?.isLearner == false, store.hasQuorum,
+            let third = store.others.first(where: \.isStoreOnly), store.otherServers.count(where: { !$0.isLearner }) < 2
+        else { return nil }
+        var after: HostFindings = host
+        after.store?.others = store.otherServers
+        var plan: HostPlan = try leave(to: choice, on: after)
+        let endpoints: [String] = ([store.own].compactMap { $0 } + store.otherServers).compactMap {
+            MemberURL.client(ofPeer: $0.peerURL)
+        }
+        plan.summary.insert(Line("store", "first remove \(third.title): a store-only member needs two servers"), at: 0)
+        let command: String =
+            third.isContainer ? "docker rm --force martlet && docker volume rm martlet" : "martletctl leave"
+        plan.steps.insert(.removeStoreOnly(third.id, through: endpoints), at: 0)
+        plan.steps.append(
+            .report(Line("next", "\(third.title) still has a copy of the data. On its machine: \(command)")))
+        return plan
+    }
+
+    // MARK: On its own host
+
+    static func joinStoreOnly(_ invitation: Invitation, _ request: SetupRequest, on host: HostFindings)
+        throws(Refusal) -> HostPlan
+    {
+        let state: HostState = host.state
+        if state.progress.leavesDataAlone, host.record?.invitation == invitation.id {
+            return try setup(request, on: host)
+        }
+        guard !host.isK3sAttached, !state.isSetUp || host.isStoreOnly else {
+            throw Refusal(
+                "this host is set up as a server, and a store-only member needs a machine of its own. Use another "
+                    + "machine, or run `martletctl leave` here first")
+        }
+        try host.checkHandMadeSettings(asStoreOnly: true)
+        try host.checkStoreDisk()
+        let request: SetupRequest = PendingJoin(on: host).map { request.completed(by: $0.request) } ?? request
+        var member = try MemberSettings(request, isShared: true, isStoreOnly: true, on: host)
+        member.forgetBackups()
+        var plan = HostPlan()
+        let place: String = "as \(member.name) at \(member.address ?? "")"
+        plan.tell("store", "join \(invitation.names.joined(separator: ", ")) \(place), as a store-only member")
+        plan.summary += priceOfStoreOnly
+        let isResumed: Bool = state.progress == .joining(invitation: invitation.id)
+        if !isResumed {
+            // The member that this code replaces may still run here.
+            var successor: HostFindings = host
+            if host.isStoreOnly { successor.store = nil }
+            try check(invitation, for: member, on: successor)
+            plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
+        }
+        plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
+        if !isResumed {
+            if host.store != nil {
+                plan.tell("store", "set \(host.titleOfStore) aside")
+                plan.question = "Go on?"
+            }
+            plan.steps += [.mark(.joining(invitation: ""))] + host.disabling([.martlet]) + [.setAsideStore]
+            plan.steps.append(.mark(.joining(invitation: invitation.id)))
+        }
+        var record: HostRecord = host.recordOfStoreOnly(request)
+        record.invitation = invitation.id
+        plan.steps += host.writing(.record, record.text) + member.steps
+        plan.steps += [.enable(.martlet), .startMember(.join(token: invitation.token)), .awaitVote]
+        plan.steps += host.startingDoctor + outcomeOfStoreOnly + [.mark(nil), .remove(.invitation)]
+        plan.save(SetupRequest(), on: host)
+        return plan
+    }
+
+    static func setupStoreOnly(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
+        let state: HostState = host.state
+        guard state.progress.leavesDataAlone else {
+            throw state.progress.isJoining
+                ? Refusal("a join was interrupted: repeat `martletctl join`, with a new code if need be")
+                : HostFindings.refusalOfInterruptedLeave
+        }
+        guard request.backupLocation == nil, request.key == nil, request.electionTimers == nil,
+            request.startsAfresh == nil
+        else {
+            throw Refusal(
+                "this host is a store-only member, without backups or k3s. Run this command on the servers. To make "
+                    + "this host a server, run `martletctl leave` first")
+        }
+        guard let store = host.store, store.isEnrolled, store.own != nil || !store.hasQuorum else {
+            throw Refusal(
+                "this store-only member was removed, or has lost its data. Run `martletctl invite --store-only` on a "
+                    + "server, and its join command here")
+        }
+        try host.checkHandMadeSettings()
+        try host.checkStoreDisk()
+        try HostGoal.checkURLs(of: request)
+        let all: SetupRequest = request.completed(by: SetupRequest(savedOn: host))
+        let member = try MemberSettings(all, isShared: true, isStoreOnly: true, on: host)
+        var plan = HostPlan()
+        var changes: [Step] = host.writing(.record, host.recordOfStoreOnly(all).text) + member.steps
+        changes += host.enabling(.martlet)
+        if !member.steps.isEmpty || store.contents == nil || state.progress == .changing {
+            plan.tell("store", "start it as \(member.name) at \(member.address ?? ""), as a store-only member")
+            changes.append(
+                member.peerURL == host.settings[Settings.peerURL] ? .startMember(nil) : .startMemberAtNewAddress)
+        }
+        changes += host.startingDoctor + host.removing([.invitation])
+        plan.steps = request.testMessage + (changes.isEmpty ? [] : [.mark(.changing)] + changes)
+        plan.steps += outcomeOfStoreOnly + [.mark(nil)]
+        return plan
+    }
+
+    private static let outcomeOfStoreOnly: [Step] = [
+        .checkClosed, .report(Line("store", "store-only; closed to other users; starts at boot")),
+    ]
+
+    static func leaveAsStoreOnly(on host: HostFindings) throws(Refusal) -> HostPlan {
+        try host.checkHandMadeSettings()
+        var plan = HostPlan()
+        let servers: [StoreFindings.Member] = host.store?.others.filter { !$0.isLearner } ?? []
+        let up: [StoreFindings.Member] = servers.filter { host.answering.contains($0.peerURL) }
+        if host.state.progress != .left, let store = host.store, let own = store.own, !store.isCopy {
+            plan.question = "Go on?"
+            if store.hasQuorum {
+                guard up.count > servers.count / 2 else {
+                    let silent: String = servers.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
+                    throw Refusal("the servers would have no majority without this member. First start \(silent)")
+                }
+                plan.tell(
+                    "store", "leave \(servers.map(\.title).joined(separator: ", ")), and set this host's data aside")
+                if servers.count == 2 { plan.tell("", "Two servers without a third vote stop when either fails.") }
+                let endpoints: [String] = up.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
+                plan.steps = [.mark(.leaving), .removeMember(own.id, through: endpoints)]
+            } else {
+                plan.tell("store", "no cluster responds to this member. Set its data aside")
+                plan.tell(
+                    "", "If a cluster still lists it, run this on a server: martletctl member remove \(own.title)")
+            }
+        }
+        plan.steps += [.mark(.left)] + host.disabling([.doctorTimer, .martlet]) + [.setAsideStore]
+        plan.steps += host.removing([.dropIn, .settings, .invitation, .record])
+        plan.steps += [.report(Line("store", "stopped and disabled")), .mark(nil)]
+        plan.save(SetupRequest(), on: host)
+        return plan
+    }
+}
+
+extension HostFindings {
+    fileprivate func recordOfStoreOnly(_ request: SetupRequest) -> HostRecord {
+        var new: HostRecord = record ?? HostRecord()
+        new.isStoreOnly = true
+        new.notifyURL = request.notifyURL ?? new.notifyURL
+        new.heartbeatURL = request.heartbeatURL ?? new.heartbeatURL
+        return new
+    }
+}
+
+extension StoreFindings.Member {
+    /// The command that keeps this member from running, on its machine.
+    var commandToStop: String {
+        isContainer ? "docker stop martlet" : "systemctl disable --now \(isStoreOnly ? "" : "k3s ")martlet"
+    }
+}

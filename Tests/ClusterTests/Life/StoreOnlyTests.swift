@@ -1,0 +1,87 @@
+import Foundation
+import ServerProcesses
+import TestSupport
+import Testing
+
+extension ClusterTests {
+    /// Two servers and a third member with the flags of a container.
+    @Suite("A store-only member") final class StoreOnly {
+        private let a: ManagedHost
+        private let b: ManagedHost
+        private let nas: ManagedHost
+
+        init() async throws {
+            (a, b, nas) = (try ManagedHost("a"), try ManagedHost("b"), try ManagedHost("nas"))
+            try await a.start("--cluster-init")
+            try await b.start("--join", try await a.token())
+            try await b.waitUntilVoting()
+        }
+
+        deinit { for host in [a, b, nas] { host.remove() } }
+
+        private func quota(of host: ManagedHost) async throws -> String? {
+            let fields = try await host.run("endpoint status -w fields").output.split(separator: "\n")
+            return fields.first { $0.contains("DBSizeQuota") }?.split(separator: " ").last.map(String.init)
+        }
+
+        private func awaitWaiting() async throws {
+            try await eventually("it waits") { self.nas.log.contains("waits to be replaced") }
+            #expect(nas.log.contains("martletctl invite --store-only") && nas.isRunning)
+        }
+
+        @Test("it follows the servers' quota, also after a change, and cannot be made the leader")
+        func settings() async throws {
+            try nas.launchContainer(try await a.token("token create --store-only"), "--quota-backend-bytes=1000")
+            try await nas.waitUntilVoting()
+            try await a.lines("put k " + String(repeating: "v", count: 5000))
+            #expect(try await quota(of: nas) == "\(2 << 30)")
+            #expect(try await a.lines("alarm list").isEmpty)
+            #expect(try await !a.run("doctor").output.contains("flags-differ"))
+            let id = try await a.lines("member list").first { $0.contains("store-only") }?.prefix { $0 != "," } ?? ""
+            let move = try await a.run("move-leader \(id)", at: a.clientURL + "," + b.clientURL)
+            #expect(move.errors.contains("store-only"))
+
+            for server in [a, b] {
+                server.kill()
+                try await server.start("--quota-backend-bytes=3000000000")
+            }
+            try await eventually("it follows") { try await self.quota(of: self.nas) == "3000000000" }
+            #expect(nas.isRunning)
+        }
+
+        @Test("it waits when it is removed or has lost its volume, and a new code sets its data aside")
+        func replacement() async throws {
+            let first = try await a.token("token create --store-only")
+            try nas.launchContainer(first)
+            try await nas.waitUntilVoting()
+            // Without a server that accepts the new code, its data and its vote stay.
+            let unused = try await a.token("member replace store-only")
+            for host in [b, nas] { host.kill() }
+            try nas.launchContainer(unused)
+            try await nas.waitUntilServing()
+            #expect(nas.log.contains("the new code is not used"))
+            try await b.start()
+
+            try await eventually("it is removed") { try await self.a.run("member remove store-only").exitStatus == 0 }
+            try await awaitWaiting()
+            nas.kill()
+            try nas.launchContainer(first)
+            try await awaitWaiting()
+            nas.kill()
+            let second = try await a.token("token create --store-only")
+            try nas.launchContainer(second)
+            try await nas.waitUntilVoting()
+            #expect(
+                try FileManager.default.contentsOfDirectory(atPath: nas.data).count { $0.hasPrefix("set-aside") } == 1)
+
+            nas.kill()
+            try FileManager.default.removeItem(atPath: nas.data)
+            try nas.launchContainer(second)
+            try await awaitWaiting()
+            nas.kill()
+            try nas.launchContainer(try await a.token("member replace store-only"))
+            try await nas.waitUntilVoting()
+            #expect(try await a.lines("member list").count { $0.hasSuffix("false") } == 3)
+        }
+    }
+}
