@@ -60,7 +60,7 @@ class TwoServers(HostCase):
         options = ["--name", service["container_name"], "--restart", service["restart"], "--user", service["user"],
                    "--volume", *service["volumes"], "--publish", *service["ports"]]
         self.assertEqual(printed, ["docker", "run", "--detach", *options, service["image"], *service["command"]])
-        self.words = [word.replace("ADDRESS", address(self.third.name)) for word in service["command"]]
+        self.words = [word.replace("ADDRESS", address(NAMES[2])) for word in service["command"]]
         self.third = Container(self, NAMES[2], service["image"], service["user"])
         self.third.start(self.words)
         self.third.await_line("votes from now on")

@@ -43,6 +43,24 @@ import Testing
         }
     }
 
+    @Test func itLetsASuccessorWithASlowDiskWin() throws {
+        let (world, leader, other) = try settled(3)
+        world.isolate(other)
+        world.put(leader)
+        try world.run()
+        world.crash(leader)
+        world.isolate(other, false)
+        try world.wait("it leads") { world.leader === world.node(3) }
+        other.driver?.isLogStalled = true
+        try world.wait("it hands over") { world.leader == nil }
+        for _ in 0..<80 {
+            try world.tick()
+            try #require(world.node(3).core?.replica.role == .follower)
+        }
+        other.driver?.isLogStalled = false
+        try world.wait(ticksMax: 5, "the server leads") { world.leader === other }
+    }
+
     @Test func aLeaderThatStopsChoosesTheServerAlthoughItLags() throws {
         let (world, leader, other) = try settled(1)
         world.isolate(other)

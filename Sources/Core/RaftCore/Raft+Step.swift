@@ -4,11 +4,12 @@ extension Raft {
     /// Advances the election and heartbeat timers by one tick.
     package mutating func tick() {
         noteStep()
+        if handOverPatienceTicks > 0 { handOverPatienceTicks -= 1 }
         if waitForVotes() { return }
         electionElapsedTicks += 1
         guard role == .leader else {
             if isPromotable || isRecovering, electionElapsedTicks >= randomizedElectionTicks {
-                if electionElapsedTicks >= campaignTicks {
+                if electionElapsedTicks >= campaignTicks, handOverPatienceTicks == 0 {
                     electionElapsedTicks = 0
                     campaign()
                 }
@@ -169,6 +170,7 @@ extension Raft {
     private mutating func stepFromLeader(_ message: Message) throws(RaftError) {
         // A term has one leader: this member, or the one that it has heard from.
         if role == .leader || (leader != .none && leader != message.from) { throw .malformed(message.type) }
+        handOverPatienceTicks = 0
         if role == .follower {
             electionElapsedTicks = 0
             leader = message.from

@@ -40,6 +40,7 @@ extension Raft {
     mutating func finishTransferIfCaughtUp(_ member: MemberID, match: LogIndex) {
         if role == .leader, member == transferTarget, match == log.lastIndex {
             send(Message(type: .timeoutNow, to: member))
+            if reserves.contains(id) { handOverPatienceTicks = 10 * configuration.electionTicks }
         }
     }
 }

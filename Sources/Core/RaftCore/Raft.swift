@@ -73,6 +73,9 @@ package struct Raft: ~Copyable {
     package var candidateLastMin = EntryID.zero
     /// The voters that should lead only if no other can. That changes when they campaign, and not who can win.
     package var reserves: [MemberID] = []
+    /// The ticks for which a reserve that has handed over does not campaign, unless it hears a leader. Its successor's
+    /// disk may need several election timeouts for the vote.
+    var handOverPatienceTicks: Int = 0
 
     // Volatile on leaders.
     /// The member to which leadership is being transferred, or `.none`.

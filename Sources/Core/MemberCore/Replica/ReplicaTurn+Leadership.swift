@@ -9,8 +9,9 @@ extension ReplicaTurn {
     /// A successor must acknowledge entries this many times faster than the leader's disk answers. One operation of the
     /// log can take several syncs, and an election costs two more.
     private static let successorSpeedup: UInt64 = 4
-    /// The election timeouts between two attempts of a store-only leader to hand over. Writes wait during each.
-    private static let handOverPauseElections: UInt64 = 4
+    /// The election timeouts between two attempts of a store-only leader to hand over. Writes wait during each, so the
+    /// pause doubles while the attempts follow each other.
+    private static let handOverPauseElections: ClosedRange<UInt64> = 4...128
 
     var isStoreOnly: Bool { replica.raft.reserves.contains(replica.id) }
 
@@ -21,7 +22,7 @@ extension ReplicaTurn {
         if applyWatch.hangs { abdicateForApply(into: &actions) }
         if view.isStopping { handOverToStop(into: &actions) }
         if view.isCorrupt { handOverCorrupt(into: &actions) }
-        if isStoreOnly, now >= nextHandOver { handOverToServer(now: now, into: &actions) }
+        if isStoreOnly, now >= nextHandOver.time { handOverToServer(now: now, into: &actions) }
     }
 
     /// A store-only member leads only until a server has caught up.
@@ -33,7 +34,11 @@ extension ReplicaTurn {
                 && !state.isCorrupt(member)
         }
         guard successor != .none else { return }
-        nextHandOver = now + Self.handOverPauseElections * options.electionNanoseconds
+        let (limits, election) = (Self.handOverPauseElections, options.electionNanoseconds)
+        let isRepeated: Bool = now < nextHandOver.time + limits.upperBound * election
+        let pause: UInt64 = min(
+            max(isRepeated ? 2 * nextHandOver.pauseElections : 0, limits.lowerBound), limits.upperBound)
+        nextHandOver = (now + pause * election, pause)
         actions.notes.append(.handsOverToServer(to: successor))
         replica.handle(.transferLeadership(to: successor))
     }

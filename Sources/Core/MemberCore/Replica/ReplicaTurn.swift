@@ -42,8 +42,8 @@ package struct ReplicaTurn {
     var autoCompactor: AutoCompactor
     var ackTimes = AcknowledgementTimes()
     var applyWatch = ApplyWatch()
-    /// The earliest time at which a store-only leader tries to hand over again.
-    var nextHandOver: UInt64 = 0
+    /// The earliest time at which a store-only leader tries to hand over again, and the pause before it.
+    var nextHandOver: (time: UInt64, pauseElections: UInt64) = (0, 0)
     private var commitWatch = CommitWatch()
     /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
