@@ -11,7 +11,7 @@ from test_outcomes import BREAK_SERVICE, DOCTOR
 from test_walk import BACKUPS, K3S_SETTINGS, STORE, HostCase, marked
 from waiting import eventually
 
-MOVES = "docs/getting-started/k3s-migration.md"
+MOVES = "docs/reference/k3s-migration-by-hand.md"
 SERVER = "/var/lib/rancher/k3s/server"
 SETUP = f"martletctl setup --yes --backup-to {BACKUPS}"
 LEAVE = "martletctl leave --yes"

@@ -8,7 +8,7 @@ from support import CACHE, ROOT, Case, blocks, needs_kubernetes, run
 from waiting import eventually
 
 GUIDE = "docs/reference/by-hand.md"
-MOVES = "docs/getting-started/k3s-migration.md"
+MOVES = "docs/reference/k3s-migration-by-hand.md"
 VOLATILE = "ETCDCTL_ENDPOINTS=unix:///run/martlet-volatile/martlet.sock martletctl"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 FINALIZER = "wrangler.cattle.io/managed-etcd-controller"

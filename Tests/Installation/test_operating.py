@@ -38,7 +38,7 @@ class Operating(Case):
         open_port, ask = blocks("docs/operating/monitoring.md", "Open the metrics port")
         self.assertIn("1 of 1 members answer", host.run(open_port + ask))
 
-        [programs] = blocks("docs/operating/uninstall.md", "Remove the programs")
+        [programs] = blocks("docs/operating/uninstall.md", "Remove the binaries")
         [data] = blocks("docs/operating/uninstall.md", "Remove the data")
         [leftovers] = blocks("docs/operating/uninstall.md", "Check that it worked")
         host.run(programs)
