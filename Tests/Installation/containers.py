@@ -1,4 +1,4 @@
-"""The image on a machine of its own. With CONTAINERD=1, containerd runs it; otherwise only its root file system is used."""
+"""The image on a machine of its own. With CONTAINERD=1, containerd runs it, and otherwise chroot does."""
 import os
 import shlex
 import signal

@@ -1,4 +1,4 @@
-"""The README's first command. It needs the lock of the debug build, so it runs after the tests that wait beside builds."""
+"""The README's first command. It needs the lock of the debug build, so it runs when all builds have finished."""
 from support import ROOT, Case, blocks, run
 
 

@@ -49,6 +49,30 @@ extension ClusterTests {
             #expect(nas.isRunning)
         }
 
+        @Test("its full disk raises no alarm at the servers, and its frozen disk delays no write", .needsMounts)
+        func disk() async throws {
+            let folder = try TemporaryFolder("store-only")
+            let disk = try await TestDisk(in: folder)
+            try FileManager.default.createSymbolicLink(atPath: nas.data, withDestinationPath: disk.directory)
+            try nas.launchContainer(try await a.token("token create --store-only"))
+            try await nas.waitUntilVoting()
+            try await disk.freeze()
+            try await a.lines("put frozen 1")
+            try await disk.thaw()
+            try await disk.fill()
+            try await eventually("the doctor finds the full disk") {
+                try await self.a.lines("put k " + String(repeating: "v", count: 5000))
+                return try await self.a.run("doctor").output.contains("The disk of store-only is full")
+            }
+            // An alarm would be in the log by the time that this member has applied a later write.
+            try await a.lines("put last 1")
+            try await eventually("it has the write") { try await self.nas.lines("get last") == ["last", "1"] }
+            #expect(try await a.lines("alarm list").isEmpty)
+            nas.kill()
+            await disk.unmount()
+            folder.remove()
+        }
+
         @Test("it waits when it is removed or has lost its volume, and a new code sets its data aside")
         func replacement() async throws {
             let first = try await a.token("token create --store-only")

@@ -30,7 +30,7 @@ extension ServerConfiguration {
         // The shortest lease must last longer than an election.
         options.leases.ttlSecondsMin = Int64((electionMilliseconds * 3 / 2 + 999) / 1000)
         // Shorter leases serve locks and sessions, whose clients watch the time.
-        options.leases.deferredSecondsMin = 15
+        (options.leases.deferredSecondsMin, options.leases.deferralNanoseconds) = (15, 4_000_000_000)
         return options
     }
 
