@@ -61,6 +61,22 @@ import Testing
         #expect(visit.findings.last?.problem.contains("10.96.0.0/16 here, and 10.43.0.0/16 on another") == true)
     }
 
+    @Test func serversWithOppositeTimersGetTheSameAdvice() throws {
+        try root.install(k3sFlags: "--token secret")
+        try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
+        for (own, others) in [(Elections.Choice.patient, Elections.Choice.kubernetes), (.kubernetes, .patient)] {
+            var host = try HostLook.files(root: root.path)
+            host.record = HostRecord()
+            host.record?.electionTimers = own
+            var (mine, other) = (try record(), try record())
+            (mine.name, other.name) = (host.memberName, "another")
+            (mine.elections, other.elections) = (host.elections, Elections())
+            other.elections.choice = others
+            let findings = ServerVisit(host: host, records: [mine, other]).findings
+            #expect(findings.map(\.command) == ["martletctl setup --election-timers TIMERS"])
+        }
+    }
+
     @Test("a named file is saved whatever its name or place, unless it is k3s' own", arguments: [false, true])
     func namedFiles(encrypts: Bool) throws {
         let server = HostLayout().k3sServer

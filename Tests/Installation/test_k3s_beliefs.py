@@ -168,7 +168,8 @@ class Beliefs(Case):
         """)
         self.start_k3s({CONFIG: DATASTORE + "token: secret\n"}, variables="K3S_DATASTORE_ENDPOINT=unknown://here")
         uid = eventually(run, UID)
-        run(f"martletctl get /registry/namespaces/kube-system | grep -a {uid}; test ! -e {FOLDER}/server/db/state.db")
+        run(f"martletctl get /registry/namespaces/kube-system | grep -ac {uid}")
+        run(f"test ! -e {FOLDER}/server/db/state.db")
         self.assertEqual(run("martletctl get --prefix --keys-only /bootstrap/"),
                          "/bootstrap/" + hashlib.sha256(b"secret").hexdigest()[:12])
         run("k3s kubectl create configmap one --namespace=kube-system")

@@ -217,12 +217,13 @@ package struct ClusterVisit {
             let finding = HostVisit.withoutStore(host.state.holder, hasRunK3s: host.k3s?.hasRun == true)
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings + [finding])
         }
-        if host != nil {
+        if let host {
+            let invite: String = "martletctl invite" + (host.record?.isStoreOnly == true ? " --store-only" : "")
             examination.add(
                 .critical, .unreachable, "The member of this host does not answer: \(error).",
                 why: "It is stopped, has lost its files, or waits for a majority of its cluster.",
                 remedy: "If it is stopped, run systemctl start martlet. Start the other members too. After a restore "
-                    + "on another host, run martletctl invite there instead. Its log names the cause:",
+                    + "on another host, run \(invite) there instead. Its log names the cause:",
                 command: "journalctl -u martlet -n 30")
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)
         }

@@ -46,6 +46,16 @@ struct ServerVisit {
             host.record?.electionTimers, beside: others.map(\.name), records: [own] + others, on: host)
         let choice: Elections.Choice = plan.choice ?? others.compactMap(\.elections.choice).first ?? .patient
         let command: String = "martletctl setup --election-timers \(choice.rawValue)"
+        // Each server would otherwise advise its own choice.
+        if let chosen = plan.choice, let other = others.first(where: { ![nil, chosen].contains($0.elections.choice) }) {
+            return Finding(
+                .warning, .electionTimers,
+                "This server has the election timers `\(chosen.rawValue)`, and \(other.name) has the other set.",
+                why: "A change is unfinished. A server with Kubernetes' timers exits when its disk stalls.",
+                remedy: "Choose patient or kubernetes as TIMERS. Run this on each server, one at a time, until none "
+                    + "changes anything:",
+                command: "martletctl setup --election-timers TIMERS")
+        }
         guard plan.presentRivals.isEmpty else {
             let rivals: String = plan.presentRivals.joined(separator: " and ")
             return Finding(

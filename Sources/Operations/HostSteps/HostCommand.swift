@@ -90,6 +90,7 @@ package struct HostCommand {
     package func restore(_ request: RestoreRequest) async throws {
         try lock()
         var host = try await HostLook.findings(folders: [request.location])
+        try host.checkNotStoreOnly()
         let backup = try BackupLook.findings(request, on: host)
         try Self.addFindings(for: backup, to: &host)
         host.answering = HostNetwork.answering(host.otherMembers(besides: backup).map(\.peerURL))
@@ -113,6 +114,7 @@ package struct HostCommand {
         var host = HostFindings()
         let canRestore = geteuid() == 0 && hasSystemd
         if geteuid() == 0 { host = canRestore ? try await HostLook.findings() : try HostLook.files() }
+        if request.location == nil { try host.checkNotStoreOnly() }
         let backup = try BackupLook.findings(request, on: host)
         for line in backup.summary + backup.outlook { line.print() }
         guard !backup.hasK3sData || backup.k3sToken != nil, !backup.secrets.isMissing else {

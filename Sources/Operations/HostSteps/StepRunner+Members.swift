@@ -61,7 +61,7 @@ extension StepRunner {
             "In a container, with that machine's address in place of ADDRESS:",
             "docker run --detach --name martlet --restart unless-stopped --user 65532:65532 --volume "
                 + "martlet:/var/lib/etcd --publish 2379-2380:2379-2380 martlet:\(Release.version) martlet --store-only "
-                + "ADDRESS --join \(invitation.token)",
+                + "ADDRESS --join \(invitation.code)",
         ]
         for line in lines { Line("", line).print() }
     }

@@ -22,7 +22,7 @@ enum ConnectionFailures {
     /// Stores the latest failure of an endpoint. A timeout does not replace an earlier reason, because a timeout is
     /// less informative.
     static func note(_ endpoint: Endpoint, _ error: ClientError) {
-        let isTimeout = error.message.hasSuffix(": timed out")
+        let isTimeout = [": timed out", ": i/o timeout"].contains(where: error.message.hasSuffix)
         failures.withLockedValue { failures in
             let name = endpoint.description
             if let index = failures.firstIndex(where: { $0.endpoint == name }) {

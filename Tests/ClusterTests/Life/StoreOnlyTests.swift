@@ -25,7 +25,7 @@ extension ClusterTests {
         }
 
         private func awaitWaiting() async throws {
-            try await eventually("it waits") { self.nas.log.contains("waits to be replaced") }
+            try await eventually("it waits") { self.nas.log.contains("cannot start, and waits") }
             #expect(nas.log.contains("martletctl invite --store-only") && nas.isRunning)
         }
 

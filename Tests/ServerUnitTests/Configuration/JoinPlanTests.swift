@@ -47,6 +47,7 @@ struct JoinPlanTests {
         #expect(plan(servers: 2, at: "https://h9:2380").next() == .add)
         #expect(refuses(plan(servers: 1, at: "https://h9:2380")))
         #expect(refuses(plan(servers: 2, at: "https://h1:12380")))
+        #expect(refuses(plan(servers: 2, at: "https://localhost:2380")))
         #expect(refuses(plan(servers: 2, hasThird: true, at: "https://h9:2380")))
         #expect(plan(servers: 2, hasThird: true, replacing: 3, at: "https://h9:2380").next() == .add)
         #expect(refuses(plan(servers: 2, hasThird: true, at: "https://h3:12380", asServer: true)))

@@ -63,9 +63,7 @@ extension HostPlan {
     package static func restore(
         _ request: RestoreRequest, from backup: BackupFindings, on host: HostFindings
     ) throws(Refusal) -> HostPlan {
-        guard !host.isStoreOnly else {
-            throw Refusal("this host is a store-only member. Restore on a server, or run `martletctl leave` here first")
-        }
+        try host.checkNotStoreOnly()
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try host.checkNoMemberOfEtcd()

@@ -186,6 +186,12 @@ extension HostPlan {
 }
 
 extension HostFindings {
+    /// `restore` asks this before it looks for backups, of which such a host has none.
+    package func checkNotStoreOnly() throws(Refusal) {
+        guard isStoreOnly else { return }
+        throw Refusal("this host is a store-only member. Restore on a server, or run `martletctl leave` here first")
+    }
+
     fileprivate func recordOfStoreOnly(_ request: SetupRequest) -> HostRecord {
         var new: HostRecord = record ?? HostRecord()
         new.isStoreOnly = true

@@ -98,7 +98,9 @@ struct MemberRemoveCommand: AsyncParsableCommand {
     /// Nil unless the argument is no ID, and exactly one member has it as its name.
     private func idOfName() async -> UInt64? {
         guard words.count == 1, !words[0].isEmpty, UInt64(words[0], radix: 16) == nil else { return nil }
-        let members: [Etcdserverpb_Member]? = try? await global.session { try await $0.memberList().members }
+        let members: [Etcdserverpb_Member]? = try? await global.session {
+            try await $0.memberList(isLinearizable: false).members
+        }
         let named: [UInt64] = (members ?? []).filter { $0.name == words[0] }.map(\.id)
         return named.count == 1 ? named[0] : nil
     }

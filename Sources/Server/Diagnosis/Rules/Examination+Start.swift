@@ -26,7 +26,8 @@ extension Examination {
                 why: "That cluster takes this address for one of its members. Its calls are refused.",
                 remedy:
                     "If this member belongs to that cluster, its disk is probably not mounted. Otherwise remove this "
-                    + "address from that cluster, or run this on the caller's host:",
+                    + "address from that cluster, or stop the caller. A store-only member from before a restore needs a "
+                    + "new code (martletctl invite --store-only). On a host with the package, this stops the caller:",
                 command: "systemctl disable --now \(service)")
         }
     }

@@ -78,6 +78,9 @@ struct JoinPlan {
         func machines(_ member: ClusterMember) -> [String] {
             member.peerURLs.compactMap { try? ServerURL($0) }.filter { !$0.isLoopback }.compactMap(\.host)
         }
+        if new.isStoreOnly, machines(new).isEmpty, others.contains(where: { !machines($0).isEmpty }) {
+            return "the servers cannot reach this member at a loopback address. Give the address of its machine"
+        }
         for other in others where other.isStoreOnly != new.isStoreOnly {
             guard let address = machines(other).first(where: machines(new).contains) else { continue }
             return "member \(other.id) runs at \(address) too. A server and the store-only member need separate "

@@ -48,7 +48,7 @@ struct ContainerStart {
     /// Logs the reason, and returns never. A restart policy would start a member that exits again and again.
     func wait(_ reason: String) async -> Never {
         while true {
-            logger.error("this store-only member waits to be replaced", metadata: ["reason": "\(reason)"])
+            logger.error("this store-only member cannot start, and waits", metadata: ["reason": "\(reason)"])
             try? await Task.pause(for: .seconds(3600))
         }
     }

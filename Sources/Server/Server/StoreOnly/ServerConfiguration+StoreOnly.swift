@@ -18,7 +18,8 @@ extension Flag {
         let parts: [Substring] = text.trimmed.split(separator: ".", omittingEmptySubsequences: false)
         guard let token = JoinToken(parts.prefix(2).joined(separator: ".")) else {
             throw ConfigurationError(
-                "not a join token, or a damaged one: copy the whole last line of `martletctl token create`")
+                "not a join token, or a damaged one: copy the whole last line of `martletctl token create`, or "
+                    + "the whole code of `martletctl invite --store-only`")
         }
         guard parts.count == 2 || token.isStoreOnly else {
             throw ConfigurationError(
