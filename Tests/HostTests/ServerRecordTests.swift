@@ -65,9 +65,10 @@ import Testing
         try root.install(k3sFlags: "--token secret")
         try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
         for (own, others) in [(Elections.Choice.patient, Elections.Choice.kubernetes), (.kubernetes, .patient)] {
-            var host = try HostLook.files(root: root.path)
-            host.record = HostRecord()
-            host.record?.electionTimers = own
+            var saved = HostRecord()
+            saved.electionTimers = own
+            try root.write(HostFile.record.rawValue, saved.text)
+            let host = try HostLook.files(root: root.path)
             var (mine, other) = (try record(), try record())
             (mine.name, other.name) = (host.memberName, "another")
             (mine.elections, other.elections) = (host.elections, Elections())
