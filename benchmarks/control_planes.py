@@ -8,6 +8,7 @@ import re
 import ssl
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -122,6 +123,19 @@ class Store:
 
     def written_bytes(self) -> int:
         return sum(disk.written_bytes() for disk in self.disks)
+
+
+def settle(stores: list[Store], seconds: int) -> None:
+    """Waits for the controllers, and keeps the writes of their start out of the idle period.
+
+    Martlet may commit those writes minutes later, and a snapshot makes it commit them now.
+    """
+    time.sleep(seconds)
+    with tempfile.TemporaryDirectory() as folder:
+        for store in stores:
+            for index in range(store.count) if store.name != "kine" else []:
+                run(store.martletctl, *store.client_flags(index), "snapshot", "save", f"{folder}/snapshot")
+    os.sync()
 
 
 def wait_until(attempt: Callable[[], object], processes: list[ServerProcess]) -> None:

@@ -7,7 +7,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from control_planes import say, wait_until
+from control_planes import say, settle, wait_until
 from k3s_servers import IN_MEMORY, SETTLING_SECONDS, K3sServer, Setup
 from server_process import Failure
 
@@ -35,7 +35,7 @@ def measure_day(programs: dict[str, Path], idle_seconds: int, work: Path) -> Non
             if newest_snapshot() == first:
                 raise Failure("the second snapshot has not come")
 
-        time.sleep(SETTLING_SECONDS)
+        settle([server.plane.store], SETTLING_SECONDS)
         first = newest_snapshot()
         if first.stat().st_mtime + interval - MARGIN_SECONDS < time.time() + idle_seconds:
             raise Failure(f"the control plane took more than {START_SECONDS} s to start")

@@ -9,13 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from control_planes import CONFIG_MAPS, ROOT, STOP_SECONDS, Plane, Store, launch, run, say, wait_until
+from control_planes import CONFIG_MAPS, ROOT, STOP_SECONDS, Plane, Store, launch, run, say, settle, wait_until
 from k3s_doctor import DoctorTimer
 from k3s_timers import K3S_TIMERS
 from k3s_writes import K3sWrites
 from server_process import Failure, ServerProcess
 
-# A store commits the writes of the plane's start within a minute.
 SETTLING_SECONDS = 75
 FROZEN_SECONDS, THAWED_SECONDS = 20, 15
 # k3s ends when it could not renew its own election for this long.
@@ -212,7 +211,7 @@ def measure_k3s(programs: dict[str, Path], seconds: int, work: Path) -> None:
             say(f"starting: {setup.title}")
             servers.append(K3sServer(setup, number, programs, folder / str(number), cleanup))
         say(f"the controllers settle for {SETTLING_SECONDS} s; then the servers idle for {seconds} s")
-        time.sleep(SETTLING_SECONDS)
+        settle([server.plane.store for server in servers], SETTLING_SECONDS)
         before = [server.counters() for server in servers]
         time.sleep(seconds)
         with ThreadPoolExecutor(len(servers)) as pool:

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from control_planes import ROOT, Plane, Store, run, say
+from control_planes import ROOT, Plane, Store, run, say, settle
 from k3s_servers import SETTLING_SECONDS, fill, k3s_settings
 from k3s_timers import JOINED_TIMERS, K3S_TIMERS
 from k3s_writes import ELECTION_SECONDS, K3sWrites
@@ -115,7 +115,7 @@ def measure_three(programs: dict[str, Path], seconds: int, work: Path) -> None:
             say(f"starting: {row.title}")
             clusters.append(ThreeServers(row, number, programs, folder / str(number), cleanup))
         say(f"the controllers settle for {SETTLING_SECONDS} s; then the servers idle for {seconds} s")
-        time.sleep(SETTLING_SECONDS)
+        settle([cluster.store for cluster in clusters], SETTLING_SECONDS)
         before = [cluster.counters() for cluster in clusters]
         time.sleep(seconds)
         rows = [cluster.wear(first) for cluster, first in zip(clusters, before, strict=True)]
