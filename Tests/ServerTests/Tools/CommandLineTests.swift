@@ -32,7 +32,9 @@ extension ServerTests {
         private func compare(_ line: String, _ nobody: String) async throws {
             let words = line.split(separator: " ").map(String.init)
             let endpoints = line.contains("--endpoints") ? [] : ["--endpoints", nobody]
-            let arguments = ["--command-timeout=300ms", "--dial-timeout=100ms"] + endpoints + words
+            // etcdctl's dial does not wait for the server. A short --dial-timeout only makes it fail in another way
+            // when the machine is busy.
+            let arguments = ["--command-timeout=300ms"] + endpoints + words
             let expected = try await Shell.run(
                 [try Binaries.referenceEtcdctl()] + arguments, environment: ["ETCDCTL_API": "3"])
             let actual = try await Tool.run(arguments)
