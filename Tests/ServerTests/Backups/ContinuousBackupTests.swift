@@ -203,7 +203,7 @@ extension ServerTests {
             let (mount, place) = (folder.path("mount"), folder.path("mount/place"))
             try FileManager.default.createDirectory(atPath: mount, withIntermediateDirectories: true)
             var (sent, crashed, stopped) = (0, 0, 0)
-            // The store takes a minute to commit so few entries, so the restart applies them from the log.
+            // The store takes minutes to commit so few entries, so the restart applies them from the log.
             try await withServer(.martlet, flags(place)) { server in
                 func put(_ key: String) async throws -> Int64 { try await server.asRoot { try await $0.put(key, "") } }
                 try await waitForBackup(of: 1, in: place)
