@@ -76,7 +76,7 @@ import Testing
         #expect(try HostPlan.setup(SetupRequest(), on: scraped.found).summary.contains { $0.topic == "metrics" })
         let moved = scraped.after { try .setup(SetupRequest(), on: $0) }
         let listeners = "ListenStream=127.0.0.1:2381\nListenStream=10.0.0.1:2381\n"
-        #expect(moved.found.files[.metricsSocket]?.hasSuffix("FreeBind=yes\n" + listeners) == true)
+        #expect(moved.found.files[.metricsSocket]?.hasSuffix("ReusePort=yes\nFreeBind=yes\n" + listeners) == true)
         #expect(MetricsPort.addresses(on: moved.found) == ["10.0.0.1"])
         #expect(moved.found.settings[MetricsPort.setting] == MetricsPort.memberURL)
 

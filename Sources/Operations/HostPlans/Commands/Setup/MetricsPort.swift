@@ -39,6 +39,8 @@ package struct MetricsPort {
         Line("metrics", "stay at \(listeners.joined(separator: " and ")), as etcd-expose-metrics asks")
     }
 
+    /// For up to five seconds of a boot, systemd's child for the login prompt holds a copy of every socket. Without
+    /// `ReusePort`, a restart of the member in that time would lose the port.
     var socketUnit: String {
         """
         # Written by martletctl, because k3s has etcd-expose-metrics.
@@ -46,6 +48,7 @@ package struct MetricsPort {
         Description=Martlet's metrics port
         PartOf=\(Unit.martlet.rawValue)
         [Socket]
+        ReusePort=yes
         FreeBind=yes
 
         """ + listeners.map { "ListenStream=\($0)\n" }.joined()
