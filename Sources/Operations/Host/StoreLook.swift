@@ -8,6 +8,7 @@ import MemberCore
 import NIOCore
 import NIOPosix
 import Primitives
+import RemoteStore
 package import StateMachine
 import SwiftProtobuf
 import ToolSupport
@@ -60,9 +61,7 @@ package enum StoreLook {
             let text: String? = try? await StoreAccess.withClient(endpoints) {
                 try await $0.send(HTTPClient.Request("/version"), timeout: .seconds(10)).text
             }
-            // The response is a flat JSON object.
-            let words: [Substring] = (text ?? "").split { "{}\":,".contains($0) }
-            host.store?.others[index].release = words.drop { $0 != "martlet" }.dropFirst().first.map { String($0) }
+            host.store?.others[index].release = (try? JSONValue(parsing: Array((text ?? "").utf8)))?["martlet"]?.string
         }
     }
 
