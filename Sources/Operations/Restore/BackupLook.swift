@@ -87,7 +87,7 @@ package struct BackupLook {
                 "this host knows no backups. As root, give their location and the recovery file: martletctl restore "
                     + "LOCATION --key FILE")
         }
-        try checkNoSnapshotOfK3s(at: location)
+        try checkNoSnapshotOfK3s(at: location, for: host.k3s)
         backup.choice.location = location
         var settings = backup.settings
         settings[Settings.location] = location
@@ -129,7 +129,7 @@ package struct BackupLook {
 
     /// People whose etcd is in trouble offer k3s' own snapshots, which have neither the server's settings nor its
     /// token.
-    private static func checkNoSnapshotOfK3s(at location: String) throws {
+    private static func checkNoSnapshotOfK3s(at location: String, for k3s: K3sFindings) throws {
         guard location.hasPrefix("/") else { return }
         let isFile = HostFiles.exists(location) && !HostFiles.exists(location + "/.")
         let names = isFile ? [String(location.split(separator: "/").last ?? "")] : HostFiles.names(in: location)
@@ -138,7 +138,7 @@ package struct BackupLook {
         let file = isFile ? Settings.shellWord(location) : "FILE"
         throw CommandError.failure(
             "\(location) is no backup of Martlet, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
-                + "cluster:\n  systemctl stop k3s; k3s server --cluster-reset --cluster-reset-restore-path=\(file)\n"
+                + "cluster:\n  systemctl stop k3s; \(k3s.clusterReset) --cluster-reset-restore-path=\(file)\n"
                 + "  systemctl start k3s; martletctl setup\nThe details are in \(HostPath.etcdTrouble)")
     }
 

@@ -94,16 +94,12 @@ extension HostFindings {
     }
 
     private func wayToMajority(without others: [StoreFindings.Member]) -> String {
-        // A command in a shell lacks the flags and variables of k3s' unit.
-        let ofUnit = ["config", "data-dir", "node-name", "node-ip", "flannel-iface"].compactMap(k3s.handMade)
-            .filter { $0.source != .file }.map { Settings.shellWord("--\($0.name)=\($0.value)") }
-        let reset = (["k3s", "server", "--cluster-reset"] + ofUnit).joined(separator: " ")
         let server = k3s.handMade("server").map { ", remove `server` from \($0.origin)" } ?? ""
         return
             "k3s' etcd has no majority: start k3s on all servers. If "
             + "\(others.map(\.nodeName).joined(separator: " or ")) is lost for good, make this server the only "
             + "member. Stop k3s on all servers\(server), and run this here:\n"
-            + "    systemctl stop k3s; \(reset); systemctl start k3s\n"
+            + "    systemctl stop k3s; \(k3s.clusterReset); systemctl start k3s\n"
             + "  Then repeat this command. Writes that this server has not received are lost"
     }
 

@@ -93,6 +93,13 @@ package struct K3sFindings: Sendable {
     /// The setting that would count without the commands' files.
     func handMade(_ name: String) -> Setting? { settings.last { $0.name == name && !$0.isOwn } }
 
+    /// The command that resets this server's embedded etcd. In a shell, k3s lacks the flags and variables of its unit.
+    package var clusterReset: String {
+        let ofUnit: [String] = ["config", "data-dir", "node-name", "node-ip", "flannel-iface"].compactMap(handMade)
+            .filter { $0.source != .file }.map { Settings.shellWord("--\($0.name)=\($0.value)") }
+        return (["k3s", "server", "--cluster-reset"] + ofUnit).joined(separator: " ")
+    }
+
     /// The elements of a list, as k3s gets them.
     package func list(_ name: String) -> [String] {
         settings.filter { $0.name == name }.reduce([]) { ($1.appends ? $0 : []) + $1.values }
