@@ -69,7 +69,7 @@ def has_nas(world: World) -> bool:
 
 def has_free_address(world: World) -> bool:
     """Whether k3s runs on whichever address its host has."""
-    return "node-ip" not in world.traits
+    return not traits.uses_vpn(world.traits)
 
 
 def others(world: World, machine: Machine) -> list[Machine]:
@@ -189,7 +189,7 @@ def install_afterwards(world: World, user: User, machine: Machine) -> None:
 def admit(world: World, user: User, inviter: Machine, new: Machine, flags: str = "") -> None:
     """k3s comes to the new host before or after the join. The step's manner is that of one of the two commands."""
     is_plain = "plain-installs" in world.traits
-    needs_k3s_first = world.traits & {"config-elsewhere", "config-variable", "data-dir", "node-ip"}
+    needs_k3s_first = world.traits & {"config-elsewhere", "config-variable", "data-dir", "node-ip", "flannel-iface"}
     if not new.has_k3s and (user.chance.random() < 0.5 or needs_k3s_first):
         traits.install_k3s(new, world.traits, is_plain)
         promise.await_k3s(new)
@@ -202,8 +202,6 @@ def admit(world: World, user: User, inviter: Machine, new: Machine, flags: str =
     if not new.has_k3s:
         install_afterwards(world, user, new)
     world.servers.append(new)
-    if "node-ip" in world.traits and f"https://{new.second_address}:2380" not in new.run(promise.MEMBERS):
-        raise Violation(f"the member on {new.name} does not use k3s' node-ip")
 
 
 @event(on_store, has_room, weight=6, has_manner=True)
@@ -485,19 +483,3 @@ def swap_addresses(world: World, user: User, machine: Machine) -> None:
     for each in (machine, other):
         promise.await_k3s(each)
         user.order(each, "martletctl setup")
-
-
-@event(on_store, several, has_room, has_free_address, weight=2, has_manner=True)
-def clone_card(world: World, user: User, machine: Machine) -> None:
-    """The user makes a further host from a copy of a member's disks, and lets it join."""
-    clone = world.spare(is_new=True)
-    machine.power_off()
-    clone.take_disks(machine.root, machine.ssd)
-    clone.host.copy_k3s()
-    machine.power_on()
-    promise.check_cluster(world, machine)
-    clone.power_on()
-    if user.chance.random() < 0.5:
-        # It may refuse. The check after the step shows whether it has removed the original.
-        user.agree(clone, "martletctl leave")
-    admit(world, user, machine, clone)

@@ -19,6 +19,7 @@ PATIENCE_SECONDS = 300 if REAL_K3S else 90
 # A command's own time-outs are shorter.
 COMMAND_SECONDS = 420
 UNFINISHED = "etc/martlet/unfinished"
+VPN_INTERFACE = "wg0"
 # All that a life changes on a card.
 CHANGING = "etc root srv usr/local var"
 # A command has taken a step when one of these folders has changed.
@@ -69,6 +70,7 @@ class Finding:
     rule: str
     problem: str
     command: str
+    severity: str
 
 
 class Machine:
@@ -85,6 +87,12 @@ class Machine:
         self.host.run("rm martlet_*.deb; echo ETCD_BACKUP_CHANGES_INTERVAL=1s >>/etc/default/martlet")
         self.host.power_off()
         run(f"rm -rf {self.root}/var/log/journal/*; cd {self.root}; cp -a --parents {CHANGING} {self.new_card}")
+        # It only has the second address. Its packets travel over eth0.
+        run(f"""
+            ip -n {name} link add {VPN_INTERFACE} up type veth peer name tunnel
+            ip -n {name} link set tunnel up
+            ip -n {name} address add {self.second_address}/32 dev {VPN_INTERFACE}
+        """)
         self.address: str = address(name)
         self.case = case
         self.note: Callable[[str], None] = print
@@ -126,6 +134,13 @@ class Machine:
             {f"cp -a {ssd}/. {self.ssd}" if ssd else ""}
         """)
 
+    def copy_disks(self, folder: pathlib.Path) -> tuple[pathlib.Path, pathlib.Path]:
+        """Switches the machine off, and returns images of its card and its SSD."""
+        self.power_off()
+        run(f"mkdir {folder}/card; cp -a {self.ssd} {folder}/ssd")
+        run(f"cd {self.root}; cp -a --parents {CHANGING} {folder}/card")
+        return folder / "card", folder / "ssd"
+
     def set_address(self, new: str) -> None:
         self.address = new
         # The namespace of a dead machine would still answer for its last address.
@@ -133,7 +148,7 @@ class Machine:
             ip -all netns exec ip address flush to {new}/32
             ip -n {self.name} address flush dev eth0
             ip -n {self.name} address add {new}/24 dev eth0
-            ip -n {self.name} address add {self.second_address}/24 dev eth0
+            ip -n {self.name} route replace 10.0.1.0/24 dev eth0 src {self.second_address}
             ip -n {self.name} route replace default via 10.0.0.5
             ip -all netns exec ip neighbour flush all
         """)
@@ -231,7 +246,7 @@ class Machine:
         """The warnings and the critical findings. A host without a store has none."""
         output = self.attempt(f"martletctl doctor --ignore {SLOWNESS} -w json", is_noted=False).output
         reports = [json.loads(line) for line in output.splitlines() if line.startswith("{")]
-        findings = [Finding(each["rule"], each["problem"], each["command"])
+        findings = [Finding(each["rule"], each["problem"], each["command"], each["severity"])
                     for report in reports for each in report["findings"] if each["severity"] != "note"]
         self.note(f"{self.name}: doctor finds {findings if reports else output}")
         return findings

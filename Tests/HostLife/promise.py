@@ -7,6 +7,7 @@ from .world import BACKUPS, NAMESPACE, World
 
 # The time in which a finding of the last step may pass, such as that of a member that has just started.
 SETTLING_SECONDS = 40
+METRICS_UNIT = "usr/local/lib/systemd/system/martlet-metrics.socket"
 MEMBERS = "martletctl member list"
 
 
@@ -22,6 +23,8 @@ def check(world: World) -> None:
             check_files(world, machine)
             check_flags(world, machine)
             check_doctor(world, machine)
+            if machine.has(METRICS_UNIT):
+                check_metrics(world, machine)
 
 
 def await_k3s(machine: Machine) -> str:
@@ -79,6 +82,9 @@ def check_members(world: World) -> None:
     members = [line.split(", ") for line in listed.splitlines()]
     if sorted(member[2] for member in members if member[-1] == "false") != sorted(each.name for each in world.servers):
         raise Violation(f"the voters are not {[each.name for each in world.servers]}: {listed}")
+    for machine in world.servers if traits.uses_vpn(world.traits) and len(members) > 1 else []:
+        if f"https://{machine.second_address}:2380" not in listed:
+            raise Violation(f"the member on {machine.name} does not use k3s' address: {listed}")
 
 
 def check_files(world: World, machine: Machine) -> None:
@@ -110,9 +116,10 @@ def check_metrics(world: World, machine: Machine) -> None:
     """Port 2381 serves metrics after the move from an etcd that has exposed them."""
     if not {"embedded-etcd", "etcd-metrics"} <= world.traits or not machine.has_k3s:
         return
-    scrape = "exec 3<>/dev/tcp/127.0.0.1/2381; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; timeout 20 cat <&3"
-    if "etcd_server_has_leader" not in (machine.ask(scrape) or ""):
-        raise Violation(f"{machine.name} serves no metrics at port 2381")
+    for address in ["127.0.0.1", traits.node_address(machine, world.traits)]:
+        scrape = f"exec 3<>/dev/tcp/{address}/2381; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; timeout 20 cat <&3"
+        if "etcd_server_has_leader" not in (machine.ask(scrape) or ""):
+            raise Violation(f"{machine.name} serves no metrics at {address}:2381")
 
 
 def is_justified(world: World, finding: Finding) -> bool:

@@ -4,7 +4,7 @@ import random
 from k3s_hosts import AUDIT_POLICY, OWN_KEY
 from shares import SHARES
 
-from .machine import Machine
+from .machine import VPN_INTERFACE, Machine
 
 MOUNTS = {"mounted-server": "server", "mounted-db": "server/db", "mounted-etcd": "server/db/etcd"}
 GROUPS: list[list[str]] = [
@@ -13,7 +13,8 @@ GROUPS: list[list[str]] = [
     ["token-setting", "token-variable", "token-file"],
     ["linked-rancher", "data-dir", "linked-store"],
     ["spelled-false"],
-    ["node-ip"],
+    # k3s uses the machine's second address, which is that of its VPN interface.
+    ["node-ip", "flannel-iface"],
     ["own-networks"],
     ["disabled-component"],
     ["audit-policy"],
@@ -64,6 +65,14 @@ def issuer_file(traits: set[str]) -> str:
     return f"{k3s_folder(traits)}/server/tls/issuer.cer"
 
 
+def uses_vpn(traits: set[str]) -> bool:
+    return bool(traits & {"node-ip", "flannel-iface"})
+
+
+def node_address(machine: Machine, traits: set[str]) -> str:
+    return machine.second_address if uses_vpn(traits) else machine.address
+
+
 def has_own_token(traits: set[str]) -> bool:
     return any(trait.startswith("token-") for trait in traits)
 
@@ -105,8 +114,8 @@ def has_networks_as_flags(traits: set[str]) -> bool:
     return "own-networks" in traits and not traits & set(GROUPS[0])
 
 
-def install_k3s(machine: Machine, traits: set[str], is_plain: bool = False) -> None:
-    """Writes the user's settings, and runs the installer. It does not wait for k3s."""
+def install_k3s(machine: Machine, traits: set[str], is_plain: bool = False, founder: Machine | None = None) -> None:
+    """Writes the user's settings, and runs the installer. It does not wait for k3s, which joins the founder's etcd."""
     settings = [] if is_plain else shared_settings(machine, traits)
     variables = [f"K3S_TOKEN={TOKEN}"] if "token-variable" in traits else []
     if "token-setting" in traits:
@@ -118,12 +127,17 @@ def install_k3s(machine: Machine, traits: set[str], is_plain: bool = False) -> N
         settings.append(("data-dir", k3s_folder(traits)))
     if "node-ip" in traits:
         settings.append(("node-ip", machine.second_address))
+    if "flannel-iface" in traits:
+        settings.append(("flannel-iface", VPN_INTERFACE))
+    if founder and not has_own_token(traits):
+        settings.append(("token", founder.run(f"cat {k3s_folder(traits)}/server/token")))
     places = {"config-file": (DEFAULT_CONFIG, ""), "drop-in": (DEFAULT_CONFIG + ".d/50-own.yaml", ""),
               "config-flag": (DEFAULT_CONFIG, f"--config {DEFAULT_CONFIG}"),
               "config-elsewhere": (OTHER_CONFIG, f"-c {OTHER_CONFIG}"), "config-variable": (OTHER_CONFIG, "")}
     file, flags = next((place for trait, place in places.items() if trait in traits), ("", ""))
     if "embedded-etcd" in traits:
-        settings.append(("cluster-init", "true"))
+        server = founder and f"https://{node_address(founder, traits)}:6443"
+        settings.append(("server", server) if server else ("cluster-init", "true"))
         if "etcd-metrics" in traits:
             settings.append(("etcd-expose-metrics", "true"))
     elif "spelled-false" in traits:

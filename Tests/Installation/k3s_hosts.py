@@ -74,6 +74,17 @@ def make_etcd_keys(folder: Path) -> None:
     """)
 
 
+def fill_etcd(server: str) -> str:
+    """A script that stops k3s, and runs its etcd with a small quota until that raises the alarm NOSPACE."""
+    return f"""
+        systemctl stop k3s; PATH=/usr/lib/k3s-stand-in:$PATH
+        etcd --data-dir {server}/db/etcd --quota-backend-bytes 200000 2>/dev/null &
+        until etcdctl get / 2>/dev/null; do sleep 0.2; done
+        while printf %90000s x | etcdctl put /large; do sleep 0.2; done
+        etcdctl alarm list | grep NOSPACE; kill $!; wait $! || true
+    """
+
+
 class K3sHost(Host):
     """A machine with the package, and with the folder `nas` at /mnt/nas."""
 

@@ -5,7 +5,7 @@ import urllib.error
 import urllib.request
 
 from hosts import NAMES, address
-from k3s_hosts import REAL_K3S, UID, K3sHost
+from k3s_hosts import REAL_K3S, UID, K3sHost, fill_etcd
 from test_outcomes import DOCTOR
 from test_walk import BACKUPS, HostCase, marked
 from waiting import eventually
@@ -13,15 +13,6 @@ from waiting import eventually
 SERVER = "/var/lib/rancher/k3s/server"
 ISSUER = f"{SERVER}/tls/oidc-ca.crt"
 SETTINGS = f"cluster-init: true\netcd-expose-metrics: true\nkube-apiserver-arg: [oidc-ca-file={ISSUER}]\n"
-PROGRAMS = "PATH=/usr/lib/k3s-stand-in:$PATH"
-# etcd runs by itself, with a small quota.
-FILL_ETCD = f"""
-    systemctl stop k3s; {PROGRAMS}
-    etcd --data-dir {SERVER}/db/etcd --quota-backend-bytes 200000 2>/dev/null &
-    until etcdctl get / 2>/dev/null; do sleep 0.2; done
-    while printf %90000s x | etcdctl put /large; do sleep 0.2; done
-    etcdctl alarm list | grep NOSPACE; kill $!; wait $! || true
-"""
 TAKE_PORT = """
     systemctl stop martlet
     systemd-run --unit other systemd-socket-activate --listen 127.0.0.1:2381 sleep infinity
@@ -56,7 +47,7 @@ class UsersThings(HostCase):
 
     def interrupt_the_move(self) -> None:
         host = self.host
-        host.run(FILL_ETCD)
+        host.run(fill_etcd(SERVER))
         host.kill_inside(f"martletctl setup --yes --backup-to {BACKUPS} --name chosen", when=marked("importing"))
         self.assertEqual(host.run("stat -c %a /etc/martlet/request"), "600")
         [finish] = re.findall(r"^ *\$ (.*)", self.refused(host, DOCTOR), re.M)
