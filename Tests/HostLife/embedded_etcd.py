@@ -27,7 +27,7 @@ def follow_refusal(user: User, machine: Machine, command: str) -> None:
     advice = re.findall(r"^ +(systemctl stop k3s; .*)", output, re.M)
     if not advice:
         raise Violation(f"`{command}` refuses, and names no way: {output}")
-    machine.run(advice[0])
+    machine.run(advice[0] + "; systemctl start k3s")
     promise.await_k3s(machine)
 
 
