@@ -60,6 +60,17 @@ extension ClusterTests {
             return request
         }
 
+        @Test("all code is locked in memory, also if it has not run", .enabled(if: geteuid() == 0, "needs root"))
+        func lockedCode() async throws {
+            try await withCluster(1) { cluster in
+                let maps = Shell.read("/proc/\(cluster.members[0].server.pid)/smaps")
+                let code = maps.matches(
+                    of: /r-xp [^\n]* \/[^\n]*\nSize: +(\d+) kB(?:\n.*)+?\nRss: +(\d+) kB(?:\n.*)+?\nVmFlags:(.*)/)
+                #expect(code.count > 1)
+                for match in code { #expect(match.1 == match.2 && match.3.contains(" lo "), "\(match.0)") }
+            }
+        }
+
         @Test("no call reads the file on a thread that serves others", arguments: [1, 3])
         func allPaths(_ size: Int) async throws {
             try await withColdCluster(size, isStrict: true) { cluster, _ in
