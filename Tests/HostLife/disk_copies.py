@@ -7,7 +7,9 @@ from .events import (admit, alone, await_backup, event, has_free_address, has_na
                      several)
 from .machine import Machine, wait
 from .user import User
-from .world import World
+from .world import BACKUPS, World
+
+OLD_IMAGE_RULES = ["backup-forked", "outgrown"]
 
 
 @event(on_store, several, has_room, has_free_address, weight=2, has_manner=True)
@@ -40,9 +42,15 @@ def first_image(world: World, user: User, machine: Machine) -> None:
         machine.take_disks(*image)
     machine.host.copy_k3s()
     machine.power_on()
-    wait(lambda: any(finding.severity == "critical" and finding.rule != "unreachable" for finding in machine.doctor()),
+    wait(lambda: any(each.severity == "critical" and each.rule in OLD_IMAGE_RULES for each in machine.doctor()),
          lambda: f"{machine.name} has an image from before its cluster grew, and doctor has no critical finding")
-    machine.run("systemctl stop k3s martlet")
+    # The backups of its own branch have the terms in which it has led.
+    machine.run(f"""
+        systemctl stop k3s martlet
+        for term in $(journalctl --boot --unit martlet | grep -oP 'became leader at term \\K\\d+'); do
+            setpriv --reuid martlet --regid martlet --init-groups sh -c "rm -f {BACKUPS}/*-t$term-*"
+        done
+    """)
     inviter = others(world, machine)[0]
     world.servers.remove(machine)
     admit(world, user, inviter, machine, f"--replace {machine.name}")

@@ -64,10 +64,11 @@ extension Examination {
                 "Its history has gone on elsewhere. The member has started from an old copy of its disk, or a clone "
                 + "of it runs. It may serve as a second cluster beside the real one, and a restore may take the "
                 + "data of either.",
-            remedy: "If the cluster has grown since that copy, stop this host, and run \(replacing) on another. "
-                + "If a clone runs, stop it or give it another --backup-to. Restore those backups if you want "
-                + "their data. Otherwise move them away: their names have that file's chain number or term (-t). "
-                + "This lists the backups\(location.hint):",
+            remedy: "If the cluster has grown since that copy, those backups are the real ones. Stop this host, run "
+                + "\(replacing) on another, and move away the chain that this host has begun since its start. "
+                + "If a clone runs, stop it or give it another --backup-to. In the other cases, restore those backups "
+                + "if you want their data, or else move them away: their names have that file's chain number or term "
+                + "(-t). This lists the backups\(location.hint):",
             command: "martletctl backup list\(location.word)")
     }
 
