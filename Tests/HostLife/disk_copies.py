@@ -9,8 +9,6 @@ from .machine import Machine, wait
 from .user import User
 from .world import BACKUPS, World
 
-OLD_IMAGE_RULES = ["backup-forked", "outgrown"]
-
 
 @event(on_store, several, has_room, has_free_address, weight=2, has_manner=True)
 def clone_card(world: World, user: User, machine: Machine) -> None:
@@ -28,6 +26,13 @@ def clone_card(world: World, user: User, machine: Machine) -> None:
     admit(world, user, machine, clone)
 
 
+def is_known_as_old_image(machine: Machine) -> bool:
+    """A member that listens on the network is stopped by the others. Any other has only the backups to tell it."""
+    critical = [finding for finding in machine.doctor() if finding.severity == "critical"]
+    logs = [machine.ask(finding.command) or "" for finding in critical if finding.command.startswith("journalctl")]
+    return any(finding.rule == "backup-forked" for finding in critical) or "is an old image" in "".join(logs)
+
+
 @event(on_store, alone, has_nas, weight=2, has_manner=True)
 def first_image(world: World, user: User, machine: Machine) -> None:
     """The cluster grows, and then its first host gets an image from the time when it was alone."""
@@ -42,8 +47,8 @@ def first_image(world: World, user: User, machine: Machine) -> None:
         machine.take_disks(*image)
     machine.host.copy_k3s()
     machine.power_on()
-    wait(lambda: any(each.severity == "critical" and each.rule in OLD_IMAGE_RULES for each in machine.doctor()),
-         lambda: f"{machine.name} has an image from before its cluster grew, and doctor has no critical finding")
+    wait(lambda: is_known_as_old_image(machine),
+         lambda: f"{machine.name} has an image from before its cluster grew, and doctor does not lead to that cause")
     # The backups of its own branch have the terms in which it has led.
     machine.run(f"""
         systemctl stop k3s martlet
