@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 
 from support import Case
 
-from . import disk_copies, embedded_etcd, promise, traits  # noqa: F401 (they register their events)
+from . import disk_copies, embedded_etcd, mishaps, promise, traits  # noqa: F401 (they register their events)
 from .events import EVENTS
 from .machine import Violation
 from .user import MANNERS, NeedlessRefusal, User

@@ -154,6 +154,11 @@ import Testing
         #expect(UnitState(text: text).isFailing(now: Double(5 + seconds)) == isFailing)
     }
 
+    @Test("a unit whose start is queued must be stopped like one that runs", arguments: [("", false), ("42", true)])
+    func queued(_ job: String, _ isRunning: Bool) {
+        #expect(UnitState(text: "ActiveState=inactive\nSubState=dead\nJob=\(job)").isRunning == isRunning)
+    }
+
     @Test func aDeadNodeIsDown() throws {
         func field(_ number: UInt8, _ bytes: [UInt8]) -> [UInt8] { [number << 3 | 2, UInt8(bytes.count)] + bytes }
         for (ready, isDown) in [("True", false), ("Unknown", true)] {

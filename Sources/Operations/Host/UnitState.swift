@@ -15,7 +15,10 @@ package struct UnitState {
     init(text: String) { values = Settings(text: text) }
 
     package var isActive: Bool { values["ActiveState"] == "active" }
-    package var isRunning: Bool { values["ActiveState"] != "inactive" && values["ActiveState"] != "failed" }
+    /// Also true while its start waits for another unit. Unless it is stopped, it may then run at any moment.
+    package var isRunning: Bool {
+        values["Job"] != nil || values["ActiveState"] != "inactive" && values["ActiveState"] != "failed"
+    }
     package var hasEnded: Bool {
         values["ActiveState"] == "failed" || values["SubState"]?.hasPrefix("auto-restart") == true
     }
@@ -30,7 +33,7 @@ package struct UnitState {
         if isActive { return restartCount >= 3 && seconds < 60 }
         if hasEnded { return true }
         // A small board needs minutes for a start, which may also wait for the store.
-        guard isRunning || values["Job"] != nil else { return true }
+        guard isRunning else { return true }
         return restartCount >= 3 || seconds > 300
     }
 
