@@ -3,7 +3,7 @@ import pathlib
 import tempfile
 
 from . import promise
-from .events import (admit, alone, await_backup, event, has_free_address, has_nas, has_room, on_store, others,
+from .events import (STOP, admit, alone, await_backup, event, has_free_address, has_nas, has_room, on_store, others,
                      several)
 from .machine import Machine, wait
 from .user import User
@@ -51,7 +51,7 @@ def first_image(world: World, user: User, machine: Machine) -> None:
          lambda: f"{machine.name} has an image from before its cluster grew, and doctor does not lead to that cause")
     # The backups of its own branch have the terms in which it has led.
     machine.run(f"""
-        systemctl stop k3s martlet
+        {STOP}
         for term in $(journalctl --boot --unit martlet | grep -oP 'became leader at term \\K\\d+'); do
             setpriv --reuid martlet --regid martlet --init-groups sh -c "rm -f {BACKUPS}/*-t$term-*"
         done
