@@ -33,8 +33,9 @@ class EmbeddedEtcd(HostCase):
             role = "--cluster-init" if host is self.hosts[0] else f"--server https://{address(NAMES[0])}:6443"
             host.install_k3s(role + " --etcd-snapshot-retention 3", "K3S_TOKEN=secret")
             if REAL_K3S:
-                # Without an agent, it has no Node.
-                node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": host.name}}
+                # Without an agent, it has no Node. k3s expects a Node to have labels.
+                metadata = {"name": host.name, "labels": {"kubernetes.io/hostname": host.name}}
+                node = {"apiVersion": "v1", "kind": "Node", "metadata": metadata}
                 host.run(f"echo '{json.dumps(node)}' | k3s kubectl create -f -")
         first = self.hosts[0]
         self.uid = first.run(UID)
