@@ -1,6 +1,7 @@
 import Client
 import EtcdAPI
 import Foundation
+import ServerProcesses
 import TestSupport
 import Testing
 
