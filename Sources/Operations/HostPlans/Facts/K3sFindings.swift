@@ -95,7 +95,8 @@ package struct K3sFindings: Sendable {
 
     /// The command that resets this server's embedded etcd. In a shell, k3s lacks the flags and variables of its unit.
     package var clusterReset: String {
-        let ofUnit: [String] = ["config", "data-dir", "node-name", "node-ip", "flannel-iface"].compactMap(handMade)
+        let names: [String] = ["config", "data-dir", "node-name", "node-ip", "flannel-iface", "disable-agent"]
+        let ofUnit: [String] = names.compactMap(handMade)
             .filter { $0.source != .file }.map { Settings.shellWord("--\($0.name)=\($0.value)") }
         return (["k3s", "server", "--cluster-reset"] + ofUnit).joined(separator: " ")
     }
