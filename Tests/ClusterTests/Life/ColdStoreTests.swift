@@ -1,7 +1,6 @@
 import Client
 import EtcdAPI
 import Foundation
-import ServerProcesses
 import TestSupport
 import Testing
 
@@ -64,7 +63,8 @@ extension ClusterTests {
         @Test("all code is locked in memory, also if it has not run", .enabled(if: geteuid() == 0, "needs root"))
         func lockedCode() async throws {
             try await withCluster(1) { cluster in
-                let maps = Shell.read("/proc/\(cluster.members[0].server.pid)/smaps")
+                let file = try #require(FileHandle(forReadingAtPath: "/proc/\(cluster.members[0].server.pid)/smaps"))
+                let maps = String(decoding: try #require(try file.readToEnd()), as: UTF8.self)
                 let code = maps.matches(
                     of: /r-xp [^\n]* \/[^\n]*\nSize: +(\d+) kB(?:\n.*)+?\nRss: +(\d+) kB(?:\n.*)+?\nVmFlags:(.*)/)
                 #expect(code.count > 1)
