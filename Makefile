@@ -261,6 +261,7 @@ test-k3s: package
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_k3s_beliefs
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_walk -k test_whole_server
 	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_one_server_in_and_out -k test_three_servers_in_and_out
+	K3S=$(abspath $(K3S)) ./scripts/test-installation -k test_copy_dead_server
 	@./scripts/dependencies containerd
 	K3S=$(abspath $(K3S)) CONTAINERD=1 ./scripts/test-installation -k test_two_servers
 

@@ -21,6 +21,10 @@ import Testing
             $0.set("server", "https://10.0.0.2:6443")
         }
         #expect(refusal(alone).contains("k3s server --cluster-reset --data-dir=/mnt/ssd/k3s;"))
+        let agentless = EtcdTests.three { $0.hasQuorum = false }.changed {
+            $0.set("disable-agent", "true", in: K3sFindings.unitOrigin)
+        }
+        #expect(refusal(agentless).contains("--cluster-reset --data-dir=/var/lib/rancher/k3s --disable-agent=true;"))
         #expect(refusal(alone).contains("remove `server` from \(HostPath.k3sSettings)"))
         #expect(refusal(EtcdTests.three { $0.problem = "its log is damaged" }).contains(HostPath.etcdTrouble))
     }

@@ -98,7 +98,9 @@ package struct K3sFindings: Sendable {
         let names: [String] = ["config", "data-dir", "node-name", "node-ip", "flannel-iface", "disable-agent"]
         let ofUnit: [String] = names.compactMap(handMade)
             .filter { $0.source != .file }.map { Settings.shellWord("--\($0.name)=\($0.value)") }
-        return (["k3s", "server", "--cluster-reset"] + ofUnit).joined(separator: " ")
+        // Without this flag, the restore of k3s 1.22 looks for its token in the current directory.
+        let dataDirectory: [String] = handMade("data-dir") == nil ? ["--data-dir=" + HostPath.k3sData] : []
+        return (["k3s", "server", "--cluster-reset"] + dataDirectory + ofUnit).joined(separator: " ")
     }
 
     /// The elements of a list, as k3s gets them.
