@@ -22,7 +22,7 @@ import Wire
 /// sets.
 private final class Member {
     let directory: TemporaryDirectory
-    let server: MartletServer
+    let server: RunningMember
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let client: EtcdClient
 
@@ -33,7 +33,7 @@ private final class Member {
         configuration.listenClientURLs = [try ServerURL("http://127.0.0.1:0")]
         configuration.listenPeerURLs = []
         configuration.unsafeNoFsync = true
-        server = try await MartletServer.start(
+        server = try await RunningMember.start(
             configuration, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
             logQueue: LogQueue())
         let port = try #require(server.addresses.first?.port)

@@ -14,14 +14,14 @@ final class EmbeddedServer: Sendable {
     /// The folder with the socket and, for a store in memory, the data. `stop` removes it.
     private let temporary: TemporaryDirectory
     var folder: String { temporary.path }
-    private let server: MartletServer
+    private let server: RunningMember
     private let logs: LogQueue
     let endpoint: Endpoint
     /// The additional client URLs from the options, with the ports that were bound.
     let clientURLs: [String]
 
     private init(
-        temporary: TemporaryDirectory, server: MartletServer, logs: LogQueue, endpoint: Endpoint, clientURLs: [String]
+        temporary: TemporaryDirectory, server: RunningMember, logs: LogQueue, endpoint: Endpoint, clientURLs: [String]
     ) {
         self.temporary = temporary
         self.server = server
@@ -56,7 +56,7 @@ final class EmbeddedServer: Sendable {
             }
             let logs = LogQueue()
             let logger = options.logger ?? Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
-            let server = try await MartletServer.start(configuration, logger: logger, logQueue: logs)
+            let server = try await RunningMember.start(configuration, logger: logger, logQueue: logs)
             let bound = zip(options.clientURLs, server.addresses.dropFirst())
             return EmbeddedServer(
                 temporary: temporary, server: server, logs: logs, endpoint: endpoint,

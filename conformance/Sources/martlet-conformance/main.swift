@@ -1,1 +1,1 @@
-await MartletConformance.runToEnd()
+await ConformanceCommand.runToEnd()

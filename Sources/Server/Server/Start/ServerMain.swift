@@ -109,7 +109,7 @@ package enum ServerMain {
         /// Runs the member until it must restart, and holds on to nothing but its remains.
         func live() async throws {
             let number = lives.value.load(ordering: .acquiring)
-            let server = try await MartletServer.launch(
+            let server = try await RunningMember.launch(
                 configuration.followingServers(logger), lock: lock, after: remains, logger: logger, logQueue: queue,
                 onServing: {
                     // A signal that follows the line below must find a member to stop.
@@ -150,7 +150,7 @@ package enum ServerMain {
     }
 
     private static func finish(
-        _ server: MartletServer, _ reason: LifeEnd, _ configuration: ServerConfiguration, _ logger: Logger,
+        _ server: RunningMember, _ reason: LifeEnd, _ configuration: ServerConfiguration, _ logger: Logger,
         _ queue: LogQueue, _ isRunning: RunningFlag
     ) async -> Never {
         if case .signal(let received) = reason {

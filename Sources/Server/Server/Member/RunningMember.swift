@@ -23,7 +23,7 @@ import Synchronization
 import Transport
 
 /// A member that runs until `stop`.
-package final class MartletServer: Sendable {
+package final class RunningMember: Sendable {
     /// The time that calls get to finish when the server stops.
     private static let gracePeriod = TimeAmount.seconds(5)
     /// The time that an exiting process waits for the store's last reads and commits.
@@ -72,7 +72,7 @@ package final class MartletServer: Sendable {
     /// - Throws: `StartError` or `ConfigurationError`, one line that names what is wrong.
     package static func start(
         _ configuration: ServerConfiguration, logger: Logger, logQueue: LogQueue
-    ) async throws -> MartletServer {
+    ) async throws -> RunningMember {
         let (serving, onServing) = AsyncStream<Void>.makeStream()
         let server = try await launch(
             configuration, logger: logger, logQueue: logQueue, onServing: { onServing.finish() }, onLifeEnd: { _ in })
@@ -93,7 +93,7 @@ package final class MartletServer: Sendable {
         _ configuration: ServerConfiguration, lock: DirectoryLock? = nil, after earlier: Remains? = nil, logger: Logger,
         logQueue: LogQueue,
         onServing: @escaping @Sendable () -> Void, onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
-    ) async throws -> MartletServer {
+    ) async throws -> RunningMember {
         let held = try lock ?? StoreDirectory.lock(configuration)
         let ownLock = lock == nil ? held : nil
         let loops: Int = configuration.eventLoops > 0 ? configuration.eventLoops : EventLoops.count()
@@ -118,7 +118,7 @@ package final class MartletServer: Sendable {
             }
             running = owners
             let remains = Remains(flags: lasting.flags, ports: lasting.ports, backend: backend)
-            return try await MartletServer(owners, remains, lock: ownLock, random: &random, onServing: onServing)
+            return try await RunningMember(owners, remains, lock: ownLock, random: &random, onServing: onServing)
         } catch {
             await running?.stopThreads()
             await ports?.server.shutdown(gracePeriod: .zero)

@@ -7,7 +7,7 @@ import SystemIO
 import TransportSecurity
 
 /// The command line of the conformance suite.
-struct MartletConformance: AsyncParsableCommand {
+struct ConformanceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "martlet-conformance",
         abstract: "Checks, case by case, whether a server has the semantics of the etcd v3 API.",
