@@ -25,28 +25,34 @@ let collections: Target.Dependency = .product(name: "DequeModule", package: "swi
 let trees: Target.Dependency = .product(name: "HashTreeCollections", package: "swift-collections")
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 
-/// `folder` is the folder of the target's layer.
+/// Returns the path of a target in the directory of its layer. Internal modules have the prefix `Martlet` or `CMartlet`,
+/// because a target's name must be unique among all packages of a build. Their directories leave that prefix out.
+func path(of name: String, in layer: String) -> String {
+    "\(layer)/\(name.split(separator: "Martlet").joined())"
+}
+
 func library(
-    _ name: String, _ dependencies: [Target.Dependency], in folder: String, exclude: [String] = []
+    _ name: String, _ dependencies: [Target.Dependency], in layer: String, exclude: [String] = []
 ) -> Target {
     .target(
-        name: name, dependencies: dependencies, path: "\(folder)/\(name)", exclude: exclude, swiftSettings: settings)
+        name: name, dependencies: dependencies, path: path(of: name, in: layer), exclude: exclude,
+        swiftSettings: settings)
 }
 
 func system(_ name: String, package: String? = nil) -> Target {
-    .systemLibrary(name: name, path: "Sources/System/C/\(name)", providers: package.map { [.apt([$0])] })
+    .systemLibrary(name: name, path: path(of: name, in: "Sources/System/C"), providers: package.map { [.apt([$0])] })
 }
 
 /// A target without I/O of its own, clock and threads. Its random tests compute for minutes, so the build of `make test`
 /// optimises it, although that is a debug build.
-func core(_ name: String, _ dependencies: [Target.Dependency], in folder: String = "Sources/Core") -> Target {
+func core(_ name: String, _ dependencies: [Target.Dependency], in layer: String = "Sources/Core") -> Target {
     .target(
-        name: name, dependencies: dependencies, path: "\(folder)/\(name)",
+        name: name, dependencies: dependencies, path: path(of: name, in: layer),
         swiftSettings: settings + (build == "dev" ? [.unsafeFlags(["-O"])] : []))
 }
 
-func executable(_ name: String, _ dependencies: [Target.Dependency], in folder: String = "Sources/Programs") -> Target {
-    .executableTarget(name: name, dependencies: dependencies, path: "\(folder)/\(name)", swiftSettings: settings)
+func executable(_ name: String, _ dependencies: [Target.Dependency], in layer: String = "Sources/Programs") -> Target {
+    .executableTarget(name: name, dependencies: dependencies, path: path(of: name, in: layer), swiftSettings: settings)
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency], resources: [Resource] = []) -> Target {
@@ -76,281 +82,382 @@ let package = Package(
     ],
     targets: [
         // System libraries.
-        system("CLMDB", package: "liblmdb-dev"),
-        system("CLibYAML", package: "libyaml-dev"),
-        system("CNghttp2", package: "libnghttp2-dev"),
-        system("COpenSSL", package: "libssl-dev"),
-        system("CResolver"),
-        system("CZlib", package: "zlib1g-dev"),
-        .target(name: "CPlatform", path: "Sources/System/C/CPlatform", linkerSettings: [.linkedLibrary("crypt")]),
-        .target(name: "CCurl", path: "Sources/System/C/CCurl"),
-        .target(name: "CConsolePage", path: "Sources/Server/CConsolePage", exclude: ["Page"]),
+        system("CMartletLMDB", package: "liblmdb-dev"),
+        system("CMartletLibYAML", package: "libyaml-dev"),
+        system("CMartletNghttp2", package: "libnghttp2-dev"),
+        system("CMartletOpenSSL", package: "libssl-dev"),
+        system("CMartletResolver"),
+        system("CMartletZlib", package: "zlib1g-dev"),
+        .target(
+            name: "CMartletPlatform", path: "Sources/System/C/CPlatform", linkerSettings: [.linkedLibrary("crypt")]),
+        .target(name: "CMartletCurl", path: "Sources/System/C/CCurl"),
+        .target(name: "CMartletConsolePage", path: "Sources/Server/CConsolePage", exclude: ["Page"]),
 
         // The core: no I/O of its own, no clock, no threads.
-        core("Primitives", ["CPlatform"]),
-        core("Versioning", []),
-        core("IOInterfaces", ["Primitives", "CPlatform"]),
-        core("Wire", ["Primitives"]),
-        core("RaftCore", ["Primitives"]),
-        core("WriteAheadLog", ["Primitives", "IOInterfaces"]),
-        core("MVCC", ["Primitives", "Wire", "CPlatform", collections]),
-        core("Watch", ["Primitives", "Wire", "MVCC", collections]),
-        core("Snapshots", ["Primitives", "MVCC", "CZlib"]),
-        core("Leasing", ["Primitives", "MVCC", heap]),
-        core("Auth", ["Primitives", "Wire", trees]),
-        core("StateMachine", ["Primitives", "Wire", "RaftCore", "MVCC", "Leasing", "Auth"]),
+        core("MartletPrimitives", ["CMartletPlatform"]),
+        core("MartletVersioning", []),
+        core("MartletIOInterfaces", ["MartletPrimitives", "CMartletPlatform"]),
+        core("MartletWire", ["MartletPrimitives"]),
+        core("MartletRaftCore", ["MartletPrimitives"]),
+        core("MartletWriteAheadLog", ["MartletPrimitives", "MartletIOInterfaces"]),
+        core("MartletMVCC", ["MartletPrimitives", "MartletWire", "CMartletPlatform", collections]),
+        core("MartletWatch", ["MartletPrimitives", "MartletWire", "MartletMVCC", collections]),
+        core("MartletSnapshots", ["MartletPrimitives", "MartletMVCC", "CMartletZlib"]),
+        core("MartletLeasing", ["MartletPrimitives", "MartletMVCC", heap]),
+        core("MartletAuth", ["MartletPrimitives", "MartletWire", trees]),
         core(
-            "EtcdFormats", ["Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots", "StateMachine"],
+            "MartletStateMachine",
+            ["MartletPrimitives", "MartletWire", "MartletRaftCore", "MartletMVCC", "MartletLeasing", "MartletAuth"]),
+        core(
+            "MartletEtcdFormats",
+            [
+                "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletRaftCore", "MartletMVCC",
+                "MartletSnapshots", "MartletStateMachine",
+            ],
             in: "Sources/Server"),
-        library("Diagnosis", ["Primitives", "Wire", "MVCC", collections], in: "Sources/Server"),
+        library(
+            "MartletDiagnosis", ["MartletPrimitives", "MartletWire", "MartletMVCC", collections], in: "Sources/Server"),
         // The names of backups, and all decisions about them.
-        core("BackupCore", ["Primitives", "MVCC", "StateMachine", collections]),
+        core("MartletBackupCore", ["MartletPrimitives", "MartletMVCC", "MartletStateMachine", collections]),
         // The decisions of a member: run by the server's threads and by the simulator alike.
         core(
-            "MemberCore",
+            "MartletMemberCore",
             [
-                "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Leasing", "Auth",
-                "StateMachine", collections,
+                "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletRaftCore", "MartletWriteAheadLog",
+                "MartletMVCC", "MartletLeasing", "MartletAuth",
+                "MartletStateMachine", collections,
             ]),
 
         // The machine: what the core reaches through its protocols.
-        library("SystemIO", ["IOInterfaces", "Primitives", "CPlatform"], in: "Sources/System"),
-        core("LMDBStore", ["MVCC", "Primitives", "CLMDB", "CPlatform"], in: "Sources/System"),
+        library(
+            "MartletSystemIO", ["MartletIOInterfaces", "MartletPrimitives", "CMartletPlatform"], in: "Sources/System"),
+        core(
+            "MartletLMDBStore", ["MartletMVCC", "MartletPrimitives", "CMartletLMDB", "CMartletPlatform"],
+            in: "Sources/System"),
 
         // Their counterparts in memory, and a whole cluster of cores from one seed.
-        core("Fakes", ["IOInterfaces", "MVCC", "Primitives", "CPlatform"], in: "Sources/Testing"),
-        core("CodecFuzzing", ["Wire", "Primitives"], in: "Sources/Testing"),
         core(
-            "Simulator",
+            "MartletFakes", ["MartletIOInterfaces", "MartletMVCC", "MartletPrimitives", "CMartletPlatform"],
+            in: "Sources/Testing"),
+        core("MartletCodecFuzzing", ["MartletWire", "MartletPrimitives"], in: "Sources/Testing"),
+        core(
+            "MartletSimulator",
             [
-                "Fakes", "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC", "Watch",
-                "Snapshots",
-                "Leasing", "Auth", "StateMachine", "MemberCore", collections, heap,
+                "MartletFakes", "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletRaftCore",
+                "MartletWriteAheadLog", "MartletMVCC", "MartletWatch",
+                "MartletSnapshots",
+                "MartletLeasing", "MartletAuth", "MartletStateMachine", "MartletMemberCore", collections, heap,
             ], in: "Sources/Testing"),
-        core("BackupSimulator", ["BackupCore", "Primitives", "StateMachine", heap], in: "Sources/Testing"),
         core(
-            "FileFuzzing",
+            "MartletBackupSimulator", ["MartletBackupCore", "MartletPrimitives", "MartletStateMachine", heap],
+            in: "Sources/Testing"),
+        core(
+            "MartletFileFuzzing",
             [
-                "Fakes", "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing", "StateMachine",
-                "EtcdFormats",
+                "MartletFakes", "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletMVCC",
+                "MartletSnapshots", "MartletLeasing", "MartletStateMachine",
+                "MartletEtcdFormats",
             ],
             in: "Sources/Testing"),
         executable(
-            "martlet-simulate", ["SystemIO", "Simulator", "BackupSimulator", "IOInterfaces", "Primitives", arguments]),
+            "martlet-simulate",
+            [
+                "MartletSystemIO", "MartletSimulator", "MartletBackupSimulator", "MartletIOInterfaces",
+                "MartletPrimitives", arguments,
+            ]),
 
         // The shell: sockets, threads, configuration.
-        library("YAML", ["CLibYAML", "Primitives"], in: "Sources/System"),
+        library("MartletYAML", ["CMartletLibYAML", "MartletPrimitives"], in: "Sources/System"),
         library(
-            "TransportSecurity", ["Primitives", "COpenSSL", "CPlatform", nio, posix, concurrencyHelpers],
+            "MartletTransportSecurity",
+            ["MartletPrimitives", "CMartletOpenSSL", "CMartletPlatform", nio, posix, concurrencyHelpers],
             in: "Sources/Network"),
         library(
-            "Transport",
+            "MartletTransport",
             [
-                "Primitives", "CNghttp2", "CPlatform", "CResolver", "CZlib", "TransportSecurity", nio, posix, http1,
+                "MartletPrimitives", "CMartletNghttp2", "CMartletPlatform", "CMartletResolver", "CMartletZlib",
+                "MartletTransportSecurity", nio, posix, http1,
                 webSocket, concurrencyHelpers, collections,
             ], in: "Sources/Network"),
         library(
-            "DataTransfer",
+            "MartletDataTransfer",
             [
-                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "WriteAheadLog", "MVCC", "Snapshots",
-                "Leasing",
-                "StateMachine",
-                "EtcdFormats", "MemberCore", "TransportSecurity", "CPlatform", "CZlib", "Wire", "BackupCore",
+                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces",
+                "MartletWriteAheadLog", "MartletMVCC", "MartletSnapshots",
+                "MartletLeasing",
+                "MartletStateMachine",
+                "MartletEtcdFormats", "MartletMemberCore", "MartletTransportSecurity", "CMartletPlatform",
+                "CMartletZlib", "MartletWire", "MartletBackupCore",
             ], in: "Sources/Server"),
         library(
-            "Backups",
+            "MartletBackups",
             [
-                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "MVCC", "Snapshots", "Leasing",
-                "StateMachine", "MemberCore",
-                "DataTransfer", "TransportSecurity", "CCurl", "COpenSSL", "CZlib", "BackupCore",
+                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces", "MartletWire",
+                "MartletMVCC", "MartletSnapshots", "MartletLeasing",
+                "MartletStateMachine", "MartletMemberCore",
+                "MartletDataTransfer", "MartletTransportSecurity", "CMartletCurl", "CMartletOpenSSL", "CMartletZlib",
+                "MartletBackupCore",
             ], in: "Sources/Server"),
         // The messages of the API as swift-protobuf types. The server does not link them.
-        library("EtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),
+        library("MartletEtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),
         library(
-            "Client",
+            "MartletClient",
             [
-                "Primitives", "EtcdAPI", "Wire", "Transport", "TransportSecurity", nio, posix, http1,
+                "MartletPrimitives", "MartletEtcdAPI", "MartletWire", "MartletTransport", "MartletTransportSecurity",
+                nio, posix, http1,
                 concurrencyHelpers, protobuf,
             ], in: "Sources/Libraries"),
         library(
-            "Peers",
+            "MartletPeers",
             [
-                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "RaftCore", "MVCC", "Snapshots",
-                "Transport",
-                "TransportSecurity", nio, posix, logging, concurrencyHelpers, collections,
+                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces", "MartletWire",
+                "MartletRaftCore", "MartletMVCC", "MartletSnapshots",
+                "MartletTransport",
+                "MartletTransportSecurity", nio, posix, logging, concurrencyHelpers, collections,
             ], in: "Sources/Network"),
         library(
-            "Console",
+            "MartletConsole",
             [
-                "Primitives", "MVCC", "Diagnosis", "Transport", "TransportSecurity", "CConsolePage", nio,
+                "MartletPrimitives", "MartletMVCC", "MartletDiagnosis", "MartletTransport", "MartletTransportSecurity",
+                "CMartletConsolePage", nio,
                 collections,
             ],
             in: "Sources/Server"),
         library(
-            "Server",
+            "MartletServer",
             [
-                "LMDBStore", "SystemIO", "Primitives", "IOInterfaces", "Wire", "RaftCore", "WriteAheadLog", "MVCC",
-                "Watch", "Leasing", "Auth",
-                "Snapshots", "StateMachine", "MemberCore", "Transport", "TransportSecurity", "EtcdFormats",
-                "DataTransfer", "Console", "Diagnosis", "Backups", "BackupCore", "CZlib", "Versioning",
-                "Peers", "YAML", "COpenSSL", "CPlatform", nio, posix, logging, collections, concurrencyHelpers,
+                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces", "MartletWire",
+                "MartletRaftCore", "MartletWriteAheadLog", "MartletMVCC",
+                "MartletWatch", "MartletLeasing", "MartletAuth",
+                "MartletSnapshots", "MartletStateMachine", "MartletMemberCore", "MartletTransport",
+                "MartletTransportSecurity", "MartletEtcdFormats",
+                "MartletDataTransfer", "MartletConsole", "MartletDiagnosis", "MartletBackups", "MartletBackupCore",
+                "CMartletZlib", "MartletVersioning",
+                "MartletPeers", "MartletYAML", "CMartletOpenSSL", "CMartletPlatform", nio, posix, logging, collections,
+                concurrencyHelpers,
             ], in: "Sources/Server"),
-        executable("martlet", ["SystemIO", "Server", "IOInterfaces"]),
+        executable("martlet", ["MartletSystemIO", "MartletServer", "MartletIOInterfaces"]),
 
         // Libraries and tools for clients.
         library(
             "RemoteStore",
-            ["Primitives", "Client", "EtcdAPI", "Transport", "TransportSecurity", "YAML", nio, posix, protobuf],
+            [
+                "MartletPrimitives", "MartletClient", "MartletEtcdAPI", "MartletTransport", "MartletTransportSecurity",
+                "MartletYAML", nio, posix, protobuf,
+            ],
             in: "Sources/Libraries"),
         library(
             "EmbeddedStore",
-            ["SystemIO", "IOInterfaces", "RemoteStore", "Server", "Client", "Transport", nio, posix, logging],
+            [
+                "MartletSystemIO", "MartletIOInterfaces", "RemoteStore", "MartletServer", "MartletClient",
+                "MartletTransport", nio, posix, logging,
+            ],
             in: "Sources/Libraries"),
         library(
-            "Kine",
+            "MartletKine",
             [
-                "SystemIO", "IOInterfaces", "Primitives", "Wire", "MVCC", "Leasing", "StateMachine", "MemberCore",
-                "DataTransfer", "Diagnosis", "Client", "EtcdAPI", "Transport", "TransportSecurity",
+                "MartletSystemIO", "MartletIOInterfaces", "MartletPrimitives", "MartletWire", "MartletMVCC",
+                "MartletLeasing", "MartletStateMachine", "MartletMemberCore",
+                "MartletDataTransfer", "MartletDiagnosis", "MartletClient", "MartletEtcdAPI", "MartletTransport",
+                "MartletTransportSecurity",
             ], in: "Sources/Operations"),
         library(
-            "Undelete",
-            ["Primitives", "MVCC", "DataTransfer", "Backups", "Client", "EtcdAPI", "RemoteStore", "Transport"],
+            "MartletUndelete",
+            [
+                "MartletPrimitives", "MartletMVCC", "MartletDataTransfer", "MartletBackups", "MartletClient",
+                "MartletEtcdAPI", "RemoteStore", "MartletTransport",
+            ],
             in: "Sources/Operations"),
         library("ResourceStore", ["RemoteStore", "EmbeddedStore"], in: "Sources/Libraries"),
         library(
-            "ServerProcesses", ["SystemIO", "IOInterfaces", "Client", "EtcdAPI", "TransportSecurity", nio, posix],
+            "MartletServerProcesses",
+            [
+                "MartletSystemIO", "MartletIOInterfaces", "MartletClient", "MartletEtcdAPI", "MartletTransportSecurity",
+                nio, posix,
+            ],
             in: "Sources/Testing"),
         library(
-            "ToolSupport",
+            "MartletToolSupport",
             [
-                "Primitives", "IOInterfaces", "SystemIO", "EtcdAPI", "RemoteStore", "Transport", "YAML", arguments,
+                "MartletPrimitives", "MartletIOInterfaces", "MartletSystemIO", "MartletEtcdAPI", "RemoteStore",
+                "MartletTransport", "MartletYAML", arguments,
                 protobuf,
             ], in: "Sources/Operations"),
-        library("HostPlans", ["Primitives"], in: "Sources/Operations"),
+        library("MartletHostPlans", ["MartletPrimitives"], in: "Sources/Operations"),
         library(
-            "Host",
+            "MartletHost",
             [
-                "HostPlans", "Backups", "Client", "DataTransfer", "EtcdAPI", "IOInterfaces", "Kine", "MemberCore",
-                "MVCC",
-                "Primitives", "RemoteStore", "StateMachine", "SystemIO", "ToolSupport", "Transport",
-                "TransportSecurity", "Wire", "YAML", nio, posix, protobuf,
+                "MartletHostPlans", "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletEtcdAPI",
+                "MartletIOInterfaces", "MartletKine", "MartletMemberCore",
+                "MartletMVCC",
+                "MartletPrimitives", "RemoteStore", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport",
+                "MartletTransport",
+                "MartletTransportSecurity", "MartletWire", "MartletYAML", nio, posix, protobuf,
             ], in: "Sources/Operations"),
         library(
-            "Restore",
+            "MartletRestore",
             [
-                "Host", "HostPlans", "Backups", "Client", "DataTransfer", "IOInterfaces", "MemberCore", "MVCC",
-                "Primitives", "RemoteStore", "StateMachine", "SystemIO", "ToolSupport", "Transport",
-                "COpenSSL", "YAML", "TransportSecurity", nio, posix,
+                "MartletHost", "MartletHostPlans", "MartletBackups", "MartletClient", "MartletDataTransfer",
+                "MartletIOInterfaces", "MartletMemberCore", "MartletMVCC",
+                "MartletPrimitives", "RemoteStore", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport",
+                "MartletTransport",
+                "CMartletOpenSSL", "MartletYAML", "MartletTransportSecurity", nio, posix,
             ], in: "Sources/Operations"),
         library(
-            "Doctor",
+            "MartletDoctor",
             [
-                "Host", "HostPlans", "Client", "DataTransfer", "Diagnosis", "EtcdAPI", "IOInterfaces", "Leasing",
-                "LMDBStore", "MemberCore", "MVCC", "Primitives", "RemoteStore", "StateMachine", "SystemIO",
-                "ToolSupport", "Transport", "TransportSecurity", "WriteAheadLog", nio, posix, concurrencyHelpers,
+                "MartletHost", "MartletHostPlans", "MartletClient", "MartletDataTransfer", "MartletDiagnosis",
+                "MartletEtcdAPI", "MartletIOInterfaces", "MartletLeasing",
+                "MartletLMDBStore", "MartletMemberCore", "MartletMVCC", "MartletPrimitives", "RemoteStore",
+                "MartletStateMachine", "MartletSystemIO",
+                "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletWriteAheadLog", nio,
+                posix, concurrencyHelpers,
             ], in: "Sources/Operations"),
         library(
-            "HostSteps",
+            "MartletHostSteps",
             [
-                "Doctor", "Host", "HostPlans", "Restore", "Backups", "Client", "DataTransfer", "EtcdAPI",
-                "IOInterfaces", "Kine", "MemberCore", "Peers", "Primitives", "SystemIO", "ToolSupport", "Transport",
-                "TransportSecurity", "Versioning", nio, protobuf,
+                "MartletDoctor", "MartletHost", "MartletHostPlans", "MartletRestore", "MartletBackups", "MartletClient",
+                "MartletDataTransfer", "MartletEtcdAPI",
+                "MartletIOInterfaces", "MartletKine", "MartletMemberCore", "MartletPeers", "MartletPrimitives",
+                "MartletSystemIO", "MartletToolSupport", "MartletTransport",
+                "MartletTransportSecurity", "MartletVersioning", nio, protobuf,
             ], in: "Sources/Operations"),
         executable(
             "martletctl",
             [
-                "Host", "HostPlans", "HostSteps", "Restore", "Doctor", "Undelete",
-                "LMDBStore", "SystemIO", "ToolSupport", "RemoteStore", "Client", "EtcdAPI", "Transport",
-                "TransportSecurity", "MemberCore", "Versioning", "Kine", "Peers",
-                "StateMachine", "DataTransfer", "MVCC", "IOInterfaces", "Primitives", "CPlatform", arguments, nio,
-                "Backups", "Diagnosis", "Leasing", "WriteAheadLog", posix, concurrencyHelpers, protobuf,
+                "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletRestore", "MartletDoctor",
+                "MartletUndelete",
+                "MartletLMDBStore", "MartletSystemIO", "MartletToolSupport", "RemoteStore", "MartletClient",
+                "MartletEtcdAPI", "MartletTransport",
+                "MartletTransportSecurity", "MartletMemberCore", "MartletVersioning", "MartletKine", "MartletPeers",
+                "MartletStateMachine", "MartletDataTransfer", "MartletMVCC", "MartletIOInterfaces", "MartletPrimitives",
+                "CMartletPlatform", arguments, nio,
+                "MartletBackups", "MartletDiagnosis", "MartletLeasing", "MartletWriteAheadLog", posix,
+                concurrencyHelpers, protobuf,
             ]),
         executable(
             "martlet-bench",
             [
-                "ToolSupport", "ServerProcesses", "RemoteStore", "Client", "EtcdAPI", "Wire", "Primitives",
-                "Transport", "TransportSecurity", arguments, nio, posix, concurrencyHelpers, protobuf,
+                "MartletToolSupport", "MartletServerProcesses", "RemoteStore", "MartletClient", "MartletEtcdAPI",
+                "MartletWire", "MartletPrimitives",
+                "MartletTransport", "MartletTransportSecurity", arguments, nio, posix, concurrencyHelpers, protobuf,
             ]),
 
         // The conformance suite: knows the API, and nothing of the server.
         library(
-            "Conformance",
+            "MartletConformance",
             [
-                "SystemIO", "ServerProcesses", "Client", "EtcdAPI", "Wire", "Primitives", "IOInterfaces", "Transport",
-                "TransportSecurity", "YAML", nio, posix, protobuf,
+                "MartletSystemIO", "MartletServerProcesses", "MartletClient", "MartletEtcdAPI", "MartletWire",
+                "MartletPrimitives", "MartletIOInterfaces", "MartletTransport",
+                "MartletTransportSecurity", "MartletYAML", nio, posix, protobuf,
             ],
             in: "conformance/Sources"),
         executable(
             "martlet-conformance",
-            ["SystemIO", "Conformance", "ServerProcesses", "Client", "TransportSecurity", "IOInterfaces", arguments],
+            [
+                "MartletSystemIO", "MartletConformance", "MartletServerProcesses", "MartletClient",
+                "MartletTransportSecurity", "MartletIOInterfaces", arguments,
+            ],
             in: "conformance/Sources"),
 
-        tests("PrimitivesTests", ["Primitives"]),
-        tests("WireTests", ["CodecFuzzing", "Wire", "EtcdAPI", "Primitives", protobuf]),
-        tests("RaftCoreTests", ["RaftCore", "Primitives"], resources: [.copy("Data")]),
-        tests("WriteAheadLogTests", ["Fakes", "SystemIO", "WriteAheadLog", "IOInterfaces", "Primitives"]),
-        tests("MVCCTests", ["Fakes", "LMDBStore", "SystemIO", "MVCC", "IOInterfaces", "Wire", "Primitives"]),
-        tests("WatchTests", ["Fakes", "Watch", "MVCC", "Wire", "Primitives"]),
+        tests("PrimitivesTests", ["MartletPrimitives"]),
+        tests("WireTests", ["MartletCodecFuzzing", "MartletWire", "MartletEtcdAPI", "MartletPrimitives", protobuf]),
+        tests("RaftCoreTests", ["MartletRaftCore", "MartletPrimitives"], resources: [.copy("Data")]),
+        tests(
+            "WriteAheadLogTests",
+            ["MartletFakes", "MartletSystemIO", "MartletWriteAheadLog", "MartletIOInterfaces", "MartletPrimitives"]),
+        tests(
+            "MVCCTests",
+            [
+                "MartletFakes", "MartletLMDBStore", "MartletSystemIO", "MartletMVCC", "MartletIOInterfaces",
+                "MartletWire", "MartletPrimitives",
+            ]),
+        tests("WatchTests", ["MartletFakes", "MartletWatch", "MartletMVCC", "MartletWire", "MartletPrimitives"]),
         tests(
             "SnapshotsTests",
             [
-                "Fakes", "LMDBStore", "SystemIO", "Snapshots", "MVCC", "IOInterfaces", "Wire", "EtcdAPI", "Primitives",
-                "Server", "StateMachine",
-                "Client", "Transport", nio, posix, logging,
+                "MartletFakes", "MartletLMDBStore", "MartletSystemIO", "MartletSnapshots", "MartletMVCC",
+                "MartletIOInterfaces", "MartletWire", "MartletEtcdAPI", "MartletPrimitives",
+                "MartletServer", "MartletStateMachine",
+                "MartletClient", "MartletTransport", nio, posix, logging,
             ]),
-        tests("EtcdFormatsTests", ["SystemIO", "EtcdFormats", "IOInterfaces", "Primitives", "StateMachine", "Wire"]),
+        tests(
+            "EtcdFormatsTests",
+            [
+                "MartletSystemIO", "MartletEtcdFormats", "MartletIOInterfaces", "MartletPrimitives",
+                "MartletStateMachine", "MartletWire",
+            ]),
         tests(
             "DataTransferTests",
-            ["Fakes", "SystemIO", "DataTransfer", "IOInterfaces", "MVCC", "Primitives", "StateMachine", "Wire"]),
-        tests("FileFuzzingTests", ["FileFuzzing", "Primitives"]),
-        tests("DiagnosisTests", ["Diagnosis", "Primitives"]),
-        tests("HostPlansTests", ["HostPlans"]),
+            [
+                "MartletFakes", "MartletSystemIO", "MartletDataTransfer", "MartletIOInterfaces", "MartletMVCC",
+                "MartletPrimitives", "MartletStateMachine", "MartletWire",
+            ]),
+        tests("FileFuzzingTests", ["MartletFileFuzzing", "MartletPrimitives"]),
+        tests("DiagnosisTests", ["MartletDiagnosis", "MartletPrimitives"]),
+        tests("HostPlansTests", ["MartletHostPlans"]),
         tests(
             "HostTests",
-            ["Host", "HostPlans", "Doctor", "Restore", "Kine", "Backups", "Diagnosis", "Primitives", "StateMachine"]),
-        tests("BackupCoreTests", ["BackupCore", "BackupSimulator", "Primitives", "StateMachine"]),
-        tests("LeasingTests", ["Leasing", "MVCC", "Primitives"]),
-        tests("AuthTests", ["Auth", "Wire", "Primitives"]),
+            [
+                "MartletHost", "MartletHostPlans", "MartletDoctor", "MartletRestore", "MartletKine", "MartletBackups",
+                "MartletDiagnosis", "MartletPrimitives", "MartletStateMachine",
+            ]),
+        tests(
+            "BackupCoreTests",
+            ["MartletBackupCore", "MartletBackupSimulator", "MartletPrimitives", "MartletStateMachine"]),
+        tests("LeasingTests", ["MartletLeasing", "MartletMVCC", "MartletPrimitives"]),
+        tests("AuthTests", ["MartletAuth", "MartletWire", "MartletPrimitives"]),
         tests(
             "MemberCoreTests",
             [
-                "Fakes", "MemberCore", "StateMachine", "RaftCore", "WriteAheadLog", "IOInterfaces", "MVCC", "Wire",
-                "Leasing", "Auth", "Snapshots", "Primitives", "Simulator",
+                "MartletFakes", "MartletMemberCore", "MartletStateMachine", "MartletRaftCore", "MartletWriteAheadLog",
+                "MartletIOInterfaces", "MartletMVCC", "MartletWire",
+                "MartletLeasing", "MartletAuth", "MartletSnapshots", "MartletPrimitives", "MartletSimulator",
             ]),
         tests(
             "TransportSecurityTests",
-            ["SystemIO", "TestSupport", "ServerProcesses", "TransportSecurity", "IOInterfaces", nio, posix, embedded]),
+            [
+                "MartletSystemIO", "MartletTestSupport", "MartletServerProcesses", "MartletTransportSecurity",
+                "MartletIOInterfaces", nio, posix, embedded,
+            ]),
         tests(
             "TransportTests",
-            ["TestSupport", "ServerProcesses", "Transport", "TransportSecurity", "Primitives", nio, posix, embedded]),
+            [
+                "MartletTestSupport", "MartletServerProcesses", "MartletTransport", "MartletTransportSecurity",
+                "MartletPrimitives", nio, posix, embedded,
+            ]),
         tests(
             "PeersTests",
             [
-                "LMDBStore", "SystemIO", "TestSupport", "ServerProcesses", "Peers", "Primitives", "IOInterfaces",
-                "Wire", "RaftCore", "MVCC", "Host",
-                "Snapshots",
-                "Transport", "TransportSecurity", nio, posix, logging,
+                "MartletLMDBStore", "MartletSystemIO", "MartletTestSupport", "MartletServerProcesses", "MartletPeers",
+                "MartletPrimitives", "MartletIOInterfaces",
+                "MartletWire", "MartletRaftCore", "MartletMVCC", "MartletHost",
+                "MartletSnapshots",
+                "MartletTransport", "MartletTransportSecurity", nio, posix, logging,
             ]),
         tests(
             "SimulatorTests",
             [
-                "Simulator", "Primitives", "IOInterfaces", "RaftCore", "MemberCore", "StateMachine", "MVCC",
-                "Wire", "ServerProcesses",
+                "MartletSimulator", "MartletPrimitives", "MartletIOInterfaces", "MartletRaftCore", "MartletMemberCore",
+                "MartletStateMachine", "MartletMVCC",
+                "MartletWire", "MartletServerProcesses",
             ]),
         tests(
             "ConformanceTests",
             [
-                "Conformance", "ConformanceRuns", "Client", "Transport", "Wire", "EtcdAPI", "Primitives", nio, posix,
+                "MartletConformance", "MartletConformanceRuns", "MartletClient", "MartletTransport", "MartletWire",
+                "MartletEtcdAPI", "MartletPrimitives", nio, posix,
                 protobuf,
             ]),
-        library("ConformanceRuns", ["Conformance"], in: "Tests"),
-        tests("ConformanceUnitTests", ["Conformance", "Primitives"]),
-        tests("ResourceCodecTests", ["RemoteStore", "Primitives", "YAML"]),
+        library("MartletConformanceRuns", ["MartletConformance"], in: "Tests"),
+        tests("ConformanceUnitTests", ["MartletConformance", "MartletPrimitives"]),
+        tests("ResourceCodecTests", ["RemoteStore", "MartletPrimitives", "MartletYAML"]),
         tests(
             "ResourceStoreTests",
             [
-                "TestSupport", "ServerProcesses", "ResourceStore", "RemoteStore", "EmbeddedStore", "Client", "EtcdAPI",
-                "Primitives",
+                "MartletTestSupport", "MartletServerProcesses", "ResourceStore", "RemoteStore", "EmbeddedStore",
+                "MartletClient", "MartletEtcdAPI",
+                "MartletPrimitives",
             ]),
         // Programs as users write them: with the default settings, and only the products that they import.
         .target(name: "ProgramOfRelease1", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease1"),
@@ -366,54 +473,72 @@ let package = Package(
         tests(
             "EmbeddedStoreTests",
             [
-                "TestSupport", "EmbeddedStore", "ResourceStore", "ProgramOfRelease1", "ProgramOfRelease2",
+                "MartletTestSupport", "EmbeddedStore", "ResourceStore", "ProgramOfRelease1", "ProgramOfRelease2",
                 "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ManualExamples",
             ]),
         tests(
             "ClientTests",
             [
-                "martletctl", "ToolSupport", "Client", "RemoteStore", "Transport", "EtcdAPI", "Primitives",
-                "DataTransfer", "Diagnosis", "Undelete", "Doctor", "Host", "HostPlans", "Restore", arguments, protobuf,
+                "martletctl", "MartletToolSupport", "MartletClient", "RemoteStore", "MartletTransport",
+                "MartletEtcdAPI", "MartletPrimitives",
+                "MartletDataTransfer", "MartletDiagnosis", "MartletUndelete", "MartletDoctor", "MartletHost",
+                "MartletHostPlans", "MartletRestore", arguments, protobuf,
             ]),
         tests(
-            "BenchTests", ["martlet-bench", "ToolSupport", "RemoteStore", "EtcdAPI", "Primitives", arguments, protobuf]),
+            "BenchTests",
+            [
+                "martlet-bench", "MartletToolSupport", "RemoteStore", "MartletEtcdAPI", "MartletPrimitives", arguments,
+                protobuf,
+            ]),
         tests(
             "BenchCommandTests",
             [
-                "martlet-bench", "TestSupport", "ServerProcesses", "ToolSupport", "RemoteStore", "Client", "EtcdAPI",
-                "Primitives", arguments, protobuf, nio,
+                "martlet-bench", "MartletTestSupport", "MartletServerProcesses", "MartletToolSupport", "RemoteStore",
+                "MartletClient", "MartletEtcdAPI",
+                "MartletPrimitives", arguments, protobuf, nio,
             ]),
         // Processes, clients and folders for the tests from outside.
         library(
-            "TestSupport", ["ServerProcesses", "Client", "Transport", "EtcdAPI", nio, posix, concurrencyHelpers],
+            "MartletTestSupport",
+            [
+                "MartletServerProcesses", "MartletClient", "MartletTransport", "MartletEtcdAPI", nio, posix,
+                concurrencyHelpers,
+            ],
             in: "Tests"),
-        tests("FirstStepsTests", ["ConformanceRuns", "TestSupport", "ServerProcesses"]),
+        tests("FirstStepsTests", ["MartletConformanceRuns", "MartletTestSupport", "MartletServerProcesses"]),
         tests(
             "ServerUnitTests",
             [
-                "Backups", "Diagnosis", "EtcdAPI", "MemberCore", "Peers", "Primitives", "Server", "ServerProcesses",
-                "StateMachine", "TestSupport", "Transport", "YAML", nio, posix, logging, concurrencyHelpers, protobuf,
+                "MartletBackups", "MartletDiagnosis", "MartletEtcdAPI", "MartletMemberCore", "MartletPeers",
+                "MartletPrimitives", "MartletServer", "MartletServerProcesses",
+                "MartletStateMachine", "MartletTestSupport", "MartletTransport", "MartletYAML", nio, posix, logging,
+                concurrencyHelpers, protobuf,
             ]),
         tests(
             "ServerTests",
             [
-                "Fakes", "Backups", "DataTransfer", "MVCC",
-                "TestSupport", "ServerProcesses", "Server", "MemberCore", "Peers", "StateMachine", "Client", "Console",
-                "Transport",
-                "EtcdAPI", "Primitives", "Wire", nio, posix, logging, concurrencyHelpers, protobuf,
+                "MartletFakes", "MartletBackups", "MartletDataTransfer", "MartletMVCC",
+                "MartletTestSupport", "MartletServerProcesses", "MartletServer", "MartletMemberCore", "MartletPeers",
+                "MartletStateMachine", "MartletClient", "MartletConsole",
+                "MartletTransport",
+                "MartletEtcdAPI", "MartletPrimitives", "MartletWire", nio, posix, logging, concurrencyHelpers, protobuf,
             ]),
         tests(
             "ReleaseTests",
-            ["TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", "Versioning", nio, protobuf],
+            [
+                "MartletTestSupport", "MartletServerProcesses", "MartletClient", "MartletTransport", "MartletEtcdAPI",
+                "MartletVersioning", nio, protobuf,
+            ],
             resources: [.copy("Data")]),
         // What the clients of a cluster have seen, and the check that it is linearizable.
-        library("Histories", ["EtcdAPI", concurrencyHelpers], in: "Tests"),
-        tests("HistoriesTests", ["Histories", "EtcdAPI"]),
+        library("MartletHistories", ["MartletEtcdAPI", concurrencyHelpers], in: "Tests"),
+        tests("HistoriesTests", ["MartletHistories", "MartletEtcdAPI"]),
         tests(
             "ClusterTests",
             [
-                "TestSupport", "ServerProcesses", "Client", "Transport", "EtcdAPI", "Primitives", "Wire", nio, posix,
-                "MemberCore", "Histories", concurrencyHelpers, protobuf,
+                "MartletTestSupport", "MartletServerProcesses", "MartletClient", "MartletTransport", "MartletEtcdAPI",
+                "MartletPrimitives", "MartletWire", nio, posix,
+                "MartletMemberCore", "MartletHistories", concurrencyHelpers, protobuf,
             ]),
     ]
 )
@@ -421,13 +546,17 @@ let package = Package(
 // The fuzzer has libFuzzer's main function, so it is a part of the package only when `make fuzz` asks for it.
 if Context.environment["MARTLET_FUZZ"] == "1" {
     package.targets.append(
-        executable("martlet-fuzz", ["CodecFuzzing", "Wire", "Transport", "FileFuzzing", nio, embedded]))
+        executable(
+            "martlet-fuzz",
+            ["MartletCodecFuzzing", "MartletWire", "MartletTransport", "MartletFileFuzzing", nio, embedded]))
 }
 
 // These targets only plan and print, and optimising them would take a sixth of the release build. Loops over keys,
 // objects or bytes belong in other targets.
 if build == "release" {
-    let unoptimised: Set<String> = ["HostPlans", "Host", "HostSteps", "Doctor", "Restore", "martletctl"]
+    let unoptimised: Set<String> = [
+        "MartletHostPlans", "MartletHost", "MartletHostSteps", "MartletDoctor", "MartletRestore", "martletctl",
+    ]
     for target in package.targets where unoptimised.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Onone"]))
     }

@@ -1,8 +1,8 @@
-import Auth
-import Primitives
+import MartletAuth
+import MartletPrimitives
+import MartletWire
 import Synchronization
 import Testing
-import Wire
 
 @Suite struct AuthTableTests {
     @Test("Authentication needs the user root with the role root, and keeps both")

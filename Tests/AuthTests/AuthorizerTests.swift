@@ -1,7 +1,7 @@
-import Auth
-import Primitives
+import MartletAuth
+import MartletPrimitives
+import MartletWire
 import Testing
-import Wire
 
 @Suite struct AuthorizerTests {
     private static let user = Caller(name: "u", revision: .max)

@@ -1,8 +1,8 @@
-import Primitives
+import MartletPrimitives
+import MartletWire
 import Testing
-import Wire
 
-@testable import Auth
+@testable import MartletAuth
 
 /// Members of all releases must store the same bytes for the same changes.
 @Suite struct StoredRecordTests {

@@ -1,9 +1,9 @@
-import Primitives
-import StateMachine
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
-@testable import BackupCore
-@testable import BackupSimulator
+@testable import MartletBackupCore
+@testable import MartletBackupSimulator
 
 /// The simulation's checker allows what the manual allows, and no more.
 @Suite final class CheckerTests {

@@ -1,5 +1,5 @@
-import BackupCore
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 import Testing
 
 /// Coincidences that the simulation meets in one seed of thousands. Each has lost backups, or hidden a lag.

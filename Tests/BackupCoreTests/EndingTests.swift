@@ -1,6 +1,6 @@
-import BackupCore
-import Primitives
-import StateMachine
+import MartletBackupCore
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 @Suite struct EndingTests {

@@ -1,5 +1,5 @@
-import BackupCore
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 
 /// One leader's turn and a location that answers at once, in simulated time. It counts what a bucket would charge.
 final class Rig {

@@ -1,4 +1,4 @@
-import BackupSimulator
+import MartletBackupSimulator
 import Testing
 
 /// Runs the simulation of backups with fixed seeds, and proves that its checker finds planted bugs.

@@ -1,4 +1,4 @@
-import BackupCore
+import MartletBackupCore
 import Testing
 
 @Suite struct SnapshotNameTests {

@@ -1,12 +1,12 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletToolSupport
 import NIOCore
-import ServerProcesses
-import TestSupport
 import Testing
-import ToolSupport
 
 @testable import martlet_bench
 

@@ -1,9 +1,9 @@
-import EtcdAPI
 import Foundation
-import Primitives
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 import SwiftProtobuf
 import Testing
-import ToolSupport
 
 @testable import martlet_bench
 

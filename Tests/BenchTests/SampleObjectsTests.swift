@@ -1,8 +1,8 @@
 import ArgumentParser
 import Foundation
+import MartletToolSupport
 import RemoteStore
 import Testing
-import ToolSupport
 
 @testable import martlet_bench
 

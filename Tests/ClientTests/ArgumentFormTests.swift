@@ -1,8 +1,8 @@
 import ArgumentParser
-import Client
-import Primitives
+import MartletClient
+import MartletPrimitives
+import MartletToolSupport
 import Testing
-import ToolSupport
 
 @testable import martletctl
 

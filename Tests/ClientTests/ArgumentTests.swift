@@ -1,11 +1,11 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import Foundation
-import Primitives
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 import Testing
-import ToolSupport
-import Transport
 
 @testable import martletctl
 

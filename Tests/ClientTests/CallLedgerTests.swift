@@ -1,9 +1,9 @@
-import Diagnosis
-import Primitives
+import MartletDiagnosis
+import MartletPrimitives
+import MartletToolSupport
 import Testing
-import ToolSupport
 
-@testable import Doctor
+@testable import MartletDoctor
 
 /// Which messages a series of verdicts causes. The runs are two minutes apart.
 @Suite struct CallLedgerTests {

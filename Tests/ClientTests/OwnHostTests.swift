@@ -1,9 +1,9 @@
-import Diagnosis
 import Foundation
+import MartletDiagnosis
 import Testing
 
-@testable import Doctor
-@testable import Host
+@testable import MartletDoctor
+@testable import MartletHost
 @testable import martletctl
 
 /// What martletctl takes from the files of its host.

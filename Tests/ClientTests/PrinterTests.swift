@@ -1,10 +1,10 @@
-import DataTransfer
-import EtcdAPI
 import Foundation
-import Primitives
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 import SwiftProtobuf
 import Testing
-import ToolSupport
 
 @testable import martletctl
 

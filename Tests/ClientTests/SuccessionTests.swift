@@ -1,7 +1,7 @@
-import DataTransfer
+import MartletDataTransfer
 import Testing
 
-@testable import Restore
+@testable import MartletRestore
 
 @Suite("a restore over old data") struct SuccessionTests {
     private static let step: Int64 = 1_000_000_000

@@ -1,10 +1,10 @@
-import Diagnosis
-import EtcdAPI
-import Primitives
+import MartletDiagnosis
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 import Testing
-import ToolSupport
 
-@testable import Doctor
+@testable import MartletDoctor
 @testable import martletctl
 
 struct TopTests {

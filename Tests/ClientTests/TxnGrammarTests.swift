@@ -1,7 +1,7 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
+import MartletToolSupport
 import Testing
-import ToolSupport
 
 @testable import martletctl
 

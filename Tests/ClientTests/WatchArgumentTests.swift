@@ -1,8 +1,8 @@
 import ArgumentParser
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
+import MartletToolSupport
 import Testing
-import ToolSupport
 
 @testable import martletctl
 

@@ -1,4 +1,4 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// Tests clusters from outside. Three or five members run as processes on loopback, with real clients. Tests can cut,

@@ -1,5 +1,5 @@
-package import Conformance
 import Foundation
+package import MartletConformance
 import Testing
 
 /// Runs the conformance suite inside a test, without its slow cases.

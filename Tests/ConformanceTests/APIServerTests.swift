@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
 import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import Conformance
+@testable import MartletConformance
 
 extension ConformanceTests {
     /// The area `kubernetes` must pass on every store under which an API server works.

@@ -1,8 +1,8 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
+import MartletTransport
 import SwiftProtobuf
 import Synchronization
-import Transport
 
 /// A falsification: a change of requests, responses, errors or streams.
 struct Mutation: Sendable {

@@ -1,12 +1,12 @@
-import Client
 import Foundation
+import MartletClient
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOCore
 import NIOPosix
-import Primitives
 import SwiftProtobuf
 import Synchronization
-import Transport
-import Wire
 
 /// A gRPC proxy between the suite and a real server. It falsifies requests and responses.
 ///
@@ -50,7 +50,7 @@ struct TestFailure: Error, CustomStringConvertible {
 
 /// Forwards the calls of one event loop.
 private final class ProxyDispatcher: RPCDispatcher {
-    private static let methods = Wire.RPCMethod.table.map { method in
+    private static let methods = MartletWire.RPCMethod.table.map { method in
         (
             path: String(decoding: method.path.array, as: UTF8.self),
             kind: method.streaming == .unary
@@ -70,7 +70,7 @@ private final class ProxyDispatcher: RPCDispatcher {
 
     var methodCount: Int { Self.table.count }
 
-    func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { Self.table.find(path) }
+    func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? { Self.table.find(path) }
 
     func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
 

@@ -1,8 +1,8 @@
-import Client
 import Foundation
+import MartletClient
 import Testing
 
-@testable import Conformance
+@testable import MartletConformance
 
 extension ConformanceTests {
     /// Runs the suite through a proxy that falsifies a real server's responses. Each falsification must fail a case.

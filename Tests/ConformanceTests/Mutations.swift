@@ -1,7 +1,7 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
+import MartletTransport
 import SwiftProtobuf
-import Transport
 
 extension Mutation {
     /// All falsifications that the suite must detect.

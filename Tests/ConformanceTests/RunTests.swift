@@ -1,12 +1,12 @@
-import Client
-import ConformanceRuns
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletConformanceRuns
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import Testing
-import Transport
-import Wire
 
-@testable import Conformance
+@testable import MartletConformance
 
 extension ConformanceTests {
     @Suite("against servers", .serialized) struct RunTests {

@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import Conformance
+@testable import MartletConformance
 
 extension ConformanceUnitTests {
     @Suite("checkers") struct CheckerTests {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import Conformance
+@testable import MartletConformance
 
 extension ConformanceUnitTests {
     @Suite("reports") struct ReportTests {

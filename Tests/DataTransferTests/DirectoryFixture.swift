@@ -1,9 +1,9 @@
 import Glibc
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 
-@testable import DataTransfer
+@testable import MartletDataTransfer
 
 /// A temporary folder with the data directory `data`, whose files are made up.
 struct DirectoryFixture {

@@ -1,9 +1,9 @@
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import DataTransfer
+@testable import MartletDataTransfer
 
 @Suite struct DirectorySwitchTests {
     enum Place: CaseIterable { case plain, separateLog, logSpelledOut, linksToOtherDisks }

@@ -1,9 +1,9 @@
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import DataTransfer
+@testable import MartletDataTransfer
 
 @Suite struct LayoutMoveTests {
     /// A directory of an earlier version, and the real places of its store and log after the move.

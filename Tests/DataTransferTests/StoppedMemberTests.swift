@@ -1,11 +1,11 @@
-import Fakes
-import MVCC
-import Primitives
-import StateMachine
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Testing
-import Wire
 
-@testable import DataTransfer
+@testable import MartletDataTransfer
 
 @Suite struct StoppedMemberTests {
     private func put(id: UInt64) -> Bytes {

@@ -1,8 +1,8 @@
-import IOInterfaces
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 import Testing
 
-@testable import DataTransfer
+@testable import MartletDataTransfer
 
 /// Files in an unexpected place are named, not ignored.
 @Suite struct UnexpectedPlaceTests {

@@ -1,4 +1,4 @@
-import Diagnosis
+import MartletDiagnosis
 import Testing
 
 /// Tests the rules for certificates and addresses on three healthy members that dial each other.

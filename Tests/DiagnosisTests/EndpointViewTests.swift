@@ -1,4 +1,4 @@
-import Diagnosis
+import MartletDiagnosis
 import Testing
 
 @Suite struct EndpointViewTests {

@@ -1,5 +1,5 @@
-import Diagnosis
-import Primitives
+import MartletDiagnosis
+import MartletPrimitives
 import Testing
 
 /// Tests the thresholds of the diagnosis rules. Tests/Console tests the rules against real broken clusters.

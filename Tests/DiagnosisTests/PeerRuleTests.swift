@@ -1,4 +1,4 @@
-import Diagnosis
+import MartletDiagnosis
 import Testing
 
 /// Tests the advice for members that cannot connect to each other.

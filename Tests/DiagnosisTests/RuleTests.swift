@@ -1,5 +1,5 @@
-import Diagnosis
 import Foundation
+import MartletDiagnosis
 import Testing
 
 /// Generates the reference page of the doctor's rules.

@@ -1,4 +1,4 @@
-import Diagnosis
+import MartletDiagnosis
 import Testing
 
 struct StartRuleTests {

@@ -1,6 +1,6 @@
 import Foundation
+import MartletTestSupport
 import ResourceStore
-import TestSupport
 import Testing
 
 @testable import EmbeddedStore

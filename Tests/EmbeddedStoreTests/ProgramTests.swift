@@ -1,11 +1,11 @@
 import Foundation
+import MartletTestSupport
 import ProgramOfRelease1
 import ProgramOfRelease2
 import ProgramOfRelease3
 import ProgramOfRelease5
 import ProgramOfRelease6
 import ResourceStore
-import TestSupport
 import Testing
 
 @testable import ManualExamples

@@ -1,9 +1,9 @@
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import EtcdFormats
+@testable import MartletEtcdFormats
 
 @Suite struct BoltTests {
     private let directory: TemporaryDirectory

@@ -1,11 +1,11 @@
-import IOInterfaces
-import Primitives
-import StateMachine
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletWire
 import Testing
-import Wire
 
-@testable import EtcdFormats
+@testable import MartletEtcdFormats
 
 @Suite struct LogTests {
     private let directory: TemporaryDirectory

@@ -1,5 +1,5 @@
-import FileFuzzing
-import Primitives
+import MartletFileFuzzing
+import MartletPrimitives
 import Testing
 
 /// Seeded runs of what `make fuzz` does to the readers of files. A trap in a reader ends the test process.

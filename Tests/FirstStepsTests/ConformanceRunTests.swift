@@ -1,5 +1,5 @@
-import ConformanceRuns
-import TestSupport
+import MartletConformanceRuns
+import MartletTestSupport
 import Testing
 
 @Suite(.timeLimit(.minutes(20))) struct ConformanceRunTests {

@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 /// The README shows what the programs print. The servers have free ports, so the tests can run beside `make run`.

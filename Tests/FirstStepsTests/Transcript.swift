@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 /// The blocks of one section of the README that are marked `console`: commands after `$ `, each with its output.

@@ -1,5 +1,5 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
 import NIOConcurrencyHelpers
 
 /// A change of one key. A deletion has no value.

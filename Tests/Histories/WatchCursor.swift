@@ -1,4 +1,4 @@
-import EtcdAPI
+import MartletEtcdAPI
 
 /// Follows a watch of all keys. Every revision must arrive once, complete and in order. Progress notifications must not
 /// be ahead of the events.

@@ -1,11 +1,11 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
 import Testing
 
-@testable import Histories
+@testable import MartletHistories
 
 /// Foundation has a type of this name too.
-typealias Operation = Histories.Operation
+typealias Operation = MartletHistories.Operation
 
 /// Tests the checker of the chaos test. For every check there is a history with one error that the check must find.
 @Suite("checker of histories") struct HistoryCheckTests {

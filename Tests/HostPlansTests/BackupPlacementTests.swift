@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 @Suite("The place of the backups in the plans") struct BackupPlacementTests {
     private static let nas = "/mnt/nas/martlet"

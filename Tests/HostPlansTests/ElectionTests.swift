@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// The timers of the controllers' elections.
 @Suite struct ElectionTests {

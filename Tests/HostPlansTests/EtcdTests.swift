@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// The moves from k3s' embedded etcd and back. `PlanTableTests` kills each command of the table after every step.
 @Suite struct EtcdTests {

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 @Suite struct HostTextTests {
     @Test("k3s gets the settings that the package ships", arguments: [HostFile.k3sTLS, .k3sOneServer, .k3sVolatile])

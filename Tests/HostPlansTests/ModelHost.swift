@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// A host on which steps act as they do on a real one. It knows which cluster's data are where.
 struct ModelHost: Sendable {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// Commands on a host that has moved or was copied, and commands that can cost the others their majority.
 @Suite struct OtherHostsTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// Which cluster k3s has after a command, on hosts as people have them.
 @Suite struct OutcomeTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// A command on a host.
 struct Situation: Sendable, CustomTestStringConvertible {

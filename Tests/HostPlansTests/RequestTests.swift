@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// A command keeps its request, and its advice follows from the state.
 @Suite struct RequestTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// What a new server gets from the record of another.
 @Suite struct ServerTransferTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// Every command in every state that an interruption of any command can leave.
 @Suite struct StatePairsTests {

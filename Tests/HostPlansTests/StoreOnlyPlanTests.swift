@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// The commands in a cluster of two servers and a store-only member.
 @Suite struct StoreOnlyPlanTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HostPlans
+@testable import MartletHostPlans
 
 /// Moves from an embedded etcd that is full, has lost a server, runs over a VPN, is scraped, or was copied.
 @Suite struct TroubledEtcdTests {

@@ -1,11 +1,11 @@
-import Diagnosis
 import Foundation
-import HostPlans
-import Kine
+import MartletDiagnosis
+import MartletHostPlans
+import MartletKine
 import Testing
 
-@testable import Doctor
-@testable import Host
+@testable import MartletDoctor
+@testable import MartletHost
 
 /// What the one reader makes of a host's files, and what the doctor says of them.
 @Suite struct HostLookTests {

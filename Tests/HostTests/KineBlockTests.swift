@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import Kine
+@testable import MartletKine
 
 /// The file that keeps k3s from starting on SQLite.
 @Suite struct KineBlockTests {

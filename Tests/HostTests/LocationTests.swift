@@ -1,9 +1,9 @@
-import Diagnosis
-import Host
-import HostPlans
+import MartletDiagnosis
+import MartletHost
+import MartletHostPlans
 import Testing
 
-@testable import Doctor
+@testable import MartletDoctor
 
 @Suite("The disk of the backups") struct LocationTests {
     private static let card = "21 1 179:2 / / rw shared:1 - ext4 /dev/mmcblk0p2 rw\n"

@@ -1,9 +1,9 @@
 import Glibc
-import Primitives
-import StateMachine
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
-@testable import Restore
+@testable import MartletRestore
 
 @Suite struct RunningMembersTests {
     @Test func aPortThatTheRestoreHoldsIsNoMember() throws {

@@ -1,12 +1,12 @@
-import Backups
-import Diagnosis
-import HostPlans
-import Primitives
+import MartletBackups
+import MartletDiagnosis
+import MartletHostPlans
+import MartletPrimitives
 import Testing
 
-@testable import Doctor
-@testable import Host
-@testable import Restore
+@testable import MartletDoctor
+@testable import MartletHost
+@testable import MartletRestore
 
 /// The record of a server: what it takes from a host, who can make one, and what it says of the Secrets.
 @Suite struct ServerRecordTests {

@@ -1,8 +1,8 @@
 import Foundation
-import HostPlans
+import MartletHostPlans
 import Testing
 
-@testable import Host
+@testable import MartletHost
 
 /// k3s' directories can be mount points and symlinks, and can hold the user's files.
 @Suite struct SetAsideTests {

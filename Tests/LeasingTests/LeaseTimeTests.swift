@@ -1,5 +1,5 @@
-import Leasing
-import Primitives
+import MartletLeasing
+import MartletPrimitives
 import Testing
 
 @Suite struct LeaseTimeTests {

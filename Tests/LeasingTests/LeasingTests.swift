@@ -1,6 +1,6 @@
-import Leasing
-import MVCC
-import Primitives
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
 import Testing
 
 let second: UInt64 = 1_000_000_000

@@ -1,12 +1,12 @@
-import CLMDB
-import Fakes
-import IOInterfaces
-import Primitives
-import SystemIO
+import CMartletLMDB
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import LMDBStore
-@testable import MVCC
+@testable import MartletLMDBStore
+@testable import MartletMVCC
 
 /// Opens stores from their catalog, and stores whose catalog is missing, stale or damaged.
 @Suite struct CatalogTests {

@@ -1,14 +1,14 @@
-import Fakes
 import Glibc
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
+import MartletWire
 import Synchronization
-import SystemIO
 import Testing
-import Wire
 
-@testable import LMDBStore
-@testable import MVCC
+@testable import MartletLMDBStore
+@testable import MartletMVCC
 
 /// Several threads read while the apply thread writes, compacts and sweeps, and the backend thread persists.
 @Suite struct ConcurrencyTests {

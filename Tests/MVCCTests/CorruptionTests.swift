@@ -1,11 +1,11 @@
-import Fakes
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import LMDBStore
-@testable import MVCC
+@testable import MartletLMDBStore
+@testable import MartletMVCC
 
 /// Damaged and full disks: the store detects them, names the place, and never serves damaged data.
 @Suite struct CorruptionTests {

@@ -1,8 +1,8 @@
-import Primitives
+import MartletPrimitives
+import MartletWire
 import Testing
-import Wire
 
-@testable import MVCC
+@testable import MartletMVCC
 
 /// A change that the test repeats after a crash, as the log would.
 enum Command {

@@ -1,6 +1,6 @@
-import Fakes
-import MVCC
-import Primitives
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
 import Testing
 
 /// The reader of an event loop, and the work that it leaves to others.

@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import MVCC
+@testable import MartletMVCC
 
 /// Compares the index with dictionaries, and checks its invariants after every change.
 @Suite struct KeyIndexTests {

@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import MVCC
+@testable import MartletMVCC
 
 /// A large deletion must give the same result as an ordinary deletion, because older Martlet versions only have the
 /// ordinary kind.

@@ -1,8 +1,8 @@
-import IOInterfaces
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 import Testing
 
-@testable import LMDBStore
+@testable import MartletLMDBStore
 
 @Suite struct MappedFileTests {
     /// A store has pages of 4 KiB also on a kernel with pages of 16 KiB, as that of a Raspberry Pi 5.

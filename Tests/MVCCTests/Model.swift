@@ -1,7 +1,7 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
-@testable import MVCC
+@testable import MartletMVCC
 
 /// A version of a key. The model keeps all versions forever.
 struct ModelVersion {

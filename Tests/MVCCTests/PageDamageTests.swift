@@ -1,10 +1,10 @@
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import LMDBStore
-@testable import MVCC
+@testable import MartletLMDBStore
+@testable import MartletMVCC
 
 /// Damages pages of an LMDB file. The store refuses the file and names it, or the damage is harmless. LMDB never
 /// crashes the process, and the store never has different data.

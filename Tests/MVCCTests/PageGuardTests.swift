@@ -1,10 +1,10 @@
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import LMDBStore
-@testable import MVCC
+@testable import MartletLMDBStore
+@testable import MartletMVCC
 
 /// Damages a file of several regions, whose pages are verified only after the store has opened. Whichever operation
 /// comes first must return the right result, or an error that names the file.

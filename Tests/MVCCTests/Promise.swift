@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import MVCC
+@testable import MartletMVCC
 
 /// The expected rows for an operation of a transaction. They must stay the same however late they are read.
 struct Promise {

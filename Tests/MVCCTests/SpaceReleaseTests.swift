@@ -1,10 +1,10 @@
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import LMDBStore
-@testable import MVCC
+@testable import MartletLMDBStore
+@testable import MartletMVCC
 
 /// Tests the return of disk space: the file shrinks, and no data is lost.
 @Suite struct SpaceReleaseTests {

@@ -1,11 +1,11 @@
-import Fakes
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import LMDBStore
-@testable import MVCC
+@testable import MartletLMDBStore
+@testable import MartletMVCC
 
 /// Compares the whole store with the model: random changes, all kinds of reads, compactions, sweeps, commits and
 /// crashes.

@@ -1,9 +1,9 @@
-import Fakes
-import Primitives
+import MartletFakes
+import MartletPrimitives
+import MartletWire
 import Testing
-import Wire
 
-@testable import MVCC
+@testable import MartletMVCC
 
 /// A store with short methods for single operations.
 struct Fixture {

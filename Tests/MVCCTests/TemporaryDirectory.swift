@@ -1,9 +1,9 @@
 import Glibc
-import IOInterfaces
-import MVCC
-import SystemIO
+import MartletIOInterfaces
+import MartletMVCC
+import MartletSystemIO
 
-@testable import LMDBStore
+@testable import MartletLMDBStore
 
 /// Aliases for the system calls, which the methods of the same names shadow.
 private let systemRead = read

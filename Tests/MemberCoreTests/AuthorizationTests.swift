@@ -1,11 +1,11 @@
-import Auth
-import Fakes
-import Leasing
-import MVCC
-import Primitives
-import StateMachine
+import MartletAuth
+import MartletFakes
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Testing
-import Wire
 
 /// Users and roles in the state machine: entry by entry, on a memory backend.
 @Suite struct AuthorizationTests {

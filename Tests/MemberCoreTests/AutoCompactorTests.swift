@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 /// Automatic compaction in simulated time.
 @Suite struct AutoCompactorTests {

@@ -1,12 +1,12 @@
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 @Suite struct ClusterTests {
     @Test("Three members elect a leader, replicate, and answer at every member", arguments: 0..<20 as Range<UInt64>)

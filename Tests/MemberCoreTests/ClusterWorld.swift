@@ -1,15 +1,15 @@
-import Fakes
-import IOInterfaces
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import Snapshots
-import StateMachine
+import MartletFakes
+import MartletIOInterfaces
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletSnapshots
+import MartletStateMachine
+import MartletWriteAheadLog
 import Synchronization
-import WriteAheadLog
 
 /// Several members with their disks, and a network in memory. This class is a minimal replacement for the server around
 /// each member, including snapshot transfer.

@@ -1,5 +1,5 @@
-import MemberCore
-import Primitives
+import MartletMemberCore
+import MartletPrimitives
 import Testing
 
 /// Tests when a leader's entries count as stalled. Member 1 of three leads, and a tick is a second.

@@ -1,7 +1,7 @@
-import MVCC
-import MemberCore
-import Primitives
-import Simulator
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSimulator
 import Testing
 
 /// Runs random requests and random turns, with crashes at random steps.

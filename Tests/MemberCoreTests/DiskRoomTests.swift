@@ -1,10 +1,10 @@
-import MVCC
-import Primitives
-import RaftCore
-import StateMachine
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
 import Testing
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 /// History gives way to the smaller of two rooms: that in the quota, and that on the disk.
 @Suite struct DiskRoomTests {

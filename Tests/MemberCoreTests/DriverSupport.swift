@@ -1,9 +1,9 @@
-import IOInterfaces
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
 
 /// Methods for tests that run all turns of a member until no work is left.
 extension MemberDriver {

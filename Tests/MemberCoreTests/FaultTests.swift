@@ -1,11 +1,11 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import Simulator
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSimulator
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// Every operation of a run fails once. The process stops or continues, and no acknowledged write is lost.
 @Suite struct FaultTests {

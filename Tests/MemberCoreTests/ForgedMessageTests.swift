@@ -1,9 +1,9 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
 import Testing
 
 /// Tests messages with a forged sender. The peer port cannot detect them if it has no TLS, or if the forger holds

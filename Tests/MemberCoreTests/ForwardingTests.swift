@@ -1,9 +1,9 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
 import Testing
 
 /// Requests from followers to the leader take effect once, even if the network loses, duplicates and delays messages

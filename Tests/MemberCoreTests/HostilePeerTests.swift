@@ -1,7 +1,7 @@
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
 import Testing
 
 /// Messages are changed on their way but stay well formed. Members reject or accept them, but never stop because of

@@ -1,9 +1,9 @@
-import Leasing
-import MemberCore
-import Primitives
-import Simulator
+import MartletLeasing
+import MartletMemberCore
+import MartletPrimitives
+import MartletSimulator
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// Simulates a day of leases with restarts. No lease ends before its client expects it, and none much later.
 @Suite struct LeaseDayTests {

@@ -1,12 +1,12 @@
-import Fakes
-import IOInterfaces
-import MemberCore
-import Primitives
-import RaftCore
+import MartletFakes
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 /// Tests how the log writer handles batches that were written before the disk was full.
 @Suite struct LogWriterTests {

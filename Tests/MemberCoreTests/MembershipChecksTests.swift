@@ -1,5 +1,5 @@
-import Primitives
-import StateMachine
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 /// Tests the leader's checks before it proposes a membership change. Source of the cases: etcd's behaviour.

@@ -1,14 +1,14 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
+import MartletWriteAheadLog
 import Synchronization
 import Testing
-import WriteAheadLog
 
 @Suite struct MembershipTests {
     private static func refusal(_ outcome: ApplyOutcome?) -> MembershipError? {

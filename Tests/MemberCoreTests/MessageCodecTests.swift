@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import RaftCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 @Suite struct MessageCodecTests {

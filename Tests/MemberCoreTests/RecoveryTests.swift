@@ -1,11 +1,11 @@
-import Fakes
-import IOInterfaces
-import MemberCore
-import Primitives
-import Simulator
-import StateMachine
+import MartletFakes
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSimulator
+import MartletStateMachine
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// Data directories with parts that do not match are refused. The error names the place.
 @Suite struct RecoveryTests {

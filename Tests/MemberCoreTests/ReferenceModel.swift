@@ -1,7 +1,7 @@
-import Primitives
-import Simulator
-import StateMachine
-import Wire
+import MartletPrimitives
+import MartletSimulator
+import MartletStateMachine
+import MartletWire
 
 /// A version of a key in the model.
 struct ModelVersion: Equatable {

@@ -1,6 +1,6 @@
-import Fakes
-import IOInterfaces
-import MemberCore
+import MartletFakes
+import MartletIOInterfaces
+import MartletMemberCore
 import Testing
 
 /// Tests the limits on repairs and on transfers. All times are the machine's uptime.

@@ -1,8 +1,8 @@
-import Leasing
-import MemberCore
-import Primitives
-import Simulator
-import StateMachine
+import MartletLeasing
+import MartletMemberCore
+import MartletPrimitives
+import MartletSimulator
+import MartletStateMachine
 import Testing
 
 /// The revocation of an expired lease without keys waits for another write.

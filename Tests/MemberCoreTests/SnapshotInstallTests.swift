@@ -1,14 +1,14 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 /// Tests the operations on files around the installation of a snapshot.
 @Suite struct SnapshotInstallTests {

@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import RaftCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// The leader misses a member's acknowledgement, and offers a snapshot of data that the member already has.

@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 @Suite struct StartPlanTests {

@@ -1,12 +1,12 @@
-import Auth
-import Fakes
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletAuth
+import MartletFakes
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
 import Synchronization
 import Testing
 

@@ -1,7 +1,7 @@
-import Fakes
-import Primitives
-import Simulator
-import StateMachine
+import MartletFakes
+import MartletPrimitives
+import MartletSimulator
+import MartletStateMachine
 
 /// Random requests with few keys and leases, so that they affect each other.
 struct Workload {

@@ -1,14 +1,14 @@
-import Fakes
-import IOInterfaces
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletFakes
+import MartletIOInterfaces
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
+import MartletWriteAheadLog
 import Synchronization
-import WriteAheadLog
 
 /// A difference between a member and its model.
 struct Mismatch: Error, CustomStringConvertible {

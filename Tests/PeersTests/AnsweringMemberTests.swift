@@ -1,7 +1,7 @@
-import Host
-import Peers
+import MartletHost
+import MartletPeers
+import MartletTransportSecurity
 import Testing
-import TransportSecurity
 
 /// The host commands ask whether a member listens at its peer URL.
 @Suite(.timeLimit(.minutes(5))) struct AnsweringMemberTests {

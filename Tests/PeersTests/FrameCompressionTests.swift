@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import Peers
+@testable import MartletPeers
 
 /// A sender of snapshot frames and its link, in simulated time.
 private struct LinkModel {

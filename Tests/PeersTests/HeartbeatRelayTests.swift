@@ -1,9 +1,9 @@
+import MartletPrimitives
+import MartletRaftCore
 import NIOCore
-import Primitives
-import RaftCore
 import Testing
 
-@testable import Peers
+@testable import MartletPeers
 
 @Suite struct HeartbeatRelayTests {
     @Test func theLastHeartbeatIsRepeatedOnlyWhileOneMessageTakesLong() {

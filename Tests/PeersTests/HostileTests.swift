@@ -1,15 +1,15 @@
 import Glibc
 import Logging
+import MartletPrimitives
+import MartletRaftCore
+import MartletTransport
+import MartletWire
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
-import RaftCore
 import Testing
-import Transport
-import Wire
 
-@testable import Peers
+@testable import MartletPeers
 
 /// Tests connections from strangers, and members that violate the protocol.
 @Suite(.timeLimit(.minutes(5))) struct HostileTests {

@@ -1,12 +1,12 @@
 import Logging
+import MartletPrimitives
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Primitives
 import Testing
-import Transport
-import TransportSecurity
 
-@testable import Peers
+@testable import MartletPeers
 
 /// Dials a member whose certificate is for another address than the one at which it listens.
 @Suite(.timeLimit(.minutes(5))) struct KnownKeyTests {

@@ -1,11 +1,11 @@
+import MartletPrimitives
+import MartletRaftCore
+import MartletTestSupport
+import MartletTransport
 import NIOCore
-import Primitives
-import RaftCore
-import TestSupport
 import Testing
-import Transport
 
-@testable import Peers
+@testable import MartletPeers
 
 /// Tests pairs in which one member cannot connect to the other: because of a firewall, a wrong URL, or a missing
 /// certificate.

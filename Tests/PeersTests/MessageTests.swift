@@ -1,14 +1,14 @@
 import Logging
+import MartletPrimitives
+import MartletRaftCore
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
-import RaftCore
-import TestSupport
 import Testing
-import Transport
 
-@testable import Peers
+@testable import MartletPeers
 
 @Suite(.timeLimit(.minutes(5))) struct MessageTests {
     @Test func thousandsOfMessagesArriveInOrder() async throws {

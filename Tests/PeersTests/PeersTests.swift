@@ -1,11 +1,11 @@
+import MartletPrimitives
+import MartletRaftCore
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import RaftCore
 import Testing
-import Transport
-import Wire
 
-@testable import Peers
+@testable import MartletPeers
 
 @Suite struct MessageQueueTests {
     static func limits() -> PeerLimits {

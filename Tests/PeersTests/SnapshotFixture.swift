@@ -1,16 +1,16 @@
 import Foundation
-import IOInterfaces
-import LMDBStore
-import MVCC
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletSnapshots
+import MartletSystemIO
+import MartletTransport
 import NIOConcurrencyHelpers
-import Primitives
-import RaftCore
-import Snapshots
-import SystemIO
 import Testing
-import Transport
 
-@testable import Peers
+@testable import MartletPeers
 
 /// A store on disk that tests send as a snapshot.
 final class Image: Sendable {

@@ -1,18 +1,18 @@
 import Foundation
-import IOInterfaces
-import LMDBStore
-import MVCC
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletSnapshots
+import MartletSystemIO
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
-import Primitives
-import RaftCore
-import Snapshots
-import SystemIO
-import TestSupport
 import Testing
-import Transport
 
-@testable import Peers
+@testable import MartletPeers
 
 @Suite(.timeLimit(.minutes(5)), .serialized) struct SnapshotTests {
     /// Two members. The first one sends to the second one through a proxy.

@@ -1,12 +1,12 @@
 import Logging
+import MartletPrimitives
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Primitives
 import Testing
-import Transport
-import TransportSecurity
 
-@testable import Peers
+@testable import MartletPeers
 
 /// Tests the limits for callers without a certificate, in a cluster that admits members by their keys.
 @Suite(.timeLimit(.minutes(5))) struct StrangerTests {

@@ -1,17 +1,17 @@
 import Foundation
-import IOInterfaces
 import Logging
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletRaftCore
+import MartletServerProcesses
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
 import NIOConcurrencyHelpers
 import NIOCore
-import Primitives
-import RaftCore
-import ServerProcesses
-import SystemIO
 import Testing
-import Transport
-import TransportSecurity
 
-@testable import Peers
+@testable import MartletPeers
 
 /// The certificates of one test, in a directory that is removed when the object is released.
 final class PeerFiles {

@@ -1,21 +1,23 @@
 import Logging
+import MartletPrimitives
+import MartletRaftCore
+import MartletTestSupport
+import MartletTransport
+import MartletWire
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
-import RaftCore
-import TestSupport
 import Testing
-import Transport
-import Wire
 
-@testable import Peers
+@testable import MartletPeers
 
 let group = MultiThreadedEventLoopGroup.singleton
 
-/// `TestSupport.eventually` for use in `#expect`, which reports the condition's source text.
+/// `MartletTestSupport.eventually` for use in `#expect`, which reports the condition's source text.
 func eventually(_ condition: () -> Bool) async throws -> Bool {
-    do { try await TestSupport.eventually("the condition holds", condition) } catch is TestFailure { return false }
+    do { try await MartletTestSupport.eventually("the condition holds", condition) } catch is TestFailure {
+        return false
+    }
     return true
 }
 

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
 @Suite struct CRC32CTests {

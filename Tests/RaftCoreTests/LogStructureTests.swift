@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import RaftCore
+@testable import MartletRaftCore
 
 /// Compares the data structures of the log with arrays.
 @Suite struct LogStructureTests {

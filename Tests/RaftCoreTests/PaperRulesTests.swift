@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// Tests of rules that the other suites do not cover. The names begin with the section of the paper (p) or the thesis

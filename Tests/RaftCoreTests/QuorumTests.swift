@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// Data-driven tests of quorums, and a comparison with a slow implementation.

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// Tests a single voter: it elects itself, commits and reads without messages.

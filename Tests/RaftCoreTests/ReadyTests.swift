@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// Tests the contract of `Ready`: several appends in flight, truncations during writes, and rejected messages.

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// Tests of log replication. The names begin with the section of the paper (p) or the thesis (t) that has the rule.

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Checks the properties of figure 3 of the paper, for all members and over the whole run.
 struct SafetyChecker {

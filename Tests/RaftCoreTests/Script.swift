@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// An unknown command in a script, or a command with invalid arguments.
 struct ScriptError: Error, CustomStringConvertible {

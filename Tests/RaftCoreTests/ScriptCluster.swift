@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The members of a script and their network. `trace` records all events in the scripts' notation. A member's disk and
 /// state machine work at once, unless a script delays them.

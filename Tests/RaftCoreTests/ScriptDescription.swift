@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Describes states in the scripts' notation. An entry is "5@2": index 5 of term 2.
 enum Describe {

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// A cluster with many faults: messages are lost, repeated, delayed and reordered, links are cut, disks are slow,
 /// members crash and lose unsynced data, and the membership changes. All choices are drawn from one seed.

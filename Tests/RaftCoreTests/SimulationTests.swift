@@ -1,6 +1,6 @@
 import Foundation
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// Checks the properties of figure 3 of the paper with many seeds, and that the cluster works again when the faults

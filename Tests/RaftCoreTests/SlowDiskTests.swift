@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 import Testing
 
 /// Tests elections in which a sync takes longer than the election timeout of 10 ticks.

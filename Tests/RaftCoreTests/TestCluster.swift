@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Members and their network. Messages are delivered in order, unless the test filters them.
 final class TestCluster {

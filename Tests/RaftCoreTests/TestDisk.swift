@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The state of a state machine: the applied payloads, and the membership at that index.
 struct Image: Equatable {

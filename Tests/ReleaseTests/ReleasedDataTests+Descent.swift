@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 /// What 0.6.0 has stored about a cluster's descent and addresses keeps its meaning.

@@ -1,7 +1,7 @@
-import Client
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 /// What a release stored opens whole. Serialized, because the clusters have the same stored peer ports.

@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import SwiftProtobuf
-import TestSupport
 import Testing
-import Transport
 
 /// One folder of `Data`, and the state that its release had.
 struct ReleasedState: Sendable {

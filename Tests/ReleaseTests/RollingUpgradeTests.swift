@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import NIOCore
-import ServerProcesses
 import Synchronization
-import TestSupport
 import Testing
 
 /// A cluster of the previous release is upgraded one member at a time. `make upgrade` builds that release.

@@ -1,8 +1,8 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
+import MartletVersioning
 import Testing
-import Versioning
 
 /// The version is one constant, and everything that shows it agrees.
 @Suite struct VersionTests {

@@ -1,7 +1,7 @@
 import Foundation
-import Primitives
+import MartletPrimitives
+import MartletYAML
 import Testing
-import YAML
 
 @testable import RemoteStore
 

@@ -1,4 +1,4 @@
-import TestSupport
+import MartletTestSupport
 import Testing
 
 /// Tests the running server from outside, with real processes, real clients, and a real etcd for comparison.

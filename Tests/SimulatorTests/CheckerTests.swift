@@ -1,7 +1,7 @@
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
 import Testing
 
 /// Tests the checkers with hand-made histories. Correct ones pass, and every error is found.

@@ -1,6 +1,6 @@
-import Primitives
-import RaftCore
-import Simulator
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
 import Testing
 
 /// Tests the checkers for logs, elections, durability, watches and leases with hand-made histories.

@@ -1,7 +1,7 @@
 import Foundation
-import Primitives
-import ServerProcesses
-import Simulator
+import MartletPrimitives
+import MartletServerProcesses
+import MartletSimulator
 import Testing
 
 /// Runs the simulator with fixed seeds, and proves that the checkers find planted bugs. `make soak` runs new seeds.

@@ -1,9 +1,9 @@
-import Fakes
-import MVCC
-import Primitives
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
 import Testing
 
-@testable import Snapshots
+@testable import MartletSnapshots
 
 /// Damages snapshot files as disks, networks and people do. All damage is detected, and nothing causes a trap.
 @Suite struct DamageTests {

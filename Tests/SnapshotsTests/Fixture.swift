@@ -1,8 +1,8 @@
-import Fakes
-import MVCC
-import Primitives
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
 
-@testable import Snapshots
+@testable import MartletSnapshots
 
 /// A persisted store with a random history.
 struct Fixture {

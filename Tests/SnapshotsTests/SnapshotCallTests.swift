@@ -1,22 +1,22 @@
-import Client
-import EtcdAPI
-import Fakes
 import Foundation
-import IOInterfaces
 import Logging
-import MVCC
+import MartletClient
+import MartletEtcdAPI
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletWire
 import NIOCore
 import NIOPosix
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
 import Testing
-import Transport
-import Wire
 
-@testable import Server
-@testable import Snapshots
+@testable import MartletServer
+@testable import MartletSnapshots
 
 /// A member with its own directory and a client. A second listener serves only snapshots, with limits that the test
 /// sets.
@@ -28,7 +28,7 @@ private final class Member {
 
     init() async throws {
         directory = try TemporaryDirectory()
-        var configuration = Server.ServerConfiguration()
+        var configuration = MartletServer.ServerConfiguration()
         configuration.dataDirectory = directory.path + "/data"
         configuration.listenClientURLs = [try ServerURL("http://127.0.0.1:0")]
         configuration.listenPeerURLs = []
@@ -119,7 +119,7 @@ private final class SnapshotDispatcher: RPCDispatcher {
     init(_ service: SnapshotService) { self.service = service }
 
     var methodCount: Int { Self.table.count }
-    func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { Self.table.find(path) }
+    func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? { Self.table.find(path) }
     func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) { call.fail(RPCStatus(.unimplemented)) }
     func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? { service.open(call) }

@@ -1,12 +1,12 @@
-import Fakes
-import IOInterfaces
-import LMDBStore
-import MVCC
-import Primitives
-import SystemIO
+import MartletFakes
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletPrimitives
+import MartletSystemIO
 import Testing
 
-@testable import Snapshots
+@testable import MartletSnapshots
 
 @Suite struct RoundTripTests {
     static let options: [SnapshotOptions] = [

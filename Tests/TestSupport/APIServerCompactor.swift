@@ -1,6 +1,6 @@
-package import Client
-import EtcdAPI
 import Foundation
+package import MartletClient
+import MartletEtcdAPI
 
 /// Compacts like Kubernetes' API servers, which do this every five minutes. Source:
 /// docs/internals/kubernetes-contract.md; etcd3/compact.go.

@@ -1,5 +1,5 @@
 import Foundation
-import ServerProcesses
+import MartletServerProcesses
 
 /// A certificate authority and its certificates, which `openssl` creates in a folder.
 package struct Certificates: Sendable {

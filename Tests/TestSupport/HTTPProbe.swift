@@ -1,6 +1,6 @@
-package import Client
 import Foundation
 import Glibc
+package import MartletClient
 import NIOCore
 
 /// Plain HTTP requests to servers on this machine.

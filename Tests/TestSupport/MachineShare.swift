@@ -1,5 +1,5 @@
+import MartletServerProcesses
 import NIOConcurrencyHelpers
-import ServerProcesses
 package import Testing
 
 /// The share of the machine's processors that a test needs. Tests that mostly wait run at the same time. The share of a

@@ -1,7 +1,7 @@
-package import Client
-package import EtcdAPI
 package import Foundation
-import Transport
+package import MartletClient
+package import MartletEtcdAPI
+import MartletTransport
 
 /// Requests in the form of Kubernetes' requests, and short forms for tests.
 extension EtcdClient {

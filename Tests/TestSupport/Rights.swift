@@ -1,5 +1,5 @@
 import Foundation
-import ServerProcesses
+import MartletServerProcesses
 package import Testing
 
 extension Trait where Self == ConditionTrait {

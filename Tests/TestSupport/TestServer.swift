@@ -1,9 +1,9 @@
-package import Client
 package import Foundation
+package import MartletClient
+package import MartletServerProcesses
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-package import ServerProcesses
 
 /// A server process, Martlet or etcd, with its own data directory and ports. It can be killed and started again.
 package final class TestServer: Sendable {

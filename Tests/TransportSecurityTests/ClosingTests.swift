@@ -1,7 +1,7 @@
+import MartletTransportSecurity
 import NIOCore
 import NIOEmbedded
 import Testing
-import TransportSecurity
 
 @Suite struct ClosingTests {
     @Test(arguments: TLSVersion.allCases) func closeNotifyIsNoError(version: TLSVersion) throws {

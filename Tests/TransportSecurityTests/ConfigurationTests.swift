@@ -1,6 +1,6 @@
 import Foundation
+import MartletTransportSecurity
 import Testing
-import TransportSecurity
 
 @Suite struct ConfigurationTests {
     static func error(_ configuration: TLSConfiguration) -> TLSError? {

@@ -1,8 +1,8 @@
 import Foundation
+import MartletTransportSecurity
 import NIOConcurrencyHelpers
 import NIOCore
 import Testing
-import TransportSecurity
 
 /// Tests certificates, keys, CAs and revocation lists that change on disk while the server runs.
 @Suite struct ContextSourceTests {

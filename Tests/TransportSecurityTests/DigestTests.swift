@@ -1,5 +1,5 @@
+import MartletTransportSecurity
 import Testing
-import TransportSecurity
 
 /// Source: FIPS 180-2, appendices A.1 and B.1.
 @Suite struct DigestTests {

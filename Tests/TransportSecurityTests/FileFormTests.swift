@@ -1,6 +1,6 @@
-import ServerProcesses
+import MartletServerProcesses
+import MartletTransportSecurity
 import Testing
-import TransportSecurity
 
 /// Tests the errors for certificates and keys in other forms than plain PEM.
 @Suite struct FileFormTests {

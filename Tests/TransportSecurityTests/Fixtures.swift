@@ -1,9 +1,9 @@
 import Foundation
-import IOInterfaces
+import MartletIOInterfaces
+import MartletSystemIO
+import MartletTransportSecurity
 import NIOCore
 import NIOEmbedded
-import SystemIO
-import TransportSecurity
 
 /// SplitMix64, the random number generator of these tests. The same seed gives the same numbers.
 struct SeededNumbers: RandomNumberGenerator {

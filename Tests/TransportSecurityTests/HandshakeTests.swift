@@ -1,7 +1,7 @@
+import MartletTransportSecurity
 import NIOCore
 import NIOEmbedded
 import Testing
-import TransportSecurity
 
 @Suite struct HandshakeTests {
     @Test(arguments: TLSVersion.allCases, [1, 7, 100_000])

@@ -1,7 +1,7 @@
+import MartletTransportSecurity
 import NIOCore
 import NIOEmbedded
 import Testing
-import TransportSecurity
 
 /// Tests input that no correct peer sends.
 @Suite struct HostileInputTests {

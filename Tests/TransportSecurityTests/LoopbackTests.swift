@@ -1,8 +1,8 @@
 import Foundation
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
 import Testing
-import TransportSecurity
 
 /// Sends back all data. Records handshakes and errors, which the test reads after the connection.
 final class Echo: ChannelInboundHandler, Sendable {

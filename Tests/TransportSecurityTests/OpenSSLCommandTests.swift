@@ -1,12 +1,12 @@
 import Foundation
-import IOInterfaces
+import MartletIOInterfaces
+import MartletServerProcesses
+import MartletSystemIO
+import MartletTestSupport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import ServerProcesses
-import SystemIO
-import TestSupport
 import Testing
-import TransportSecurity
 
 /// An `openssl` process that a test types into. It is killed when the object is released.
 final class OpenSSLCommand {

@@ -1,8 +1,8 @@
 import Foundation
+import MartletTransportSecurity
 import NIOCore
 import NIOEmbedded
 import Testing
-import TransportSecurity
 
 /// Tests which peers are accepted. Each refusal is a `TLSError` on the refusing side and an alert on the other side,
 /// and no plaintext gets through.

@@ -1,6 +1,6 @@
 import Foundation
+import MartletTransportSecurity
 import Testing
-import TransportSecurity
 
 @Suite struct SelfSignedTests {
     static func mode(_ path: String) throws -> Int {

@@ -1,6 +1,6 @@
 import Foundation
+import MartletTransportSecurity
 import Testing
-import TransportSecurity
 
 /// Signatures of JSON Web Tokens, with the examples of the standards.
 @Suite struct SignatureKeyTests {

@@ -1,9 +1,9 @@
+import MartletPrimitives
 import NIOCore
 import NIOEmbedded
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Tests peers that violate the rules of HTTP/2, or come close to that.
 struct AbuseTests {

@@ -1,11 +1,11 @@
 import Glibc
+import MartletServerProcesses
+import MartletTestSupport
 import NIOCore
 import NIOPosix
-import ServerProcesses
-import TestSupport
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Tests URLs and addresses as operators write them. Sources: etcd's `types.NewURLs`, Go's `net`.
 struct AddressTests {

@@ -1,8 +1,8 @@
+import MartletPrimitives
 import NIOCore
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 struct CallTests {
     @Test(arguments: [0, 1, 100, 16_379, 16_384, 70_000, 1_500_000]) func unaryEcho(size: Int) throws {

@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// All clients together have one memory limit in the server. When it is reached, the slowest clients are disconnected.
 struct ClientMemoryTests {

@@ -4,7 +4,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Tests what happens when there are more connections than allowed.
 struct ConnectionAdmissionTests {

@@ -1,9 +1,9 @@
+import MartletPrimitives
 import NIOCore
 import NIOEmbedded
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Sends damaged byte streams. There must be no trap and no unlimited memory. The connection must either still work or
 /// be closed.

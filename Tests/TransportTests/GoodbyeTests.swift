@@ -1,7 +1,7 @@
 import NIOCore
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// gRPC for Go ends a connection with a GOAWAY that names the client's own last stream.
 struct GoodbyeTests {

@@ -1,10 +1,10 @@
 import Foundation
+import MartletPrimitives
 import NIOCore
 import NIOEmbedded
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 struct HTTP1Tests {
     private func ask(_ server: EmbeddedServer, _ request: String) -> String {

@@ -1,5 +1,5 @@
+import MartletTransport
 import Testing
-import Transport
 
 @Suite struct InitialClusterTests {
     @Test func membersKeepTheirOrder() throws {

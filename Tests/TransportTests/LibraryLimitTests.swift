@@ -2,7 +2,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Tests what nghttp2 announces and enforces by itself, and bodies that are read as they arrive.
 @Suite struct LibraryLimitTests {

@@ -1,9 +1,9 @@
+import MartletPrimitives
 import NIOCore
 import NIOEmbedded
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Calls within the process see the same service as calls over a connection.
 @Suite struct LocalCallTests {

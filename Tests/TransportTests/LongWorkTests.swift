@@ -1,10 +1,10 @@
 import Glibc
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import TestSupport
 import Testing
-import Transport
 
 @Suite struct LongWorkTests {
     @Test("A loop accepts a connection while several jobs continue without end")

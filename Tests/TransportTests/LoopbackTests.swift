@@ -1,12 +1,12 @@
 import Glibc
+import MartletPrimitives
+import MartletTestSupport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
-import TestSupport
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Like `#expect(value == wanted)`, for values from calls that may throw.
 private func same<T: Equatable>(_ value: T, _ wanted: T, _ location: SourceLocation = #_sourceLocation) {

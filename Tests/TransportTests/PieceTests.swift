@@ -1,9 +1,9 @@
+import MartletPrimitives
 import NIOCore
 import NIOEmbedded
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// `#expect` cannot call mutating methods.
 private func expect<T: Equatable>(_ value: T, _ wanted: T, _ location: SourceLocation = #_sourceLocation) {

@@ -1,6 +1,6 @@
+import MartletTransport
 import NIOCore
 import Testing
-import Transport
 
 @Suite struct ServiceRecordTests {
     /// An answer for the name `ex`: an alias, then records for `a.ex` and `b.ex`, with compressed names.

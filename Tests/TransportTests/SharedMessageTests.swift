@@ -1,7 +1,7 @@
 import NIOCore
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// A message that several streams send is held in memory only once.
 struct SharedMessageTests {

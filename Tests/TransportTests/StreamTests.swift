@@ -1,8 +1,8 @@
+import MartletPrimitives
 import NIOCore
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 struct StreamTests {
     @Test func echoMessageByMessage() throws {

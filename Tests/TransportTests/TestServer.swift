@@ -1,10 +1,10 @@
-import CNghttp2
+import CMartletNghttp2
+import MartletPrimitives
 import NIOCore
 import NIOEmbedded
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// A test service. The names of its methods say what they do.
 final class TestDispatcher: RPCDispatcher {

@@ -1,7 +1,7 @@
 import NIOCore
 import Testing
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Tests the acknowledgement of the pings with which gRPC in Go sizes its windows.
 struct WindowProbeTests {

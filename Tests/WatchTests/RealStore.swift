@@ -1,7 +1,7 @@
-import Fakes
-import MVCC
-import Primitives
-import Watch
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
+import MartletWatch
 
 /// The real store with a backend in memory. The test's thread applies entries, persists and sweeps.
 final class RealStore: TestStore {

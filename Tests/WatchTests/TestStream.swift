@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
+import MartletWatch
+import MartletWire
 import Testing
-import Watch
-import Wire
 
 /// A response as the client sees it.
 struct Response {

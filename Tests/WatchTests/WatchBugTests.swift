@@ -1,8 +1,8 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
+import MartletWatch
+import MartletWire
 import Testing
-import Watch
-import Wire
 
 /// Tests for bugs that etcd once had (docs/internals/kubernetes-contract.md, section 10).
 @Suite struct WatchBugTests {

@@ -1,8 +1,8 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
+import MartletWatch
+import MartletWire
 import Testing
-import Watch
-import Wire
 
 @Suite struct WatchProgressTests {
     let store = FakeStore()

@@ -1,8 +1,8 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
+import MartletWatch
+import MartletWire
 import Testing
-import Watch
-import Wire
 
 /// Tests the cases of docs/internals/etcd-behaviour.md, section 1.2, in order.
 @Suite struct WatchRequestTests {

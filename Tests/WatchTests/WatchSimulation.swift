@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
+import MartletWatch
+import MartletWire
 import Testing
-import Watch
-import Wire
 
 /// The expected state of a watch in the simulation, and its received events.
 struct WatchRecord {

@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
+import MartletWatch
+import MartletWire
 import Testing
-import Watch
-import Wire
 
 /// Runs random operations and compares with a model. See `WatchSimulation`.
 @Suite struct WatchTests {

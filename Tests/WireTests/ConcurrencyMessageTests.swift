@@ -1,10 +1,10 @@
-import EtcdAPI
 import Foundation
-import Primitives
+import MartletEtcdAPI
+import MartletPrimitives
 import SwiftProtobuf
 import Testing
 
-@testable import Wire
+@testable import MartletWire
 
 /// The messages of locks and elections, compared with the generated ones.
 @Suite struct ConcurrencyMessageTests {

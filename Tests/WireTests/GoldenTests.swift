@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import Wire
+@testable import MartletWire
 
 /// Compares with bytes that were derived by hand from the encoding rules. For raftpb they follow etcd's generated code.
 @Suite struct GoldenTests {

@@ -1,8 +1,8 @@
 import Foundation
-import Primitives
+import MartletPrimitives
 
-@testable import EtcdAPI
-@testable import Wire
+@testable import MartletEtcdAPI
+@testable import MartletWire
 
 extension Bytes {
     init(_ data: Data) { self.init([UInt8](data)) }

@@ -1,10 +1,10 @@
-import EtcdAPI
 import Foundation
-import Primitives
+import MartletEtcdAPI
+import MartletPrimitives
 import SwiftProtobuf
 import Testing
 
-@testable import Wire
+@testable import MartletWire
 
 /// Compares the gateway's JSON encoding and decoding with swift-protobuf's.
 @Suite struct JSONTests {

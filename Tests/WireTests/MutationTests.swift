@@ -1,10 +1,10 @@
-import CodecFuzzing
-import Primitives
+import MartletCodecFuzzing
+import MartletPrimitives
 import SwiftProtobuf
 import Testing
 
-@testable import EtcdAPI
-@testable import Wire
+@testable import MartletEtcdAPI
+@testable import MartletWire
 
 /// Tests all decoders with damaged messages. The result must agree with swift-protobuf. The messages end at a protected
 /// page, so a read beyond their end is detected.

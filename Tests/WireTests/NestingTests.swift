@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import Wire
+@testable import MartletWire
 
 /// Nested messages must not exhaust the stack.
 @Suite struct NestingTests {

@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import Wire
+@testable import MartletWire
 
 @Suite struct ProtoReaderTests {
     private func read<R>(_ bytes: [UInt8], _ body: (inout ProtoReader) throws -> R) rethrows -> R {

@@ -1,5 +1,5 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
 import SwiftProtobuf
 
 // Makes random messages of the generated types, and converts them to the project's types field by field.

@@ -1,5 +1,5 @@
 import Foundation
-import Primitives
+import MartletPrimitives
 
 /// Draws field values near the limits of encodings: zero, one, the boundaries of varints, negative numbers and
 /// extremes.

@@ -1,8 +1,8 @@
 import Foundation
-import Primitives
+import MartletPrimitives
 import SwiftProtobuf
 
-@testable import Wire
+@testable import MartletWire
 
 /// The counterpart of a decoder in swift-protobuf.
 struct ReferenceCodec {

@@ -1,10 +1,10 @@
-import CodecFuzzing
 import Foundation
-import Primitives
+import MartletCodecFuzzing
+import MartletPrimitives
 import SwiftProtobuf
 
-@testable import EtcdAPI
-@testable import Wire
+@testable import MartletEtcdAPI
+@testable import MartletWire
 
 extension FuzzTarget {
     /// The counterpart in swift-protobuf. It is nil for `InternalRaftRequest`, whose bodies the project's decoder does

@@ -1,11 +1,11 @@
-import CodecFuzzing
 import Foundation
-import Primitives
+import MartletCodecFuzzing
+import MartletPrimitives
 import SwiftProtobuf
 import Testing
 
-@testable import EtcdAPI
-@testable import Wire
+@testable import MartletEtcdAPI
+@testable import MartletWire
 
 /// Compares the project's codecs with swift-protobuf in both directions, byte for byte.
 @Suite struct RoundTripTests {
@@ -184,7 +184,7 @@ import Testing
         ]
     }
 
-    private func hotMember(_ m: Etcdserverpb_Member) -> Wire.Member {
+    private func hotMember(_ m: Etcdserverpb_Member) -> MartletWire.Member {
         Member(id: m.id, name: m.name, peerURLs: m.peerUrls, clientURLs: m.clientUrls, isLearner: m.isLearner)
     }
 

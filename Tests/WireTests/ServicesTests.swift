@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import Wire
+@testable import MartletWire
 
 @Suite struct ServicesTests {
     @Test func rowsStandInTheOrderOfTheCases() {

@@ -1,8 +1,8 @@
-import Fakes
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// After a crash, a stopped process or a disk error, the log has all synced entries in order, and nothing else.
 @Suite struct CrashTests {

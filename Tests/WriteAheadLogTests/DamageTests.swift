@@ -1,8 +1,8 @@
-import Fakes
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// Tests damaged files. The damage is detected or harmless, and never causes a wrong entry or a trap.
 @Suite struct DamageTests {

@@ -1,10 +1,10 @@
-import Fakes
 import Glibc
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 private func bytes(_ file: any File, _ count: Int, at offset: Int = 0) throws -> [UInt8] {
     var buffer = [UInt8](repeating: 0xee, count: count)

@@ -1,8 +1,8 @@
-import Fakes
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// Tests a start that fails while it repairs a torn tail. The next start must be able to open the log.
 @Suite struct InterruptedRepairTests {

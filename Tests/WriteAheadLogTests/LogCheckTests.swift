@@ -1,8 +1,8 @@
-import Fakes
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 @Suite struct LogCheckTests {
     private let files = MemoryFileSystem(seed: 1)

@@ -1,9 +1,9 @@
-import Fakes
 import Glibc
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// Makes random calls to a log, and compares it with a model. All choices come from the seed.
 struct LogDriver {

@@ -1,7 +1,7 @@
-import IOInterfaces
-import Primitives
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// The expected records of a log. A crash may only remove records that were not synced, from the end.
 struct LogModel {

@@ -1,8 +1,8 @@
-import Fakes
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 /// A log that has lost synced entries is refused, whatever shortened it. A log with a tail that a crash has torn is
 /// accepted.

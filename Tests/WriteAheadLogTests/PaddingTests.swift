@@ -1,7 +1,7 @@
-import Fakes
-import Primitives
+import MartletFakes
+import MartletPrimitives
+import MartletWriteAheadLog
 import Testing
-import WriteAheadLog
 
 @Suite struct PaddingTests {
     /// Counts the syncs of 200 small entries that dirty two blocks.

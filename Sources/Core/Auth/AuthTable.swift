@@ -11,8 +11,8 @@
 // authentication is enabled, a user `root` with the role `root` exists.
 
 import HashTreeCollections
-package import Primitives
-package import Wire
+package import MartletPrimitives
+package import MartletWire
 
 /// The users and roles of the cluster, with etcd's rules for their changes. See the head of this file.
 package struct AuthTable: Sendable {

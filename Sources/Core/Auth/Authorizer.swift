@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// The user behind a request.
 package struct Caller: Sendable, Hashable {

@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// An element of an `EncodedList`.
 protocol ListElement: WireEncodable, Sendable {

@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// A set of keys: disjoint ranges in ascending order. The set is built once per user and searched for every request.
 struct KeyRanges: Sendable, Equatable {

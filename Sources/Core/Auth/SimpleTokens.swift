@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 package import Synchronization
 
 /// The tokens of kind `simple` that this member knows.

@@ -1,5 +1,5 @@
-import Primitives
-package import Wire
+import MartletPrimitives
+package import MartletWire
 
 /// An `AuthUser` in the form that the table changes. It has the same encoding.
 package struct StoredUser: WireEncodable, Sendable {

@@ -7,7 +7,7 @@
 // Owner: a `BackupTurn` is used by one thread at a time. Only `ChangeBacklog` is shared with the apply thread.
 // Invariants: a lane has at most one action under way, and a file is removed only by the verdict of `BackupSurvey`.
 
-import Primitives
+import MartletPrimitives
 
 /// Decides a member's backups. It has two lanes, so that a long upload of a snapshot delays no changes. Each step takes
 /// the result of a lane's last action, and returns its next one. Times are milliseconds of the monotonic clock.

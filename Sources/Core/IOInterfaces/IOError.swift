@@ -1,4 +1,4 @@
-internal import CPlatform
+internal import CMartletPlatform
 
 /// A failed file operation: the operation, its file and offset, and the error of the operating system.
 ///

@@ -1,4 +1,4 @@
-internal import CPlatform
+internal import CMartletPlatform
 
 /// Remembers which thread owns some state, so that entry points can assert it.
 package struct OwnerThread: Sendable {

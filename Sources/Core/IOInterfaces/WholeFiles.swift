@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 extension File {
     /// Reads `count` bytes, or fewer at the end of the file.

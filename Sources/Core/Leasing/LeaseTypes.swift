@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Limits and intervals of a lessor.
 package struct LessorConfiguration: Sendable {

@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 import Synchronization
 
 // Leasing: the leases of a cluster, the keys that are attached to them, and their deadlines.

@@ -1,5 +1,5 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 /// The lease of a key.
 struct Attachment {

@@ -1,5 +1,5 @@
 import HeapModule
-import Primitives
+import MartletPrimitives
 
 /// The timed part of the state. It exists only on the primary, and changes the replicated part only through proposals.
 extension LessorState {

@@ -1,5 +1,5 @@
 import HeapModule
-import Primitives
+import MartletPrimitives
 
 /// A lease. Only the primary uses `deadline` and the fields after it.
 struct Lease {

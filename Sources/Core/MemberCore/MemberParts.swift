@@ -11,12 +11,12 @@
 // Invariant: the backend never holds the effect of an entry that the log has not made durable, because only committed
 // entries are applied and a member commits only what its own log holds.
 
-package import Leasing
-package import MVCC
-package import Primitives
-import RaftCore
-package import StateMachine
-package import WriteAheadLog
+package import MartletLeasing
+package import MartletMVCC
+package import MartletPrimitives
+import MartletRaftCore
+package import MartletStateMachine
+package import MartletWriteAheadLog
 
 /// The founders of a cluster each create the same initial state. It has the position entry 1 of term 1, although no log
 /// contains such an entry.

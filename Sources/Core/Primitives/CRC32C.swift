@@ -1,4 +1,4 @@
-internal import CPlatform
+internal import CMartletPlatform
 
 /// CRC-32C (Castagnoli), the checksum of every record on disk and of every snapshot frame.
 package enum CRC32C {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Why entries that are not in memory cannot be read.
 package enum LogStorageError: Error, Sendable, Hashable {

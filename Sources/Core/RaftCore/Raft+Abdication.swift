@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Lets a leader give up leadership, and sets the timer of the first election.
 extension Raft {

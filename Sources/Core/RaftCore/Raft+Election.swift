@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Leader election. Source: the paper, section 5.2; the thesis, sections 3.4, 9.6.
 extension Raft {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 extension Raft {
     /// The term of the entry at `index`, or nil when the log does not reach there or has forgotten it.

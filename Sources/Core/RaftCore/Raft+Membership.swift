@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Membership changes. Source: the thesis, chapter 4. A configuration takes effect when its entry is applied, not when
 /// it is appended; that is safe because a leader proposes no further change before the last one is applied, and nobody

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Proposals of new entries. Source: the paper, section 5.3.
 extension Raft {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Linearizable reads without log entries. Source: the thesis, section 6.4.
 extension Raft {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 extension Raft {
     private var softState: SoftState { SoftState(leader: leader, role: role) }

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Brings back a member that has lost its log, and with it its votes and acknowledgements.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Log replication. Source: the paper, section 5.3.
 extension Raft {

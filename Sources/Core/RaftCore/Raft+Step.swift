@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 extension Raft {
     /// Advances the election and heartbeat timers by one tick.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Leadership transfer. Source: the thesis, section 3.10.
 extension Raft {

@@ -15,7 +15,7 @@
 // Sources: D. Ongaro and J. Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014
 // ("the paper"); D. Ongaro, "Consensus: Bridging Theory and Practice", 2014 ("the thesis").
 
-package import Primitives
+package import MartletPrimitives
 
 /// One member's Raft state machine. Every call is synchronous and touches memory only; after any call, look at
 /// `hasReady`. The entry points stand in the files of their aspect:

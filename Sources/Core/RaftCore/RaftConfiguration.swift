@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The options of one member. Times are in ticks (calls of `Raft.tick()`), sizes in bytes.
 package struct RaftConfiguration: Sendable {

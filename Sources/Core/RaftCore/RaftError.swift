@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Why a proposal was dropped. Nothing of it is, or ever will be, committed.
 package enum ProposalError: Error, Sendable, Hashable {

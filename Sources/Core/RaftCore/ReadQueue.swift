@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Reads that wait for a quorum to confirm that this member still leads. Reads that arrive are gathered; a round starts
 /// with one heartbeat to every member and serves all that had arrived by then. Rounds are confirmed in order: a member

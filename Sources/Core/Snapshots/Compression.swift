@@ -1,5 +1,5 @@
-import CZlib
-import Primitives
+import CMartletZlib
+import MartletPrimitives
 
 /// Compresses one frame at a time with zlib. zlib's state is allocated separately, because it must not move in memory.
 final class Compressor {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Makes the stream of one image, in Martlet's format or in etcd's. Used by one thread at a time.
 package protocol ImageEncoder: AnyObject {

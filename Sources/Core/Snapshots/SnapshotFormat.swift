@@ -1,5 +1,5 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 /// The layout of a snapshot's header and frames. `Snapshots.swift` describes the format.
 package enum SnapshotFormat {

@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// A record of a snapshot. Its bytes are borrowed from a frame.
 package struct SnapshotRecord {

@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// Writes a snapshot's stream into an empty backend, in commits of limited size.
 ///

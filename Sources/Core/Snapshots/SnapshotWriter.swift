@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// Writes the stream of one image, chunk by chunk.
 ///

@@ -34,8 +34,8 @@
 // snapshot, and recognise it by the remainder of the file's size divided by 512. It is not part of this format.
 // `SnapshotReader` returns it without checking it, because the other checksums cover every byte already.
 
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// The description of a snapshot at its beginning.
 package struct SnapshotHeader: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import MVCC
-package import Primitives
+import MartletMVCC
+package import MartletPrimitives
 
 /// The reason for an alarm. The raw values are those in the log and in the store; clients see `apiType`.
 package enum AlarmKind: Int32, Sendable, CaseIterable {

@@ -1,6 +1,6 @@
-package import MVCC
-import Primitives
-import Wire
+package import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// A step of an answer: encoded fields, and the rows that follow them.
 package struct AnswerStep: ~Copyable {

@@ -1,6 +1,6 @@
-package import MVCC
-import Primitives
-import Wire
+package import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// An answer whose rows have not been read yet.
 ///

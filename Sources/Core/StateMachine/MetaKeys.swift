@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The keys of the state machine's entries in the store's meta table.
 package enum MetaKeys {

@@ -1,5 +1,5 @@
-package import MVCC
-package import Wire
+package import MartletMVCC
+package import MartletWire
 
 extension RangeRequestView {
     /// True if the API defines the numbers of the sort order and the sort target.

@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-package import Wire
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletWire
 
 extension StateMachine {
     /// Answers a transaction that writes nothing from the published state, without a log entry. Any thread: the apply

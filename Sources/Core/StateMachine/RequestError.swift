@@ -1,4 +1,4 @@
-package import Auth
+package import MartletAuth
 
 /// The reason why a request is refused. Every error that a client can see has a value here. A table in `Server` has the
 /// texts and gRPC codes. Source: docs/internals/etcd-behaviour.md, section 2.

@@ -1,5 +1,5 @@
-import Primitives
-package import Wire
+import MartletPrimitives
+package import MartletWire
 
 /// The limit for the size of a member's store.
 ///

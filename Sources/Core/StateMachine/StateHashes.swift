@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 package import Synchronization
 
 /// The hash of the state after one log entry.

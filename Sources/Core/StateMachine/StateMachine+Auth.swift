@@ -1,7 +1,7 @@
-import Auth
-import MVCC
-import Primitives
-import Wire
+import MartletAuth
+import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// Users, roles and tokens: changed through the log, and stored with the entry that changed them.
 extension StateMachine {

@@ -1,7 +1,7 @@
-import Auth
-import Leasing
-import Primitives
-import Wire
+import MartletAuth
+import MartletLeasing
+import MartletPrimitives
+import MartletWire
 
 /// Checks the user of a request when the request is applied, because users and roles may have changed since it was
 /// made. Called only while authentication is enabled. Source: etcd's checks.

@@ -1,6 +1,6 @@
-import MVCC
-import Primitives
-import Wire
+import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// Alarms, downgrades, and the attributes that members publish.
 extension StateMachine {

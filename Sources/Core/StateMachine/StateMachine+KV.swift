@@ -1,7 +1,7 @@
-import Leasing
-import MVCC
-import Primitives
-import Wire
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// Puts, deletes and compaction.
 extension StateMachine {

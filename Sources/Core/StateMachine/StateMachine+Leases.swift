@@ -1,7 +1,7 @@
-package import Leasing
-import MVCC
-import Primitives
-import Wire
+package import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// Leases. They are granted, revoked and checkpointed through the log. Keep-alives go directly to the leader's lessor.
 extension StateMachine {

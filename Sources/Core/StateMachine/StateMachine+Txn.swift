@@ -1,6 +1,6 @@
-import MVCC
-import Primitives
-package import Wire
+import MartletMVCC
+import MartletPrimitives
+package import MartletWire
 
 /// Transactions. They run in three steps: decide which branches run, check all their operations, and execute them.
 /// Nothing changes before every check has passed. As in etcd, all compares see the state before the transaction.

@@ -6,12 +6,12 @@
 // Invariants: every change of leases, alarms and members is in the same store transaction as the entry that caused it.
 // A refused request changes nothing, because it is refused before its first change.
 
-package import Auth
-package import Leasing
-package import MVCC
-package import Primitives
+package import MartletAuth
+package import MartletLeasing
+package import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 package import Synchronization
-import Wire
 
 /// The outcome of a request.
 package enum ApplyOutcome: Sendable {

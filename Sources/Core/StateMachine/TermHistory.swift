@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The terms of the applied entries: the first entry of each term, oldest first.
 ///

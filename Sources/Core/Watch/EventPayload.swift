@@ -1,7 +1,7 @@
 import Glibc
-import MVCC
-import Primitives
-import Wire
+import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// The events of one read from the store, as one list in the order of their revisions.
 struct EventBatch {

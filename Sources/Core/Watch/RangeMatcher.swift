@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Finds the watchers of a key: with one hash lookup for those of a single key, and in O(log groups + matches) for
 /// those of a range. The order of the results depends only on the earlier requests. Owner: the hub's event loop.

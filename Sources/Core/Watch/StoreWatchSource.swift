@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-import Wire
+package import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 
 /// Reads one store for a hub. Owner: the hub's event loop, which also owns `reader`.
 package final class StoreWatchSource: WatchSource {

@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// The limits and intervals of a hub. The limits of a turn keep its duration to about a millisecond.
 package struct WatchConfiguration: Sendable {

@@ -1,6 +1,6 @@
 import DequeModule
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 /// Brings lagging watchers up to date. They wait in a queue, and each read serves all watchers whose next revision lies
 /// in the revisions read.

@@ -1,6 +1,6 @@
 import DequeModule
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 /// A read that another thread makes for a hub.
 final class DiskRead<Value: Sendable>: @unchecked Sendable {

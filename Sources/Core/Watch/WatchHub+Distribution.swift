@@ -1,6 +1,6 @@
-import MVCC
-import Primitives
-import Wire
+import MartletMVCC
+import MartletPrimitives
+import MartletWire
 
 /// Turns events into responses: finds the watchers of each event, and sends each of them one response.
 extension WatchHub {

@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 
 extension WatchHub {
     /// Checks the invariants that hold between two calls of the hub. It looks at every watcher, so only tests and the

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 extension WatchHub {
     /// The first key of each watched range, with the number of its watchers, in no order. O(ranges).

@@ -1,6 +1,6 @@
 import DequeModule
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 /// The unfinished responses for a revision with more than `revisionEventsMax` events.
 struct LargeRevision {

@@ -1,7 +1,7 @@
 import DequeModule
-package import MVCC
-package import Primitives
-import Wire
+package import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 
 // Watch: sends every change to all watchers of its key, in order, once and without gaps.
 //

@@ -1,5 +1,5 @@
-import Primitives
-package import Wire
+import MartletPrimitives
+package import MartletWire
 
 /// The result of a request on a watch stream.
 package enum WatchRequestOutcome: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// One watcher of a stream. Owner: the hub's event loop.
 final class Watcher {

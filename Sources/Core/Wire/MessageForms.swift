@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 // What the server adds to the messages of Generated/Messages.swift.
 

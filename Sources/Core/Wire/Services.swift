@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// All RPC methods of the API.
 ///

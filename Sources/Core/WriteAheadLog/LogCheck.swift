@@ -1,5 +1,5 @@
-package import IOInterfaces
-import Primitives
+package import MartletIOInterfaces
+import MartletPrimitives
 
 /// One pass of the background check over the files of a log that is in use. It follows the chain of checksums through
 /// all synced records, in small steps.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Maps log indexes to positions in the segment files, and to terms. The map stays small: it remembers one entry for
 /// each stride of a file, and one for each change of term.

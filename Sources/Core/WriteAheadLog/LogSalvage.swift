@@ -1,5 +1,5 @@
-package import IOInterfaces
-package import Primitives
+package import MartletIOInterfaces
+package import MartletPrimitives
 
 /// Reads every intact record of a damaged log, and changes no file. A record is intact if it has the checksums of its
 /// segment, whatever has happened to the records before it.

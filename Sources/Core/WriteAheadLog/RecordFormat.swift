@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The type of a record in the log. The raw values are part of the file format.
 enum RecordType: UInt8 {

@@ -1,5 +1,5 @@
-import IOInterfaces
-import Primitives
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// Opens a log: reads every segment once, tells a torn tail from damage, and repairs the torn tail. WriteAheadLog.swift
 /// describes which damage it detects.

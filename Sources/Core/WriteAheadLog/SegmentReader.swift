@@ -1,5 +1,5 @@
-import IOInterfaces
-import Primitives
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// Reads the records of a segment through a window of the file. Memory use: the window, or the largest record.
 final class SegmentReader {

@@ -1,5 +1,5 @@
-import IOInterfaces
-import Primitives
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// Records how far the log was synced, in a small file beside the segments. Recovery needs it to tell a lost tail from
 /// a torn one: after a crash, records after the last sync may be missing, records before it may not.

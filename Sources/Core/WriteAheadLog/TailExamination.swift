@@ -1,5 +1,5 @@
-import IOInterfaces
-import Primitives
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// Decides what follows the last valid record of the last segment: nothing, a torn append, or damaged records that had
 /// been synced. WriteAheadLog.swift gives the reasoning.

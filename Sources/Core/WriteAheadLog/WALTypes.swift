@@ -1,5 +1,5 @@
-package import IOInterfaces
-package import Primitives
+package import MartletIOInterfaces
+package import MartletPrimitives
 
 /// The cluster and the member that a log belongs to. Every segment stores them, so that no other member can open the
 /// log.

@@ -1,5 +1,5 @@
-package import IOInterfaces
-package import Primitives
+package import MartletIOInterfaces
+package import MartletPrimitives
 
 extension WriteAheadLog {
     /// Returns whether the directory holds a log. Files of an interrupted `create` do not count.

@@ -1,5 +1,5 @@
-package import IOInterfaces
-package import Primitives
+package import MartletIOInterfaces
+package import MartletPrimitives
 
 /// The owner and the start of a log, read from its oldest segment.
 package struct WALOrigin: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import IOInterfaces
-package import Primitives
+import MartletIOInterfaces
+package import MartletPrimitives
 
 extension WriteAheadLog {
     /// Reads the entries from `first` up to, but not including, `end`. Stops when the payloads exceed `bytesMax` bytes,

@@ -1,5 +1,5 @@
-import IOInterfaces
-package import Primitives
+import MartletIOInterfaces
+package import MartletPrimitives
 
 /// A segment of the log and its open file.
 struct Segment {

@@ -1,5 +1,5 @@
-import IOInterfaces
-package import Primitives
+import MartletIOInterfaces
+package import MartletPrimitives
 
 // Purpose: the Raft log on disk. It stores entries and the hard state, syncs them on demand, reads entries back, and
 // removes old ones.

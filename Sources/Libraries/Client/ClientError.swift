@@ -1,4 +1,4 @@
-package import Transport
+package import MartletTransport
 
 /// A failed call: the gRPC status code and its text. etcd's texts are part of its API, so callers may compare them.
 package struct ClientError: Error, Sendable, Hashable, CustomStringConvertible {

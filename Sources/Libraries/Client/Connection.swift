@@ -1,7 +1,7 @@
+package import MartletTransport
+package import MartletTransportSecurity
 import NIOConcurrencyHelpers
 package import NIOCore
-package import Transport
-package import TransportSecurity
 
 extension Endpoint {
     /// The TLS settings of connections to the endpoint; nil for plain text. Reads the TLS files. Throws UNAVAILABLE with the

@@ -1,4 +1,4 @@
-package import Transport
+package import MartletTransport
 
 /// A server's address as given in `--endpoints`: a `ServerURL` whose scheme and port may be missing. The default port
 /// is 2379. As in etcd's client, a missing host is this machine, any host may have brackets, and a user before the host and

@@ -1,6 +1,6 @@
-package import EtcdAPI
-import Transport
-import Wire
+package import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 
 /// The calls of `etcdserverpb.Auth`. All throw `ClientError` with the server's code and text.
 extension EtcdClient {

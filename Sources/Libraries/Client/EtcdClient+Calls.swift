@@ -1,7 +1,7 @@
-package import EtcdAPI
+package import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import NIOCore
-import Transport
-import Wire
 
 /// The unary calls, one method each. All throw `ClientError` with the server's code and text.
 extension EtcdClient {

@@ -1,8 +1,8 @@
-package import EtcdAPI
 import FoundationEssentials
+package import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import SwiftProtobuf
-import Transport
-import Wire
 
 /// Locks and elections. All throw `ClientError` with the server's code and text.
 extension EtcdClient {

@@ -1,7 +1,7 @@
-package import EtcdAPI
+package import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import NIOCore
-import Transport
-import Wire
 
 /// Renewal of leases. Each renewal is a call of its own, so it has a deadline and a valid token.
 extension EtcdClient {

@@ -1,8 +1,8 @@
-package import EtcdAPI
+package import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import NIOCore
 package import SwiftProtobuf
-import Transport
-import Wire
 
 /// A call with any number of messages in both directions. Iterate over it in one task; other tasks may call `send`.
 package struct TypedStream<Request: Message & Sendable, Response: Message & Sendable>: AsyncSequence, Sendable {

@@ -1,10 +1,10 @@
-import EtcdAPI
+import MartletEtcdAPI
+import MartletTransport
+package import MartletTransportSecurity
+import MartletWire
 import NIOConcurrencyHelpers
 package import NIOCore
 import SwiftProtobuf
-import Transport
-package import TransportSecurity
-import Wire
 
 /// A client of an etcd v3 cluster with typed calls. It uses one connection at a time, to the first endpoint that
 /// answers.
@@ -105,7 +105,7 @@ package final class EtcdClient: Sendable {
     ///
     /// - Parameter leavesSilentMember: after a timeout, the connection is closed and later calls try the next endpoint.
     func unary<Request: Message, Response: Message>(
-        _ method: Wire.RPCMethod, _ request: Request, isRead: Bool, timeout: TimeAmount? = nil,
+        _ method: MartletWire.RPCMethod, _ request: Request, isRead: Bool, timeout: TimeAmount? = nil,
         leavesSilentMember: Bool = false, _: Response.Type = Response.self
     ) async throws(ClientError) -> Response {
         let deadline = NIODeadline.now() + (timeout ?? configuration.requestTimeout)
@@ -163,7 +163,7 @@ package final class EtcdClient: Sendable {
     /// - Parameter requiresLeader: the stream fails when its member loses the leader, instead of staying open and
     ///   silent.
     func stream<Request, Response>(
-        _ method: Wire.RPCMethod, requiresLeader: Bool = false, headers: [(String, String)] = []
+        _ method: MartletWire.RPCMethod, requiresLeader: Bool = false, headers: [(String, String)] = []
     ) async throws(ClientError) -> TypedStream<Request, Response> {
         let deadline = NIODeadline.now() + configuration.dialTimeout * configuration.endpoints.count
         let (connection, index) = try await connection(until: deadline)

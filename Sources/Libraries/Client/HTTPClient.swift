@@ -1,8 +1,8 @@
+import MartletTransport
+package import MartletTransportSecurity
 package import NIOCore
 import NIOHTTP1
 import NIOPosix
-import Transport
-package import TransportSecurity
 
 /// HTTP/1.1 for probes, metrics and tests. Each call uses a connection of its own.
 package enum HTTPClient {

@@ -1,12 +1,12 @@
-import Client
 import FoundationEssentials
-import IOInterfaces
 import Logging
+import MartletClient
+import MartletIOInterfaces
+import MartletServer
+import MartletSystemIO
+import MartletTransport
 import NIOCore
 import RemoteStore
-import Server
-import SystemIO
-import Transport
 
 /// A server that runs in this process. The store reaches it through a unix socket in a folder that only this user can
 /// open, so an embedded store behaves like a remote one.
@@ -34,7 +34,7 @@ final class EmbeddedServer: Sendable {
         do {
             let temporary = try TemporaryDirectory(in: options.storage == .memory ? memoryFolder : nil)
             let folder = temporary.path
-            var configuration = Server.ServerConfiguration()
+            var configuration = MartletServer.ServerConfiguration()
             configuration.servesConsole = false
             switch options.storage {
             case .memory:

@@ -2,8 +2,8 @@
 //
 // Owner thread: none. All types may be used from any task.
 
-import Client
 public import Logging
+import MartletClient
 import NIOPosix
 public import RemoteStore
 

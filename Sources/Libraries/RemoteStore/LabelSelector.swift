@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Chooses objects by their labels, in Kubernetes' notation: `app=web,tier!=cache,env in (dev,test),!legacy`.
 public struct LabelSelector: Sendable, Hashable {

@@ -8,12 +8,12 @@
 // - A read is never older than requested.
 // - A watch delivers each change once and in order, also across reconnections.
 
-package import Client
-import EtcdAPI
+package import MartletClient
+import MartletEtcdAPI
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
 import Synchronization
-import TransportSecurity
 
 /// A store of objects. `remote` reaches a server; `embedded`, of `EmbeddedStore`, runs one in this process.
 ///

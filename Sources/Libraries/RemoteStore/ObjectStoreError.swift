@@ -1,5 +1,5 @@
-import Client
-import Transport
+import MartletClient
+import MartletTransport
 
 /// The error of a failed call.
 public struct ObjectStoreError: Error, Sendable, Hashable, CustomStringConvertible {

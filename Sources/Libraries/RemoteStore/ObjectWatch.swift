@@ -1,7 +1,7 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
-import Transport
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
 
 /// One change of a watched resource.
 public enum WatchEvent<Object: Sendable>: Sendable {

@@ -1,6 +1,6 @@
-import Client
+import MartletClient
+import MartletTransportSecurity
 import NIOCore
-import TransportSecurity
 
 /// The settings of a remote store.
 public struct RemoteOptions: Sendable {

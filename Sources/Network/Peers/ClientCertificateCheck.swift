@@ -1,7 +1,7 @@
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Transport
-import TransportSecurity
 
 /// Checks that a client's certificate has an allowed name and is valid for the client's IP address. The handler comes
 /// after the TLS handler of an accepted connection, and delays the end of the handshake while it resolves names. Owner:

@@ -1,5 +1,5 @@
+import MartletTransport
 import NIOCore
-import Transport
 
 /// The connections that a `PeerLink` has lent to its member or borrowed from it. Members lend connections when only one
 /// of the two can dial the other.

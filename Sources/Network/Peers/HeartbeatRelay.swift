@@ -1,5 +1,5 @@
+import MartletRaftCore
 import NIOCore
-import RaftCore
 
 /// Repeats a leader's last heartbeat while a large message of that leader is arriving.
 ///

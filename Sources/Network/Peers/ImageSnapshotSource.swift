@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-package import Snapshots
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletSnapshots
 
 /// Produces a snapshot, frame by frame, from an LMDB read transaction.
 ///

@@ -1,9 +1,9 @@
-import IOInterfaces
-package import LMDBStore
-package import MVCC
-package import Primitives
-package import Snapshots
-import SystemIO
+import MartletIOInterfaces
+package import MartletLMDBStore
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletSnapshots
+import MartletSystemIO
 
 /// Writes a received snapshot into a new database file: creates the file, fills, verifies, syncs and closes it. The
 /// caller then renames it. Used by one thread at a time; every method may block on the disk.

@@ -1,7 +1,7 @@
-package import Primitives
-package import Transport
-package import TransportSecurity
-import Wire
+package import MartletPrimitives
+package import MartletTransport
+package import MartletTransportSecurity
+import MartletWire
 
 /// The permission for one server to become a member. The cluster stores no token: the server gets the member ID that its
 /// token names, so a token is used once that ID has existed.

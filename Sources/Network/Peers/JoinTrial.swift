@@ -1,7 +1,7 @@
+package import MartletPrimitives
+package import MartletTransport
 package import NIOCore
 import NIOPosix
-package import Primitives
-package import Transport
 
 /// Asks a member whether it would admit a server, and can dial it. Nothing changes, and the token stays unused.
 ///

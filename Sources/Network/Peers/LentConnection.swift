@@ -1,8 +1,8 @@
 import Glibc
+import MartletPrimitives
+import MartletTransport
 import NIOCore
 import NIOPosix
-import Primitives
-import Transport
 
 // A member that others cannot dial lends connections to them. It dials the other member, and on a stream of that
 // connection the two speak HTTP/2 again, with the roles of client and server exchanged. So all calls work as if both

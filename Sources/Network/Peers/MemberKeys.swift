@@ -1,7 +1,7 @@
+import MartletPrimitives
+import MartletTransport
+import MartletTransportSecurity
 import NIOConcurrencyHelpers
-import Primitives
-import Transport
-import TransportSecurity
 
 /// The digests of the public keys by which members are admitted, as callers and when they are dialled. Used by any
 /// thread.

@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The encoded messages waiting for one member, in order and limited in bytes. The owner must hold a lock.
 struct MessageQueue {

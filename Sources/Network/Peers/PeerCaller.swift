@@ -1,5 +1,5 @@
-package import Primitives
-package import Transport
+package import MartletPrimitives
+package import MartletTransport
 
 /// A member that has dialled this one, of any cluster, as its headers describe it. Nothing of it is checked.
 package struct PeerCaller: Sendable {

@@ -1,9 +1,9 @@
 import Logging
+import MartletPrimitives
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
-import Transport
 
 /// The state shared by the links, incoming streams and snapshots of one network. Used by any thread. The lock of
 /// `state` is never held while code of other types is called.

@@ -1,7 +1,7 @@
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletTransport
 package import NIOCore
-package import Primitives
-package import RaftCore
-package import Transport
 
 /// The server's side of a peer network. Methods must not block, except those that a snapshot thread calls.
 package protocol PeerDelegate: AnyObject, Sendable {

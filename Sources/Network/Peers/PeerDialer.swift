@@ -1,8 +1,8 @@
+import MartletPrimitives
+import MartletTransport
+import MartletTransportSecurity
 import NIOConcurrencyHelpers
 import NIOCore
-import Primitives
-import Transport
-import TransportSecurity
 
 /// Connects to other members. Used by any thread.
 final class PeerDialer: Sendable {

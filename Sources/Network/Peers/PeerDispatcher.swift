@@ -1,8 +1,8 @@
+import MartletPrimitives
+import MartletRaftCore
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import Primitives
-import RaftCore
-import Transport
-import TransportSecurity
 
 /// Handles the calls of other members on one event loop. Owner: that loop.
 final class PeerDispatcher: RPCDispatcher {

@@ -1,9 +1,9 @@
 import Logging
+import MartletPrimitives
+import MartletRaftCore
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
-import Primitives
-import RaftCore
-import Transport
 
 /// Keeps a connection to one other member open, and sends it raft messages, probes and forwarded calls. A snapshot, at
 /// most one at a time, is sent on a connection of its own.

@@ -1,7 +1,7 @@
 import Logging
+package import MartletPrimitives
+package import MartletTransport
 package import NIOCore
-package import Primitives
-package import Transport
 
 /// Tells whether members can be dialled. Lent connections hide that from all other users of the network.
 extension PeerNetwork {

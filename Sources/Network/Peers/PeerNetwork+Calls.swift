@@ -1,8 +1,8 @@
 import Logging
+package import MartletPrimitives
+package import MartletTransport
 import NIOConcurrencyHelpers
 package import NIOCore
-package import Primitives
-package import Transport
 
 extension PeerNetwork {
     /// Sends a request to another member. `completion` is called exactly once, on an event loop, and receives

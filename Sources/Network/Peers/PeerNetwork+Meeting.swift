@@ -1,8 +1,8 @@
 import Logging
+package import MartletPrimitives
+package import MartletTransport
+import MartletTransportSecurity
 package import NIOCore
-package import Primitives
-package import Transport
-import TransportSecurity
 
 /// What a process of any cluster has answered to `Meet`.
 package struct MetPeer: Sendable {

@@ -1,10 +1,10 @@
 package import Logging
+package import MartletPrimitives
+package import MartletRaftCore
+import MartletTransport
 import NIOConcurrencyHelpers
 package import NIOCore
 import NIOPosix
-package import Primitives
-package import RaftCore
-import Transport
 
 /// All communication of one member with the others. See the top of `Peers.swift`.
 package final class PeerNetwork: Sendable {

@@ -1,6 +1,6 @@
-import Primitives
-import Transport
-import Wire
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 
 /// The protocol between members: methods, metadata and encodings.
 ///

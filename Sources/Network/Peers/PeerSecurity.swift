@@ -1,8 +1,8 @@
 import Logging
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import Synchronization
-import Transport
-import TransportSecurity
 
 /// TLS between members, for both sides of a connection. Changed certificate files are reloaded. Used by any thread.
 final class PeerSecurity: Sendable {

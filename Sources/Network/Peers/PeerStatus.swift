@@ -1,5 +1,5 @@
+package import MartletPrimitives
 package import NIOCore
-package import Primitives
 
 /// The state of the connections with one other member, for metrics and `martletctl top`. Counters start when the member
 /// becomes known.

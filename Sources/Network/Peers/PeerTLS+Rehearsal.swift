@@ -1,4 +1,4 @@
-package import TransportSecurity
+package import MartletTransportSecurity
 
 extension PeerTLS {
     /// Lets this member dial itself at `host`, in memory. Members with the same settings refuse what fails here.

@@ -1,7 +1,7 @@
-import IOInterfaces
-import SystemIO
-package import Transport
-package import TransportSecurity
+import MartletIOInterfaces
+import MartletSystemIO
+package import MartletTransport
+package import MartletTransportSecurity
 
 /// The `--peer-*` options of TLS, with etcd's meaning. Source: docs/internals/etcd-behaviour.md, sections 6 and 8.
 package struct PeerTLS: Sendable, Equatable {

@@ -28,10 +28,10 @@
 // - The message of a call, except `Members`, `Join` and `Meet`, is processed only after the cluster, receiver, sender
 //   and protocol version in its headers were checked.
 
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletTransport
 package import NIOCore
-package import Primitives
-package import RaftCore
-package import Transport
 
 /// The limits and timeouts of the peer network.
 package struct PeerLimits: Sendable {

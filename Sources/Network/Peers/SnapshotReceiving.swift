@@ -1,10 +1,10 @@
 import Logging
+import MartletPrimitives
+import MartletRaftCore
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
-import RaftCore
-import Transport
 
 /// Receives one snapshot at a time, over as many connections as its sender needs.
 ///

@@ -1,10 +1,10 @@
 import DequeModule
 import Logging
+import MartletPrimitives
+import MartletRaftCore
+import MartletTransport
 import NIOCore
 import NIOPosix
-import Primitives
-import RaftCore
-import Transport
 
 /// Sends one snapshot to one member, over as many connections as it takes.
 ///

@@ -1,6 +1,6 @@
+import MartletTransportSecurity
 import NIOCore
 import Synchronization
-import TransportSecurity
 
 /// The connections to a peer port whose callers have shown no certificate. They may only ask to join or to meet, so they
 /// get little time, few bytes and few connections. The members' connections and memory stay free for the members. Any

@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// Encodes a list of texts as a protobuf message that repeats field 1.
 package enum TextFields {

@@ -1,6 +1,6 @@
-import COpenSSL
+import CMartletOpenSSL
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// The contents of a certificate to issue.
 package struct CertificateRequest: Sendable {

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 import Glibc
 
 /// Makes X.509 certificates with OpenSSL. The caller owns, and must free, every returned pointer.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// The cipher suites of a TLS context. etcd's flags use Go's names, and OpenSSL needs its own.
 struct CipherSuites: Sendable, Equatable {

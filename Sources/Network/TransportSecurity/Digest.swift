@@ -1,5 +1,5 @@
-import COpenSSL
-import Primitives
+import CMartletOpenSSL
+import MartletPrimitives
 
 /// Computes a SHA digest of bytes that come in parts, with OpenSSL. Owner: one task or thread.
 package final class Digest {

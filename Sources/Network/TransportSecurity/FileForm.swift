@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// Recognises the forms of certificates and keys that cannot be used, so that an error can name the remedy.
 enum FileForm {

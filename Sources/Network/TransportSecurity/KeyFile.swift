@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 import Glibc
 
 /// A private key in a PEM file.

@@ -1,6 +1,6 @@
-import COpenSSL
+import CMartletOpenSSL
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// The contents of a certificate that Martlet needs for authorisation and logs, copied out of OpenSSL.
 package struct PeerCertificate: Sendable, Equatable {

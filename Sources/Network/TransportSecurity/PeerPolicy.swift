@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// The conditions for a peer's certificate, in addition to a valid chain. It is a plain value, so that it can be tested
 /// without a handshake.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 import Glibc
 
 /// Reads and writes certificate and key files, and detects changes of them.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// A key that signs texts and verifies their signatures, as JSON Web Tokens need it. Any thread.
 /// Source: RFC 7518, section 3; RFC 8037.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// A version of TLS. Versions before 1.2 are never used.
 package enum TLSVersion: String, Sendable, Equatable, Comparable, CaseIterable {

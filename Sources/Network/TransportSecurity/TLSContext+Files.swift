@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// Loads the files of a context. Each function reads a file only once, so that the file cannot change between its check
 /// and its use.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// An immutable SSL_CTX with everything loaded and checked: certificate, key, CAs, revoked serial numbers and options.
 ///

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 
 /// An error of TLS: the only error type of this module.
 package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {

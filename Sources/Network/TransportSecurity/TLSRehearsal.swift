@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 import NIOCore
 
 /// Tries TLS settings in memory, before any connection depends on them.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CMartletOpenSSL
 import NIOCore
 
 /// A TLS connection without a socket. It converts received ciphertext to plaintext, and plaintext to ciphertext.

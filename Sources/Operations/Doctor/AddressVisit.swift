@@ -1,9 +1,9 @@
-import Diagnosis
 import Glibc
+import MartletDiagnosis
+import MartletPrimitives
+import MartletTransport
 import NIOCore
 import NIOPosix
-import Primitives
-import Transport
 
 /// Tries the URLs that a cluster records for its members. It only opens a TCP connection, because the peer port would
 /// refuse a client's certificate, and log that.

@@ -3,11 +3,11 @@
 //
 // Owner thread: the command's task. Invariant: it changes nothing but its own record of the messages.
 
-package import Client
-package import Diagnosis
+package import MartletClient
+package import MartletDiagnosis
+package import MartletPrimitives
+package import MartletToolSupport
 package import NIOCore
-package import Primitives
-package import ToolSupport
 
 /// The way to a cluster, as the command line names it.
 package protocol ClientOptions: Sendable {

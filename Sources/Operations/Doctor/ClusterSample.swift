@@ -1,5 +1,5 @@
-package import Diagnosis
-package import EtcdAPI
+package import MartletDiagnosis
+package import MartletEtcdAPI
 
 /// The state of one member in a sample.
 package struct MemberSample: Sendable {

@@ -1,10 +1,10 @@
-package import Client
-import Diagnosis
-import EtcdAPI
+package import MartletClient
+import MartletDiagnosis
+import MartletEtcdAPI
+import MartletPrimitives
+package import MartletToolSupport
 import NIOConcurrencyHelpers
 package import NIOCore
-import Primitives
-package import ToolSupport
 
 /// Reads the status of all members of a cluster over connections that stay open. Owner: one task.
 package final class ClusterSampler {

@@ -1,12 +1,12 @@
-import Client
-import Diagnosis
-import EtcdAPI
 import FoundationEssentials
-package import Host
-import HostPlans
-import Primitives
+import MartletClient
+import MartletDiagnosis
+import MartletEtcdAPI
+package import MartletHost
+import MartletHostPlans
+import MartletPrimitives
+package import MartletToolSupport
 import RemoteStore
-package import ToolSupport
 
 /// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
 package struct ClusterVisit {

@@ -1,17 +1,17 @@
-import DataTransfer
-import Diagnosis
 import Glibc
-import IOInterfaces
-import LMDBStore
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletDataTransfer
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletToolSupport
+import MartletWriteAheadLog
 import Synchronization
-import SystemIO
-import ToolSupport
-import WriteAheadLog
 
 /// Examines the data directory of a stopped member. It repairs nothing, and leaves no file behind.
 package struct DirectoryVisit {

@@ -1,6 +1,6 @@
-package import Host
-import HostPlans
-package import ToolSupport
+package import MartletHost
+import MartletHostPlans
+package import MartletToolSupport
 
 /// The host's settings for `doctor`: those of its own file, or else those that `setup` has recorded.
 package struct DoctorSettings {

@@ -1,10 +1,10 @@
-import Client
-import Diagnosis
-import EtcdAPI
+import MartletClient
+import MartletDiagnosis
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 import NIOCore
-import Primitives
-import ToolSupport
-import Transport
 
 /// Checks that each given endpoint can be reached. The members' reports cannot show that: a member that its peers reach
 /// may still be closed to this host, or the endpoint may be mistyped.

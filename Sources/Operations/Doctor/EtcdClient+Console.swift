@@ -1,8 +1,8 @@
-package import Client
-package import Diagnosis
+package import MartletClient
+package import MartletDiagnosis
+import MartletPrimitives
+import MartletTransport
 package import NIOCore
-import Primitives
-import Transport
 
 extension EtcdClient {
     /// The timeout for a scan of all keys. `--command-timeout` is meant for single calls.

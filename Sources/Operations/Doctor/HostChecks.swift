@@ -1,7 +1,7 @@
-import Diagnosis
-import Host
-import HostPlans
-import Transport
+import MartletDiagnosis
+import MartletHost
+import MartletHostPlans
+import MartletTransport
 
 /// The rules for what a store under Kubernetes needs besides running: backups, closed ports, the start at boot, and a
 /// k3s that uses it. They are warnings on a host that `setup` made, because it has promised all that. Elsewhere they are

@@ -1,6 +1,6 @@
-import Diagnosis
-package import Host
-import HostPlans
+import MartletDiagnosis
+package import MartletHost
+import MartletHostPlans
 
 /// The rules for the outcome of `setup`, `invite`, `join`, `restore` and `leave`. They need no member that answers.
 package struct HostVisit {

@@ -1,6 +1,6 @@
-import Diagnosis
-import Host
-import HostPlans
+import MartletDiagnosis
+import MartletHost
+import MartletHostPlans
 
 /// The rules for the disk that has this host's backups. They do not touch the location, which may hang.
 struct LocationChecks {

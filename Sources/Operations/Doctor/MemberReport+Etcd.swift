@@ -1,8 +1,8 @@
-import Client
-import Diagnosis
-import EtcdAPI
 import Glibc
-import Primitives
+import MartletClient
+import MartletDiagnosis
+import MartletEtcdAPI
+import MartletPrimitives
 
 /// The report of a member without a console, from etcd's API and metrics.
 extension MemberReport {

@@ -1,4 +1,4 @@
-import Diagnosis
+import MartletDiagnosis
 import RemoteStore
 
 /// Looks for objects that the API server of a store cannot decode.

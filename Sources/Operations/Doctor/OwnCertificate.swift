@@ -1,7 +1,7 @@
-import Diagnosis
 import Glibc
-import IOInterfaces
-import TransportSecurity
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletTransportSecurity
 
 /// The certificate with which `doctor` itself connects. It is checked even if no member answers.
 struct OwnCertificate {

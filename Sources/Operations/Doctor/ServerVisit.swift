@@ -1,8 +1,8 @@
-import Client
-import Diagnosis
-import EtcdAPI
-import Host
-import HostPlans
+import MartletClient
+import MartletDiagnosis
+import MartletEtcdAPI
+import MartletHost
+import MartletHostPlans
 
 /// The rules for the servers' records: a restore must find k3s' token, and all servers must share some settings.
 struct ServerVisit {

@@ -1,5 +1,5 @@
-package import Diagnosis
-import ToolSupport
+package import MartletDiagnosis
+import MartletToolSupport
 
 /// The output of `doctor`.
 package struct Verdict: Report {

@@ -1,12 +1,12 @@
-import Client
-import Diagnosis
-import EtcdAPI
 import Glibc
-import Host
-import HostPlans
+import MartletClient
+import MartletDiagnosis
+import MartletEtcdAPI
+import MartletHost
+import MartletHostPlans
+import MartletTransport
 import NIOCore
 package import RemoteStore
-import Transport
 
 /// Asks the volatile store, and looks for signs that more than a single server uses it.
 struct VolatileVisit {

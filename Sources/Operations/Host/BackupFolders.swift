@@ -1,9 +1,9 @@
-import Backups
 import Glibc
-package import HostPlans
-import IOInterfaces
-import SystemIO
-import ToolSupport
+import MartletBackups
+package import MartletHostPlans
+import MartletIOInterfaces
+import MartletSystemIO
+import MartletToolSupport
 
 /// Looks at a folder for backups, and opens it to the service.
 ///

@@ -1,8 +1,8 @@
 import FoundationEssentials
 import Glibc
-import HostPlans
-import IOInterfaces
-import SystemIO
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// Finds the disks on which the store and k3s have their data.
 enum DiskLook {

@@ -1,4 +1,4 @@
-package import HostPlans
+package import MartletHostPlans
 
 /// A folder in the place of the file to which k3s writes its etcd's settings before each start of it.
 ///

@@ -1,7 +1,7 @@
-package import Client
-import EtcdAPI
-package import Primitives
-import ToolSupport
+package import MartletClient
+import MartletEtcdAPI
+package import MartletPrimitives
+import MartletToolSupport
 
 extension EtcdClient {
     /// Asks the cluster's CA for a token or a certificate.

@@ -1,14 +1,14 @@
-package import Client
-import DataTransfer
-import EtcdAPI
 import FoundationEssentials
-package import HostPlans
-import IOInterfaces
-import Primitives
+package import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+package import MartletHostPlans
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletToolSupport
 import RemoteStore
-import StateMachine
-import SystemIO
-import ToolSupport
 
 /// Collects the findings about k3s' embedded etcd: from its member, or else from its files and the other members.
 package enum EtcdLook {

@@ -1,9 +1,9 @@
 import Glibc
-import HostPlans
-import IOInterfaces
-import SystemIO
-import ToolSupport
-import TransportSecurity
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransportSecurity
 
 /// Changes of files that a power cut leaves done or undone.
 package enum HostFiles {

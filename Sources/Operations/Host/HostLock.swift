@@ -1,7 +1,7 @@
 import Glibc
-import HostPlans
-import IOInterfaces
-import ToolSupport
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletToolSupport
 
 /// Lets one command at a time change this host. The programs that it starts inherit the lock, so that a repetition after
 /// a kill does not run beside them.

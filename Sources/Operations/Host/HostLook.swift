@@ -3,12 +3,12 @@
 //
 // Owner thread: the command's task. Calls block.
 
-import Backups
 import Glibc
-package import HostPlans
-import Kine
-import Primitives
-import ToolSupport
+import MartletBackups
+package import MartletHostPlans
+import MartletKine
+import MartletPrimitives
+import MartletToolSupport
 
 /// Collects the findings about this host, and changes nothing.
 package enum HostLook {

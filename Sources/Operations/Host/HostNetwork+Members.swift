@@ -1,8 +1,8 @@
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
 import Synchronization
-import Transport
-import TransportSecurity
 
 extension HostNetwork {
     /// The peer URLs at which a member of this host's cluster may listen. Only a certificate of another CA proves that

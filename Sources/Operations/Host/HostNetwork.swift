@@ -1,5 +1,5 @@
 import Glibc
-import HostPlans
+import MartletHostPlans
 
 /// This host's name and addresses, and who listens elsewhere.
 package enum HostNetwork {

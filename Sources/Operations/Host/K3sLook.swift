@@ -1,8 +1,8 @@
-package import HostPlans
-import Kine
-import Primitives
-package import ToolSupport
-import YAML
+package import MartletHostPlans
+import MartletKine
+import MartletPrimitives
+package import MartletToolSupport
+import MartletYAML
 
 /// Reads the k3s of this host, and changes nothing.
 package enum K3sLook {

@@ -1,7 +1,7 @@
 import Glibc
-import HostPlans
-import IOInterfaces
-import Primitives
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// The files that k3s' settings name, and those that these files name in turn, such as the certificates of a registry.
 struct NamedFiles {

@@ -1,8 +1,8 @@
 import Glibc
-package import HostPlans
-import IOInterfaces
-import Primitives
-package import Transport
+package import MartletHostPlans
+import MartletIOInterfaces
+import MartletPrimitives
+package import MartletTransport
 
 /// The service `martlet` on the host on which martletctl runs, as its settings describe it. Nothing is probed: a
 /// member that is down is still this host's member.

@@ -1,10 +1,10 @@
 import FoundationEssentials
 import Glibc
-package import HostPlans
-import IOInterfaces
-import Primitives
-import ToolSupport
-import Transport
+package import MartletHostPlans
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 
 /// Runs other programs.
 package enum Program {

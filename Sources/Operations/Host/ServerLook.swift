@@ -1,6 +1,6 @@
 import Glibc
-package import HostPlans
-import Primitives
+package import MartletHostPlans
+import MartletPrimitives
 
 /// Makes the record of this host's k3s server.
 package enum ServerLook {

@@ -1,10 +1,10 @@
-import Backups
-package import Client
-import EtcdAPI
 import FoundationEssentials
-package import HostPlans
-import Primitives
-import ToolSupport
+import MartletBackups
+package import MartletClient
+import MartletEtcdAPI
+package import MartletHostPlans
+import MartletPrimitives
+import MartletToolSupport
 
 /// The servers' records in the store.
 ///

@@ -1,5 +1,5 @@
 import Glibc
-import HostPlans
+import MartletHostPlans
 
 /// The settings of a systemd service, read from its unit, the unit's drop-ins and its environment files.
 ///

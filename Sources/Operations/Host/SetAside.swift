@@ -1,8 +1,8 @@
-import Backups
 import Glibc
-import HostPlans
-import IOInterfaces
-import SystemIO
+import MartletBackups
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// Files that were moved out of a directory, and the way to put them back.
 ///

@@ -1,10 +1,10 @@
-import Client
-package import HostPlans
-import Kine
-package import MVCC
-import Primitives
+import MartletClient
+package import MartletHostPlans
+import MartletKine
+package import MartletMVCC
+import MartletPrimitives
+import MartletWire
 import RemoteStore
-import Wire
 
 /// Reads the keys of a store that no member serves.
 extension Store {

@@ -1,18 +1,18 @@
-package import Client
-import DataTransfer
-package import EtcdAPI
 import FoundationEssentials
-package import HostPlans
-import IOInterfaces
-import MemberCore
+package import MartletClient
+import MartletDataTransfer
+package import MartletEtcdAPI
+package import MartletHostPlans
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+package import MartletStateMachine
+import MartletToolSupport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Primitives
 import RemoteStore
-package import StateMachine
 import SwiftProtobuf
-import ToolSupport
-import TransportSecurity
 
 /// Collects the findings about the member of this host.
 package enum StoreLook {

@@ -1,5 +1,5 @@
-package import HostPlans
-import YAML
+package import MartletHostPlans
+import MartletYAML
 
 /// What systemd says about a unit that runs, or should. `ServiceSettings` has its settings.
 package struct UnitState {

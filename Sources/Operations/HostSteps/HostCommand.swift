@@ -9,12 +9,12 @@
 //   was (`WayBack`), or leaves a mark by which `doctor` names the command that finishes it.
 
 import Glibc
-import Host
-package import HostPlans
-import IOInterfaces
-import Primitives
-import Restore
-import ToolSupport
+import MartletHost
+package import MartletHostPlans
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletRestore
+import MartletToolSupport
 
 /// One run of `setup`, `invite`, `join`, `restore` or `leave`.
 package struct HostCommand {

@@ -1,7 +1,7 @@
-import Client
-import Host
-import HostPlans
-import Kine
+import MartletClient
+import MartletHost
+import MartletHostPlans
+import MartletKine
 
 /// What can be done only once k3s has run on the store. k3s' unit calls it after each start, and the timer before each
 /// examination. It writes nothing unless something has changed.

@@ -1,13 +1,13 @@
-import Backups
-import Client
-import EtcdAPI
-import Host
-import HostPlans
+import MartletBackups
+import MartletClient
+import MartletEtcdAPI
+import MartletHost
+import MartletHostPlans
+import MartletPrimitives
+import MartletRestore
+import MartletToolSupport
+import MartletTransportSecurity
 import NIOCore
-import Primitives
-import Restore
-import ToolSupport
-import TransportSecurity
 
 /// The steps that test the result.
 extension StepRunner {

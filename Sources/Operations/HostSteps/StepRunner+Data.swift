@@ -1,12 +1,12 @@
-import DataTransfer
 import Glibc
-import Host
-import HostPlans
-import IOInterfaces
-import Kine
-import Restore
-import SystemIO
-import ToolSupport
+import MartletDataTransfer
+import MartletHost
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletKine
+import MartletRestore
+import MartletSystemIO
+import MartletToolSupport
 
 /// The steps that move data.
 extension StepRunner {

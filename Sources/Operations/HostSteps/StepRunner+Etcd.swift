@@ -1,15 +1,15 @@
-import Client
-import DataTransfer
-import EtcdAPI
 import FoundationEssentials
-import Host
-import HostPlans
-import IOInterfaces
-import Kine
-import Primitives
-import Restore
-import SystemIO
-import ToolSupport
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletHost
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletKine
+import MartletPrimitives
+import MartletRestore
+import MartletSystemIO
+import MartletToolSupport
 
 /// The steps that concern k3s' embedded etcd.
 extension StepRunner {

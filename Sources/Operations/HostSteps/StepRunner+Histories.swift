@@ -1,10 +1,10 @@
-import Backups
-import DataTransfer
-import Host
-import HostPlans
-import IOInterfaces
-import Kine
-import Restore
+import MartletBackups
+import MartletDataTransfer
+import MartletHost
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletKine
+import MartletRestore
 
 extension StepRunner {
     /// Tells the new store of the histories whose data were set aside on this host, and so are not lost. A failure costs

@@ -1,7 +1,7 @@
 import Glibc
-import Host
-import HostPlans
-import ToolSupport
+import MartletHost
+import MartletHostPlans
+import MartletToolSupport
 
 /// The steps whose outcome depends on what is done on the other hosts.
 extension StepRunner {

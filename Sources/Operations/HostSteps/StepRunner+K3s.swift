@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
-import Host
-import HostPlans
-import ToolSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletHost
+import MartletHostPlans
+import MartletToolSupport
 
 /// The check that k3s serves the right cluster from the right datastore.
 extension StepRunner {

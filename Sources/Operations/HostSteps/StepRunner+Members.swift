@@ -1,15 +1,15 @@
-import Backups
-import Client
-import EtcdAPI
 import FoundationEssentials
 import Glibc
-import Host
-import HostPlans
-import Peers
-import Primitives
-import ToolSupport
-import Transport
-import Versioning
+import MartletBackups
+import MartletClient
+import MartletEtcdAPI
+import MartletHost
+import MartletHostPlans
+import MartletPeers
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
+import MartletVersioning
 
 /// The steps that add and remove members.
 extension StepRunner {

@@ -1,15 +1,15 @@
-import Backups
-import DataTransfer
-import Doctor
 import Glibc
-import Host
-import HostPlans
-import IOInterfaces
-import Kine
-import MemberCore
-import Restore
-import SystemIO
-import ToolSupport
+import MartletBackups
+import MartletDataTransfer
+import MartletDoctor
+import MartletHost
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletKine
+import MartletMemberCore
+import MartletRestore
+import MartletSystemIO
+import MartletToolSupport
 
 /// The error of an irreversible step that is known to have had no effect.
 struct WithoutEffect: Error, CustomStringConvertible {

@@ -1,7 +1,7 @@
 import Glibc
-import Host
-import HostPlans
-import ToolSupport
+import MartletHost
+import MartletHostPlans
+import MartletToolSupport
 
 /// Remembers what the steps change, and puts back what ran before.
 struct WayBack {

@@ -1,7 +1,7 @@
-import DataTransfer
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 
 /// A file in the place of kine's database, on which k3s does not start.
 ///

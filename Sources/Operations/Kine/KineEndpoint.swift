@@ -1,12 +1,12 @@
-package import Client
-import DataTransfer
-import EtcdAPI
 import FoundationEssentials
 import Glibc
-package import IOInterfaces
-import Primitives
-import SystemIO
-import Transport
+package import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+package import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
+import MartletTransport
 
 /// The keys of a running kine. They arrive in key order and are stored in revision order, so they wait in a file.
 package final class KineEndpoint: KineSource {

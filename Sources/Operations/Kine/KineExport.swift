@@ -4,16 +4,16 @@
 // compacted. Invariant: kine's revision is above every revision that a client of the store has seen, because a watch
 // from a revision that kine has not reached would wait in silence.
 
-package import DataTransfer
-import Diagnosis
-import IOInterfaces
-import Leasing
-package import MVCC
-import MemberCore
-package import Primitives
-import StateMachine
-import SystemIO
-package import Wire
+package import MartletDataTransfer
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletLeasing
+package import MartletMVCC
+import MartletMemberCore
+package import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+package import MartletWire
 
 /// See the head of this file.
 package struct KineExport {

@@ -1,8 +1,8 @@
-import DataTransfer
 import Glibc
-package import IOInterfaces
-import Primitives
-import SystemIO
+import MartletDataTransfer
+package import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 
 /// The SQLite file of a stopped kine, with the writes in its write-ahead file.
 package struct KineFile: KineSource {

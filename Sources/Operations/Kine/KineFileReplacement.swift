@@ -1,7 +1,7 @@
-import DataTransfer
 import Glibc
-import IOInterfaces
-import SystemIO
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// Puts a new SQLite file at a path, and keeps the files that were there. Every step may be repeated after a crash.
 ///

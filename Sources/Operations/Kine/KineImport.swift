@@ -4,17 +4,17 @@
 // The rows with which kine fills gaps between revisions are marked so, too. Only current values are copied, and the member
 // starts with its history compacted. Source: pkg/logstructured and pkg/server of kine 0.1 to 0.16.
 
-package import DataTransfer
-package import IOInterfaces
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import Transport
-import TransportSecurity
-import Wire
+package import MartletDataTransfer
+package import MartletIOInterfaces
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
+import MartletWire
 
 /// The current value of a key, as Martlet stores it.
 package struct KineRecord {

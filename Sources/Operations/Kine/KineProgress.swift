@@ -1,4 +1,4 @@
-import DataTransfer
+import MartletDataTransfer
 
 /// Receives the current step of an import or export, and its figures.
 package struct KineProgress: Sendable {

@@ -1,4 +1,4 @@
-import DataTransfer
+import MartletDataTransfer
 
 /// Fills an empty SQLite file with kine's table. kine adds the indexes of its own version when it starts.
 ///

@@ -1,5 +1,5 @@
-import DataTransfer
 import Glibc
+import MartletDataTransfer
 
 /// libsqlite3. It is loaded at run time, so that `martletctl` starts on a host without it.
 struct SQLiteLibrary {

@@ -1,6 +1,6 @@
-import DataTransfer
-import IOInterfaces
-import Primitives
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// Finds damage in SQLite's write-ahead file. SQLite takes a damaged frame for the end of the file, and silently drops all
 /// later transactions. Source: "The Write-Ahead Log" in SQLite's description of its file format.

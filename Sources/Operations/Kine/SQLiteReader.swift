@@ -1,5 +1,5 @@
-import DataTransfer
-import Primitives
+import MartletDataTransfer
+import MartletPrimitives
 
 /// Runs queries on a SQLite file, and changes neither it nor the files beside it.
 ///

@@ -1,17 +1,17 @@
-package import Backups
-import Client
-import DataTransfer
 import FoundationEssentials
 import Glibc
-import Host
-package import HostPlans
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import ToolSupport
-import TransportSecurity
+package import MartletBackups
+import MartletClient
+import MartletDataTransfer
+import MartletHost
+package import MartletHostPlans
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransportSecurity
 
 /// Restores backups into a scratch folder, to see what they hold. It changes no backup.
 package struct BackupLook {

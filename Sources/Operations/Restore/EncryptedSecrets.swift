@@ -1,9 +1,9 @@
-import COpenSSL
-import Host
-import HostPlans
-import MVCC
-import Primitives
-import YAML
+import CMartletOpenSSL
+import MartletHost
+import MartletHostPlans
+import MartletMVCC
+import MartletPrimitives
+import MartletYAML
 
 /// The keys that the Secrets of a store need.
 ///

@@ -1,7 +1,7 @@
+import MartletStateMachine
+import MartletTransport
 import NIOCore
 import NIOPosix
-import StateMachine
-import Transport
 
 /// Finds the members of a cluster that still run. It only opens a TCP connection to each peer URL, because a restore may
 /// have no certificate that the port would accept. Silence proves nothing, so this catches only a host that was forgotten.

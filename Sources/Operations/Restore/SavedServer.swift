@@ -1,6 +1,6 @@
-import Host
-import HostPlans
-import MVCC
+import MartletHost
+import MartletHostPlans
+import MartletMVCC
 
 /// What one state of the backups has of k3s and its servers.
 struct SavedServer {

@@ -1,13 +1,13 @@
-import Backups
-import DataTransfer
 import Glibc
-import IOInterfaces
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import ToolSupport
-import Transport
+import MartletBackups
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransport
 
 /// `snapshot restore --replace`: a restore into the directory of a stopped member.
 extension SnapshotRestore {

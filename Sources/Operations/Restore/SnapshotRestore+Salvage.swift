@@ -1,9 +1,9 @@
-import Backups
-import DataTransfer
 import Glibc
-import MemberCore
-import Primitives
-import ToolSupport
+import MartletBackups
+import MartletDataTransfer
+import MartletMemberCore
+import MartletPrimitives
+import MartletToolSupport
 
 extension SnapshotRestore {
     /// Restores what is intact in a damaged data directory, and reports what is not.

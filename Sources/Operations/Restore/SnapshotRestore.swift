@@ -3,19 +3,19 @@
 //
 // Owner thread: the caller's. Calls block. Invariant: a failure leaves the directory as it was.
 
-package import Backups
-package import DataTransfer
 import Glibc
-import Host
-import HostPlans
-import IOInterfaces
-import MemberCore
-package import Primitives
-import StateMachine
-import SystemIO
-import ToolSupport
-import Transport
-import TransportSecurity
+package import MartletBackups
+package import MartletDataTransfer
+import MartletHost
+import MartletHostPlans
+import MartletIOInterfaces
+import MartletMemberCore
+package import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransport
+import MartletTransportSecurity
 
 /// The request for a restore. Its fields have the meaning of the flags of `snapshot restore`.
 package struct SnapshotRestore {

@@ -1,7 +1,7 @@
-import Backups
-import DataTransfer
-import Primitives
-import ToolSupport
+import MartletBackups
+import MartletDataTransfer
+import MartletPrimitives
+import MartletToolSupport
 
 /// Keeps a restored cluster from repeating the revisions or the ID of the data that it replaces. It has no I/O.
 ///

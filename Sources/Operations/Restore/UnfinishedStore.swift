@@ -1,5 +1,5 @@
 import Glibc
-import MemberCore
+import MartletMemberCore
 
 /// Makes an interruption of a restore remove the unfinished store, which is in clear text.
 enum UnfinishedStore {

@@ -1,5 +1,5 @@
 import ArgumentParser
-package import Primitives
+package import MartletPrimitives
 
 extension GoDuration: ExpressibleByArgument {
     package init?(argument: String) { self.init(argument) }

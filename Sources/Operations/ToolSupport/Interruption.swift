@@ -1,6 +1,6 @@
 import Glibc
+import MartletTransport
 import Synchronization
-import Transport
 
 /// The signal that was received; 0 for none. This is a global, because a signal handler cannot capture context.
 private let signalNumber = Atomic<Int32>(0)

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 package import RemoteStore
 
 /// The place of an object, as its key tells it.

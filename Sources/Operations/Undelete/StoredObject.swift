@@ -1,5 +1,5 @@
-import Backups
-package import Primitives
+import MartletBackups
+package import MartletPrimitives
 import RemoteStore
 
 /// A key of the source or of the target, with all that the plan needs to know of its value.

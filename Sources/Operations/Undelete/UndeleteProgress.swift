@@ -1,4 +1,4 @@
-import DataTransfer
+import MartletDataTransfer
 
 /// Tells the caller what happens while a source is read or a plan is carried out.
 package struct UndeleteProgress: Sendable {

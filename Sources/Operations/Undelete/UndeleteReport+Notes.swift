@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// What a plan cannot bring back, what it could not check, and what the user should do afterwards.

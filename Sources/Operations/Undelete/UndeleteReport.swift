@@ -1,5 +1,5 @@
-import Backups
-package import Primitives
+import MartletBackups
+package import MartletPrimitives
 import RemoteStore
 
 /// What the user must know of a plan and of its result.

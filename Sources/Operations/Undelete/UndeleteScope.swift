@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// What the user wants back.
 package struct UndeleteScope {

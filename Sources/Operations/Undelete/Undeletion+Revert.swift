@@ -1,5 +1,5 @@
-import Backups
-package import Primitives
+import MartletBackups
+package import MartletPrimitives
 import RemoteStore
 
 /// Gives an existing object the value that it had at the source's moment.

@@ -5,11 +5,11 @@
 // an object, so a run may be interrupted and repeated.
 //
 // Owner thread: the task of the caller.
-import Backups
-import Client
-package import Primitives
+import MartletBackups
+import MartletClient
+package import MartletPrimitives
+import MartletTransport
 package import RemoteStore
-import Transport
 
 /// A source of old versions, and the store that gets them.
 package struct Undeletion {

@@ -1,10 +1,10 @@
 import ArgumentParser
-import Client
+import MartletClient
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransportSecurity
 import NIOCore
-import Primitives
 import RemoteStore
-import ToolSupport
-import TransportSecurity
 
 /// The defaults that differ between workloads. They are chosen so that a workload takes seconds on a small machine.
 protocol LoadDefaults {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ToolSupport
+import MartletToolSupport
 
 @main enum Main {
     static func main() async {

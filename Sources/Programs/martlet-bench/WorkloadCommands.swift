@@ -1,5 +1,5 @@
 import ArgumentParser
-import ToolSupport
+import MartletToolSupport
 
 struct PutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(commandName: "put", abstract: "Put values of one size")

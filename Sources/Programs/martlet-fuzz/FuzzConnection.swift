@@ -1,7 +1,7 @@
 import NIOCore
 import NIOEmbedded
 
-@testable import Transport
+@testable import MartletTransport
 
 /// Feeds `bytes` to one server connection in pieces, and then closes the connection if it is still open. The server
 /// detects HTTP/2 with gRPC, or HTTP/1.1, from the first bytes.

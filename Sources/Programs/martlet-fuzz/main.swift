@@ -1,6 +1,6 @@
-import CodecFuzzing
-import FileFuzzing
-import Wire
+import MartletCodecFuzzing
+import MartletFileFuzzing
+import MartletWire
 
 // A coverage-guided fuzzer of what reads a client's bytes or files; built by `make fuzz` only, which links libFuzzer.
 

@@ -1,4 +1,4 @@
-import BackupSimulator
+import MartletBackupSimulator
 import Synchronization
 
 /// Runs the simulation of backups for each seed, and adds up its counters. Any thread.

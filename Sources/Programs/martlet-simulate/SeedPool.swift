@@ -1,5 +1,5 @@
 import Glibc
-import Simulator
+import MartletSimulator
 import Synchronization
 
 /// Runs many seeds on several threads and prints the progress.

@@ -1,12 +1,12 @@
 // martlet-simulate: runs the simulator from the command line. See docs/internals/simulator.md.
 
 import ArgumentParser
-import BackupSimulator
 import Glibc
-import IOInterfaces
-import Primitives
-import Simulator
-import SystemIO
+import MartletBackupSimulator
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSimulator
+import MartletSystemIO
 
 /// Searches for seeds that violate a guarantee, or replays one seed.
 struct MartletSimulate: ParsableCommand {

@@ -1,7 +1,7 @@
 import Glibc
-import IOInterfaces
-import Server
-import SystemIO
+import MartletIOInterfaces
+import MartletServer
+import MartletSystemIO
 
 // This must run before any thread starts, so that only the main thread receives the stop signals.
 ProcessControl.blockStopSignals()

@@ -1,6 +1,6 @@
 import FoundationEssentials
 import Glibc
-import ToolSupport
+import MartletToolSupport
 
 /// A command that the tool runs for its user.
 enum ChildCommand {

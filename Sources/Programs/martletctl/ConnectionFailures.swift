@@ -1,8 +1,8 @@
-import Client
 import Glibc
-import HostPlans
+import MartletClient
+import MartletHostPlans
+import MartletToolSupport
 import NIOConcurrencyHelpers
-import ToolSupport
 
 /// The endpoints to which a command cannot connect. A command's own error is often only a timeout, so these failures
 /// are printed before it, with what to check. Any thread may use this type.

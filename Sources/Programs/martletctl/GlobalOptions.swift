@@ -1,9 +1,9 @@
 import ArgumentParser
-import Client
-import Primitives
+import MartletClient
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 import SwiftProtobuf
-import ToolSupport
-import Transport
 
 /// The flags of all commands, with etcdctl's names, forms and defaults. This is the only place that defines them.
 ///

@@ -1,10 +1,10 @@
 import Glibc
-import IOInterfaces
-import Primitives
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransport
 import Synchronization
-import SystemIO
-import ToolSupport
-import Transport
 
 /// The receiver of relayed signals, as `kill` takes it. This is a global, because a signal handler cannot capture context.
 private let relayTarget = Atomic<pid_t>(0)

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Glibc
-import Host
-import ToolSupport
-import Transport
+import MartletHost
+import MartletToolSupport
+import MartletTransport
 
 /// The client tool: etcdctl's commands with etcdctl's flags, output and exit codes, and commands on Kubernetes objects.
 ///

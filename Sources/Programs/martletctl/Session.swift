@@ -1,13 +1,13 @@
-import Client
-import EtcdAPI
 import Glibc
-import IOInterfaces
+import MartletClient
+import MartletEtcdAPI
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Primitives
 import Synchronization
-import ToolSupport
-import TransportSecurity
 
 /// The password of `--user`. A command with several clients asks for it only once.
 private let typedPassword = Mutex<[UInt8]?>(nil)

@@ -1,5 +1,5 @@
 import Glibc
-import Transport
+import MartletTransport
 
 TaskThreads.start()
 Task.detached { exit(await Martletctl.runToExitCode()) }

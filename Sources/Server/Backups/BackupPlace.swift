@@ -8,12 +8,12 @@
 //
 // Owner thread: none. Every call blocks, and each object is used by one thread at a time.
 
-@_exported public import BackupCore
-import DataTransfer
 import Glibc
-import IOInterfaces
-package import Primitives
-import SystemIO
+@_exported public import MartletBackupCore
+import MartletDataTransfer
+import MartletIOInterfaces
+package import MartletPrimitives
+import MartletSystemIO
 
 /// A place for backups.
 package protocol BackupPlace {

@@ -1,7 +1,7 @@
-package import BackupCore
-import DataTransfer
-package import Primitives
-import TransportSecurity
+package import MartletBackupCore
+import MartletDataTransfer
+package import MartletPrimitives
+import MartletTransportSecurity
 
 /// Writes one file to a place, encrypted if there are recipients, and compares the stored bytes with those it sent.
 package final class BackupUpload {

@@ -9,10 +9,10 @@
 //            entries u32, plus 2^31 if the batch is late; the entries, whose indexes count up.
 //   entry    term u64; kind u8; length u32; the payload, as in the log.
 
-package import BackupCore
-import CZlib
-import DataTransfer
-package import Primitives
+import CMartletZlib
+package import MartletBackupCore
+import MartletDataTransfer
+package import MartletPrimitives
 
 /// A part of a chain's entries, as one file.
 package struct ChangePiece: Equatable, Sendable {

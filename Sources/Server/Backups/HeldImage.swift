@@ -1,10 +1,10 @@
-package import BackupCore
-import DataTransfer
-import IOInterfaces
-package import MVCC
-package import Primitives
-package import Snapshots
-import SystemIO
+package import MartletBackupCore
+import MartletDataTransfer
+import MartletIOInterfaces
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletSnapshots
+import MartletSystemIO
 
 /// The stream of a snapshot that is being uploaded. While its image is open, the store cannot reuse pages, and its file
 /// grows with every write. So the image is given up if the place is too slow.

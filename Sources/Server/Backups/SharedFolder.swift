@@ -1,5 +1,5 @@
 import Glibc
-import IOInterfaces
+import MartletIOInterfaces
 
 /// The rules of access in a folder that several hosts use, whose users have different numbers.
 package enum SharedFolder {

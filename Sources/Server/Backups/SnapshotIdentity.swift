@@ -1,8 +1,8 @@
-package import BackupCore
-import MVCC
-import Primitives
-package import Snapshots
-import StateMachine
+package import MartletBackupCore
+import MartletMVCC
+import MartletPrimitives
+package import MartletSnapshots
+import MartletStateMachine
 
 /// The history of a snapshot, from its content. The names of earlier releases lack it.
 package struct SnapshotIdentity: Sendable {

@@ -1,5 +1,5 @@
-import DataTransfer
-import Primitives
+import MartletDataTransfer
+import MartletPrimitives
 
 /// Takes the stream of a snapshot for the folder of the package's timer. If the folder is full, it still reads the stream
 /// to its end: the history there says which files may go to make room.

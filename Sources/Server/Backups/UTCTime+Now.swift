@@ -1,5 +1,5 @@
-package import BackupCore
 import Glibc
+package import MartletBackupCore
 
 extension UTCTime {
     package static var now: Int { time(nil) }

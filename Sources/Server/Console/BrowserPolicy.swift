@@ -1,5 +1,5 @@
+import MartletTransport
 import NIOCore
-import Transport
 
 /// Keeps other web sites from using an operator's browser to reach the console. The defaults of `--cors` and
 /// `--host-whitelist` allow everything, so the console has stricter rules.

@@ -1,13 +1,13 @@
 // The console: a page and its JSON under /console. It changes nothing. docs/operating/console.md describes who sees
 // what.
 
-import CConsolePage
-package import Diagnosis
-package import MVCC
+import CMartletConsolePage
+package import MartletDiagnosis
+package import MartletMVCC
+import MartletPrimitives
+package import MartletTransport
 import NIOCore
-import Primitives
 import Synchronization
-package import Transport
 
 /// Answers the requests for the console on one listener. Owner: the event loop.
 package final class ConsoleEndpoints: HTTPResponder {

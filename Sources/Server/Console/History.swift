@@ -1,5 +1,5 @@
 import DequeModule
-import Diagnosis
+import MartletDiagnosis
 import NIOCore
 
 /// The member's counters that any thread can read without waiting.

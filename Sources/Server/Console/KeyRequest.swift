@@ -1,9 +1,9 @@
-import Diagnosis
-import MVCC
+import MartletDiagnosis
+import MartletMVCC
+import MartletPrimitives
+import MartletTransport
 import NIOCore
-import Primitives
 import Synchronization
-import Transport
 
 /// One request of the console that reads the store. Owner: the event loop.
 final class KeyRequest {

@@ -1,9 +1,9 @@
-import Diagnosis
+import MartletDiagnosis
+package import MartletPrimitives
+package import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-package import Primitives
 import Synchronization
-package import Transport
-import TransportSecurity
 
 /// Counts the calls of one event loop between two samples. Counting takes no lock and hashes nothing. Owner: the loop.
 package final class LoopActivity {

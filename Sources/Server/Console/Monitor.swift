@@ -1,6 +1,6 @@
-package import Diagnosis
+package import MartletDiagnosis
+package import MartletPrimitives
 package import NIOCore
-package import Primitives
 import Synchronization
 
 /// The member that a `Monitor` watches. Any thread may call it. Its futures belong to the given loop and never fail.

@@ -1,4 +1,4 @@
-import Diagnosis
+import MartletDiagnosis
 
 /// The writes of the last five minutes by address and user, in one table for each minute.
 struct RecentWriters: Sendable {

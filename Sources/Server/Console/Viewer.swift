@@ -1,4 +1,4 @@
-package import Diagnosis
+package import MartletDiagnosis
 
 /// The rights of a caller of the console.
 package struct Viewer: Sendable {

@@ -1,8 +1,8 @@
 import Glibc
-import IOInterfaces
-import MemberCore
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
 
 /// Keeps `store/data.mdb`, `store/damaged` and `wal` working, as links into `member`. They hold no data, so whatever
 /// replaces or removes `member` does the same to them. `member` itself contains no link, and any tool can copy it.

@@ -1,9 +1,9 @@
-import LMDBStore
-import MVCC
-import MemberCore
-import Primitives
-import Snapshots
-import StateMachine
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
 
 extension DataDirectory {
     /// Passes the data of a stopped member to `target` as a snapshot, and changes nothing.

@@ -1,10 +1,10 @@
-import EtcdFormats
 import Glibc
-package import IOInterfaces
-package import MemberCore
-import Primitives
-import SystemIO
-import WriteAheadLog
+import MartletEtcdFormats
+package import MartletIOInterfaces
+package import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
+import MartletWriteAheadLog
 
 /// A member's directories on this machine: whose files they hold, who uses them, and what must happen before they open.
 ///

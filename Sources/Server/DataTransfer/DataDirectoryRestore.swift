@@ -1,12 +1,12 @@
-package import BackupCore
-package import IOInterfaces
-import LMDBStore
-package import MVCC
-package import MemberCore
-package import Primitives
-package import StateMachine
-package import SystemIO
-package import WriteAheadLog
+package import MartletBackupCore
+package import MartletIOInterfaces
+import MartletLMDBStore
+package import MartletMVCC
+package import MartletMemberCore
+package import MartletPrimitives
+package import MartletStateMachine
+package import MartletSystemIO
+package import MartletWriteAheadLog
 
 /// Makes the data directory of a member of a new cluster from a saved image.
 ///

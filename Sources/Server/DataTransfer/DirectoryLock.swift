@@ -1,9 +1,9 @@
-import CPlatform
+import CMartletPlatform
 import Glibc
-package import IOInterfaces
-import MemberCore
+package import MartletIOInterfaces
+import MartletMemberCore
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// Locks a data directory, and the folder of its store: another data directory may lead to the same folder.
 package final class DirectoryLock: FileLock {

@@ -1,8 +1,8 @@
 import Glibc
-import IOInterfaces
-import MemberCore
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
 
 /// Replaces the data of a stopped member by restored ones, and keeps the old.
 ///

@@ -1,7 +1,7 @@
-import IOInterfaces
-import MemberCore
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
 
 /// Replaces etcd's files in a data directory by Martlet's, or Martlet's by etcd's, so that a crash loses nothing.
 ///

@@ -1,8 +1,8 @@
-import CPlatform
+import CMartletPlatform
 import Glibc
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 
 /// The changes from which a data directory is rebuilt. Each is durable when it returns, and may be repeated after a
 /// crash.

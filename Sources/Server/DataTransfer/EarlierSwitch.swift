@@ -1,7 +1,7 @@
-import IOInterfaces
-import MemberCore
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
 
 /// Undoes or completes a conversion that version 0.2 has begun. The result has that version's layout, or etcd's.
 ///

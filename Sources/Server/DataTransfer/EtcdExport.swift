@@ -1,12 +1,12 @@
-import EtcdFormats
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import WriteAheadLog
+import MartletEtcdFormats
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletWriteAheadLog
 
 /// Converts the data directory of a stopped member in place, so that etcd starts on it as the same member.
 package enum EtcdExport {

@@ -1,13 +1,13 @@
-package import EtcdFormats
 import Glibc
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-package import Primitives
-import StateMachine
-import SystemIO
-import WriteAheadLog
+package import MartletEtcdFormats
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+package import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletWriteAheadLog
 
 /// Converts the data directory of a stopped etcd in place. The member keeps its identity, its votes and its log.
 package struct EtcdImport {

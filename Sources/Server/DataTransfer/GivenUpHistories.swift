@@ -1,10 +1,10 @@
-import BackupCore
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-import Primitives
-import SystemIO
+import MartletBackupCore
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
 
 /// Tells a new store that the operator has given up other histories for it. Their backups stay, but neither a member nor
 /// a restore takes them for the sign of a lost disk.

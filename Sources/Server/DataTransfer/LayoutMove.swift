@@ -1,7 +1,7 @@
-import IOInterfaces
-import MemberCore
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
 
 /// Moves the files of versions 0.1 and 0.2 from `store` and `wal` into `member`, so that a crash loses nothing.
 ///

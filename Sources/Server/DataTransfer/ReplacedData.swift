@@ -1,13 +1,13 @@
-package import BackupCore
-import EtcdFormats
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-package import Primitives
-package import StateMachine
-import SystemIO
-import WriteAheadLog
+package import MartletBackupCore
+import MartletEtcdFormats
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletSystemIO
+import MartletWriteAheadLog
 
 /// What the files of a stopped member tell about the cluster that a restore is going to replace.
 ///

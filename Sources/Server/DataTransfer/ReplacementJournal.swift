@@ -1,8 +1,8 @@
 import Glibc
-import IOInterfaces
-import MemberCore
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
 
 /// The content of `restore.part` while a `DirectoryReplacement` renames files. With it, the next attempt puts the old
 /// files back after a power cut.

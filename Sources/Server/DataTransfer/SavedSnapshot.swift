@@ -1,12 +1,12 @@
-import EtcdFormats
-package import IOInterfaces
-import LMDBStore
-package import MVCC
-import MemberCore
-package import Primitives
-import Snapshots
-import SystemIO
-import TransportSecurity
+import MartletEtcdFormats
+package import MartletIOInterfaces
+import MartletLMDBStore
+package import MartletMVCC
+import MartletMemberCore
+package import MartletPrimitives
+import MartletSnapshots
+import MartletSystemIO
+import MartletTransportSecurity
 
 /// A file that a member can be restored from: a snapshot in Martlet's format or in etcd's, or the store file of a
 /// stopped Martlet or etcd member. A store has no SHA-256.

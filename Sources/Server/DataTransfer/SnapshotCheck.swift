@@ -1,6 +1,6 @@
-package import Primitives
-package import Snapshots
-import TransportSecurity
+package import MartletPrimitives
+package import MartletSnapshots
+import MartletTransportSecurity
 
 /// Checks the SHA-256 at the end of a snapshot that comes in pieces.
 struct TrailerCheck {

@@ -1,8 +1,8 @@
-import BackupCore
 import Glibc
-import IOInterfaces
-package import Primitives
-import SystemIO
+import MartletBackupCore
+import MartletIOInterfaces
+package import MartletPrimitives
+import MartletSystemIO
 
 /// Encrypts a file. The results of all calls, in order, are its bytes.
 package protocol FileCipher {

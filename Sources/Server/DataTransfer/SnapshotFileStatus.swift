@@ -1,9 +1,9 @@
-import EtcdFormats
-import IOInterfaces
-import MVCC
-import Primitives
-import Snapshots
-import Wire
+import MartletEtcdFormats
+import MartletIOInterfaces
+import MartletMVCC
+import MartletPrimitives
+import MartletSnapshots
+import MartletWire
 
 /// The result of `snapshot status` for a snapshot in Martlet's format or in etcd's, or for a member's store.
 package struct SnapshotFileStatus: Sendable, Equatable {

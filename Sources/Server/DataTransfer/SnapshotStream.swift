@@ -1,8 +1,8 @@
-import EtcdFormats
-package import MVCC
-package import Primitives
-package import Snapshots
-import TransportSecurity
+import MartletEtcdFormats
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletSnapshots
+import MartletTransportSecurity
 
 /// A snapshot as clients receive and save it: one image, and then the SHA-256 of its bytes.
 package final class SnapshotStream {

@@ -1,10 +1,10 @@
-import EtcdFormats
-import LMDBStore
-import MVCC
-import MemberCore
-package import Primitives
-package import StateMachine
-import SystemIO
+import MartletEtcdFormats
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletSystemIO
 
 /// The data directory of a stopped etcd, opened for reading. Its files stay as they are, and no etcd starts on them.
 package struct StoppedEtcd {

@@ -1,7 +1,7 @@
-import Leasing
-import MVCC
-import Primitives
-import StateMachine
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
 import Synchronization
 
 /// A member that is opened without a server. All entries that are known to be committed are applied and persisted.

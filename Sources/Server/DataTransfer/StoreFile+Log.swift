@@ -1,12 +1,12 @@
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-import Primitives
-import Snapshots
-import StateMachine
-import SystemIO
-import WriteAheadLog
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
+import MartletSystemIO
+import MartletWriteAheadLog
 
 extension StoreFile {
     /// Adds the writes that are only in the member's log, because a store commits minutes after it. They go into

@@ -1,11 +1,11 @@
 import Glibc
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-import Primitives
-import Snapshots
-import SystemIO
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSnapshots
+import MartletSystemIO
 
 /// The store of a stopped member, or a copy of it, opened for reading. No member starts on it meanwhile.
 struct StoreFile {

@@ -1,11 +1,11 @@
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-package import Primitives
-package import StateMachine
-import SystemIO
-import WriteAheadLog
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletSystemIO
+import MartletWriteAheadLog
 
 /// The members of a cluster according to a store, and the one whose store it is.
 package struct StoredMembers {

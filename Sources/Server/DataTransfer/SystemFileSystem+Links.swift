@@ -1,8 +1,8 @@
-import CPlatform
+import CMartletPlatform
 import Glibc
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 
 extension SystemFileSystem {
     enum Kind { case file, directory, link }

@@ -1,5 +1,5 @@
-import IOInterfaces
-package import SystemIO
+import MartletIOInterfaces
+package import MartletSystemIO
 
 extension SystemFileSystem {
     /// If this process runs as root, gives everything in a directory to the directory's owner.

@@ -1,9 +1,9 @@
 import Glibc
-import IOInterfaces
-import MVCC
-import Snapshots
-import SystemIO
-import WriteAheadLog
+import MartletIOInterfaces
+import MartletMVCC
+import MartletSnapshots
+import MartletSystemIO
+import MartletWriteAheadLog
 
 /// A failure of the disk to which a restore writes. It says nothing about the backup, so no older one is tried.
 package struct TargetDiskFailure: Error, CustomStringConvertible {

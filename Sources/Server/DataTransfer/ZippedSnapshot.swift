@@ -1,7 +1,7 @@
-import CZlib
-import IOInterfaces
-import Primitives
-import SystemIO
+import CMartletZlib
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 
 /// A ZIP archive with one snapshot, as `k3s etcd-snapshot save --compress` writes it. The format is that of PKWARE's
 /// APPNOTE, section 4, with ZIP64 for files beyond 4 GiB.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Builds the trees of a bbolt file from sorted rows, page after page.
 ///

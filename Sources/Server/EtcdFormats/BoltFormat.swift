@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The layout of a bbolt file: B+ trees of nodes, each in one or more consecutive pages. Numbers are little-endian.
 ///

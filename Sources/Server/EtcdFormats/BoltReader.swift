@@ -1,5 +1,5 @@
-import IOInterfaces
-import Primitives
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// Reads the buckets of a bbolt file, one node at a time. bbolt has no checksums over its trees, so the reader checks
 /// their structure: page numbers, bounds and the order of keys.

@@ -1,9 +1,9 @@
-package import IOInterfaces
-import MVCC
-package import Primitives
-package import StateMachine
+package import MartletIOInterfaces
+import MartletMVCC
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// The state of a stopped member of etcd: a store, and the log that continues it.
 package struct EtcdDirectory {

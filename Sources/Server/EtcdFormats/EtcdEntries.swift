@@ -1,7 +1,7 @@
-import Primitives
-import RaftCore
-import StateMachine
-import Wire
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 
 /// Translates log entries between etcd and Martlet.
 ///

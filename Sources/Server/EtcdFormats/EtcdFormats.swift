@@ -10,8 +10,8 @@
 // Invariants: a reader never changes a file. Damaged input gives an error, and never a read outside of a buffer. The
 // memory of a reader or writer does not grow with the number of keys.
 
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// The reason why a file of etcd cannot be read or written.
 package struct EtcdFormatError: Error, CustomStringConvertible {

@@ -1,7 +1,7 @@
-import IOInterfaces
-import Primitives
-import StateMachine
-import Wire
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// etcd's write-ahead log: segments named `SEQUENCE-INDEX.wal`, each a series of frames, then zeros.
 ///

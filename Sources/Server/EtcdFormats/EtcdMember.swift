@@ -1,6 +1,6 @@
-import Primitives
-import StateMachine
-import Wire
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// A member in etcd's JSON format. etcd uses it in the store, in membership changes and, split in two, in `.snap`
 /// files.

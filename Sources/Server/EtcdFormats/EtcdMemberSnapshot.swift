@@ -1,7 +1,7 @@
-import IOInterfaces
-import Primitives
-import StateMachine
-import Wire
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// A file `TERM-INDEX.snap`, from which etcd 3.4 and 3.5 take their members.
 ///

@@ -1,7 +1,7 @@
-import MVCC
-import Primitives
-import StateMachine
-import Wire
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// The buckets of etcd's store other than the revisions, and their translation from and to Martlet's meta table.
 ///

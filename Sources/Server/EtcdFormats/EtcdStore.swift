@@ -1,8 +1,8 @@
-package import IOInterfaces
-package import MVCC
-package import Primitives
-package import StateMachine
-import Wire
+package import MartletIOInterfaces
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletWire
 
 /// Reads etcd's store: `member/snap/db`, or a saved snapshot.
 package struct EtcdStore {

@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-package import Snapshots
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletSnapshots
 
 /// Writes one image of the store as etcd's bbolt file, chunk by chunk.
 ///

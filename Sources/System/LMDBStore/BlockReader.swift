@@ -1,5 +1,5 @@
-import CPlatform
-import Primitives
+import CMartletPlatform
+import MartletPrimitives
 
 /// Reads a store's file with system calls. Where the disk fails they return an error, and the memory map a signal.
 final class BlockReader {

@@ -1,5 +1,5 @@
 import Glibc
-import MVCC
+import MartletMVCC
 
 /// Gives a new file the same page size on every machine.
 ///

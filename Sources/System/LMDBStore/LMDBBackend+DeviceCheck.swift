@@ -1,8 +1,8 @@
-import CLMDB
-import CPlatform
+import CMartletLMDB
+import CMartletPlatform
 import Glibc
-package import MVCC
-import Primitives
+package import MartletMVCC
+import MartletPrimitives
 
 /// Compares the file on its device with the page cache. The other checks see only the cache, which can hide a failing
 /// disk until the next boot.

@@ -1,8 +1,8 @@
-import CLMDB
-import CPlatform
+import CMartletLMDB
+import CMartletPlatform
 import Glibc
-package import MVCC
-import Primitives
+package import MartletMVCC
+import MartletPrimitives
 import Synchronization
 
 /// Returns the disk space of free pages to the file system.

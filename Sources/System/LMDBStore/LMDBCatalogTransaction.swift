@@ -1,6 +1,6 @@
-import CLMDB
-import MVCC
-import Primitives
+import CMartletLMDB
+import MartletMVCC
+import MartletPrimitives
 
 /// The catalog and the records in a write transaction of LMDB.
 struct LMDBCatalogTransaction: CatalogTransaction {

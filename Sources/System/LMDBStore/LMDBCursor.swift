@@ -1,6 +1,6 @@
-import CLMDB
-import MVCC
-import Primitives
+import CMartletLMDB
+import MartletMVCC
+import MartletPrimitives
 
 /// A cursor over a table whose keys are revisions.
 struct LMDBCursor {

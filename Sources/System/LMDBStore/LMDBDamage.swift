@@ -1,6 +1,6 @@
-import CLMDB
-package import MVCC
-import Primitives
+import CMartletLMDB
+package import MartletMVCC
+import MartletPrimitives
 import Synchronization
 
 /// Handles assertions that fail in LMDB because the file is damaged. LMDB alone would end the process without the

@@ -1,7 +1,7 @@
-import CLMDB
+import CMartletLMDB
 import Glibc
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 /// Converts LMDB's result codes to store errors.
 enum LMDBError {

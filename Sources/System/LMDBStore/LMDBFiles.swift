@@ -1,7 +1,7 @@
-import CLMDB
-import CPlatform
+import CMartletLMDB
+import CMartletPlatform
 import Glibc
-import MVCC
+import MartletMVCC
 
 /// The files of an open LMDB environment, whose lock file is in memory.
 ///

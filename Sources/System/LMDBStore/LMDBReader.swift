@@ -1,6 +1,6 @@
-import CLMDB
-import MVCC
-import Primitives
+import CMartletLMDB
+import MartletMVCC
+import MartletPrimitives
 
 /// Reads images of an LMDB file. The reader renews one transaction and one cursor for each image.
 final class LMDBReader: BackendReader {

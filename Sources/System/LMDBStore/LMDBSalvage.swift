@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// Finds what is intact in a damaged store, without LMDB and without a change to the file.
 ///

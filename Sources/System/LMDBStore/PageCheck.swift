@@ -1,6 +1,6 @@
 import DequeModule
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 /// Checks the structure of an LMDB file before LMDB opens it. LMDB trusts the contents of pages: a damaged page can end
 /// the process by an assertion or a signal, or lead to wrong data.

@@ -1,6 +1,6 @@
 import Glibc
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 import Synchronization
 
 /// Makes sure that LMDB follows no page before `PageCheck` has checked it.

@@ -1,6 +1,6 @@
-import CLMDB
-import MVCC
-import Primitives
+import CMartletLMDB
+import MartletMVCC
+import MartletPrimitives
 
 /// Reads the pages of an LMDB file of which any part may be damaged. `PageCheck` describes the layout.
 struct SalvagePages {

@@ -1,6 +1,6 @@
-import CPlatform
+import CMartletPlatform
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// Checks in tests that no thread which carries heartbeats or other clients' calls touches an LMDB file. Any page of
 /// the file's map may be on the disk, so every such access could stall the member.

@@ -1,4 +1,4 @@
-internal import CPlatform
+internal import CMartletPlatform
 
 /// The arguments that the kernel passed to this process. Use these and not `CommandLine.arguments`, which is empty if
 /// `/proc` cannot be read: the server would then start with default settings, on the default ports. Any thread.

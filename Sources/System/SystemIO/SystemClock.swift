@@ -1,5 +1,5 @@
-internal import CPlatform
-import IOInterfaces
+internal import CMartletPlatform
+import MartletIOInterfaces
 
 /// The operating system's monotonic clock.
 package struct SystemClock: MonotonicClock {

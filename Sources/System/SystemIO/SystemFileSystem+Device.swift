@@ -1,5 +1,5 @@
-internal import CPlatform
-package import IOInterfaces
+internal import CMartletPlatform
+package import MartletIOInterfaces
 
 extension SystemFileSystem {
     /// Opens a file whose reads go to the device. A file that is in use is usually in the page cache, so an ordinary read

@@ -1,5 +1,5 @@
 internal import Glibc
-package import IOInterfaces
+package import MartletIOInterfaces
 
 extension SystemFileSystem {
     /// Creates a directory and its missing parents, and makes their names durable.

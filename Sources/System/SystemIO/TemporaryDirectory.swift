@@ -1,5 +1,5 @@
 internal import Glibc
-package import IOInterfaces
+package import MartletIOInterfaces
 
 /// A new directory that only this user can open. It is removed with all its files when this object is released.
 package final class TemporaryDirectory: Sendable {

@@ -1,5 +1,5 @@
-import CLibYAML
-import Primitives
+import CMartletLibYAML
+import MartletPrimitives
 
 /// Builds nodes from libyaml's events. libyaml's own documents cannot tell `!!str 5` from `5`, and allow cycles.
 final class YAMLParser {

@@ -1,5 +1,5 @@
-import BackupCore
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 
 /// The demands on removals, and on room.
 extension BackupChecker {

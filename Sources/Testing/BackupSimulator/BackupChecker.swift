@@ -1,5 +1,5 @@
-import BackupCore
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 
 /// Judges the backups by the true logs and the files at the location. It uses none of production's decisions.
 ///

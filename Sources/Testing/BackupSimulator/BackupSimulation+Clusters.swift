@@ -1,6 +1,6 @@
-import BackupCore
-import Primitives
-import StateMachine
+import MartletBackupCore
+import MartletPrimitives
+import MartletStateMachine
 
 /// The lives of clusters and members, and their log.
 extension BackupSimulation {

@@ -1,5 +1,5 @@
-import BackupCore
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 
 /// What happens to members, to the location, and by the operator's hand.
 extension BackupSimulation {

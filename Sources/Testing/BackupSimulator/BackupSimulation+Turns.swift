@@ -1,5 +1,5 @@
-import BackupCore
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 
 /// Runs the turns, and carries out their actions, like the server's threads.
 extension BackupSimulation {

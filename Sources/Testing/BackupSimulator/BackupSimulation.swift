@@ -10,9 +10,9 @@
 // Invariants: this code reads no clock and no random generator without a seed, and no event depends on the order of a
 // dictionary or a set.
 
-import BackupCore
 import HeapModule
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 
 package struct BackupViolation: Error, CustomStringConvertible, Sendable {
     /// `lag`, `removal`, `room`, `contents` or `liveness`.

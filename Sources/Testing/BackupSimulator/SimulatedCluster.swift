@@ -1,6 +1,6 @@
-import BackupCore
-import Primitives
-import StateMachine
+import MartletBackupCore
+import MartletPrimitives
+import MartletStateMachine
 
 /// The committed entries of one branch of a history. The first has index 1.
 struct SimulatedLog {

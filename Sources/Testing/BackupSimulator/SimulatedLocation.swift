@@ -1,5 +1,5 @@
-import BackupCore
-import Primitives
+import MartletBackupCore
+import MartletPrimitives
 
 /// A backup location in memory. A file contains what its name says, which is checked when it is written, unless it is bad.
 final class SimulatedLocation {

@@ -1,5 +1,5 @@
-package import Primitives
-package import Wire
+package import MartletPrimitives
+package import MartletWire
 
 /// All hot decoders, for tests and for a coverage-guided fuzzer. Any bytes must either fail to decode, or decode to a
 /// value whose encoding decodes to the same value.

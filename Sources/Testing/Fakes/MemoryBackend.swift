@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 import Synchronization
 
 /// A backend in memory for the simulator and for tests. It is deterministic, and crashes and fails on demand. While a

@@ -1,6 +1,6 @@
-internal import CPlatform
-package import IOInterfaces
-internal import Primitives
+internal import CMartletPlatform
+package import MartletIOInterfaces
+internal import MartletPrimitives
 internal import Synchronization
 
 /// A planned failure of a file operation.

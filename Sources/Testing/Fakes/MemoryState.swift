@@ -1,5 +1,5 @@
-import IOInterfaces
-internal import Primitives
+import MartletIOInterfaces
+internal import MartletPrimitives
 
 /// The contents of a `MemoryFileSystem`. This is a value, so that a copy is cheap. The mutex of the file system
 /// protects it.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 extension PRNG {
     /// Random bytes. Tests are not optimised, so a loop of their own would take most of their time.

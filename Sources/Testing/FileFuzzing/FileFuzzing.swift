@@ -7,15 +7,15 @@
 //
 // Invariants: a reader returns or throws. It never traps, and never reads outside of its buffers.
 
-import EtcdFormats
-import Fakes
-import IOInterfaces
-import Leasing
-import MVCC
-import Primitives
-import Snapshots
-import StateMachine
-import Wire
+import MartletEtcdFormats
+import MartletFakes
+import MartletIOInterfaces
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
+import MartletWire
 
 /// A file format and its reader.
 package enum FileFuzzTarget: CaseIterable, Sendable {

@@ -1,6 +1,6 @@
-import Primitives
-import Snapshots
-import Wire
+import MartletPrimitives
+import MartletSnapshots
+import MartletWire
 
 /// Makes the checksums of an edited file right, so that the edits reach the code behind the checks.
 enum Resealing {

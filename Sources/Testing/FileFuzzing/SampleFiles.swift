@@ -1,12 +1,12 @@
-import EtcdFormats
-import Fakes
-import IOInterfaces
-import Leasing
-import MVCC
-import Primitives
-import Snapshots
-import StateMachine
-import Wire
+import MartletEtcdFormats
+import MartletFakes
+import MartletIOInterfaces
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
+import MartletWire
 
 /// The files of one small member in every format. The member has history, a lease, a user, a role and a peer.
 struct SampleFiles: Sendable {

@@ -8,14 +8,14 @@
 //
 // Owner thread: none. Any task may use these types.
 
-package import Client
-import EtcdAPI
 import FoundationEssentials
 package import Glibc
+package import MartletClient
+import MartletEtcdAPI
+package import MartletTransportSecurity
 package import NIOCore
 import NIOPosix
 import Synchronization
-package import TransportSecurity
 
 /// One member of a cluster, as a process on 127.0.0.1.
 package final class ServerProcess: Sendable {

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
-import IOInterfaces
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// Runs a command to its end.
 package enum Shell {

@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 
 /// All settings of a run. They are drawn from the seed and printed with it.
 package struct SimulationOptions: Sendable, CustomStringConvertible {

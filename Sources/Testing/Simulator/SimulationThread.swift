@@ -1,5 +1,5 @@
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// Runs each simulation on a thread of its own. A trap of the tested program (an invariant, an overflow, an index out
 /// of range) is then a violation of that run and does not end the process. The trapped thread stops forever and keeps

@@ -16,8 +16,8 @@
 // Invariants: this code reads no clock and no random generator without a seed. It never iterates over a dictionary or a
 // set if the order could affect an event.
 
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The result of a run.
 package struct SimulationReport: Sendable {

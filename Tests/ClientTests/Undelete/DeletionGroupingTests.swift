@@ -1,9 +1,9 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import RemoteStore
 import Testing
 
-@testable import Undelete
+@testable import MartletUndelete
 
 @Suite("undelete: deletions that belong together") struct DeletionGroupingTests {
     private typealias Samples = UndeleteSamples

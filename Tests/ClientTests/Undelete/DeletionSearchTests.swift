@@ -1,8 +1,8 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import Testing
 
-@testable import Undelete
+@testable import MartletUndelete
 
 @Suite("undelete: the search for the deletion") struct DeletionSearchTests {
     private typealias Samples = UndeleteSamples

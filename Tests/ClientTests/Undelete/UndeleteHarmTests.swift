@@ -1,8 +1,8 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 import Testing
 
-@testable import Undelete
+@testable import MartletUndelete
 
 @Suite("undelete: it does no harm, and what comes back stays") struct UndeleteHarmTests {
     private typealias Samples = UndeleteSamples

@@ -1,9 +1,9 @@
-import Doctor
-import Primitives
+import MartletDoctor
+import MartletPrimitives
 import RemoteStore
 import Testing
 
-@testable import Undelete
+@testable import MartletUndelete
 @testable import martletctl
 
 @Suite("undelete: the plan") struct UndeletePlanTests {

@@ -1,8 +1,8 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import RemoteStore
 
-@testable import Undelete
+@testable import MartletUndelete
 
 /// Keys and values for the tests of `undelete`. A path is a key without `/registry/`.
 enum UndeleteSamples {

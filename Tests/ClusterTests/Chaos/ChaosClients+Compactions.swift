@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
 import NIOConcurrencyHelpers
 import NIOCore
-import Primitives
-import TestSupport
 
-@testable import Histories
+@testable import MartletHistories
 
 /// A client that compacts the history and checks the effect on watches.
 extension ChaosClients {

@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
 import NIOCore
-import Primitives
-import TestSupport
 
-@testable import Histories
+@testable import MartletHistories
 
 /// Clients that hold leases. Each attaches keys to a lease and renews it at any member. After some time it stops
 /// renewing or revokes the lease.

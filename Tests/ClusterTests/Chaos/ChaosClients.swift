@@ -1,17 +1,17 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
-import TestSupport
-import Transport
 
-@testable import Histories
+@testable import MartletHistories
 
 /// Foundation has a type of this name too.
-typealias Operation = Histories.Operation
+typealias Operation = MartletHistories.Operation
 
 /// Clients that write, read and watch at any running member, and record what they see.
 struct ChaosClients: Sendable {

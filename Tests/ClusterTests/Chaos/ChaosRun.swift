@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
 import NIOConcurrencyHelpers
-import TestSupport
 import Testing
 
-@testable import Histories
+@testable import MartletHistories
 
 /// A run of the chaos test: one cluster, one schedule of faults, one history.
 struct ChaosRun {

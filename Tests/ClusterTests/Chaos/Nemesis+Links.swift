@@ -1,6 +1,6 @@
+import MartletPrimitives
+import MartletTestSupport
 import NIOCore
-import Primitives
-import TestSupport
 
 /// Faults of the links between members.
 extension Nemesis {

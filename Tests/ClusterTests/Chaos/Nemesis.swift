@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
 import NIOConcurrencyHelpers
-import Primitives
-import TestSupport
 
 /// Causes faults by a schedule that the seed determines, and ends them again. Owner: one task.
 struct Nemesis {

@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ClusterTests {

@@ -1,5 +1,5 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 
 /// Makes a member's reads of its store hang. `Tests/hanging-reads.c` says how.
 struct HangingReads: Sendable {

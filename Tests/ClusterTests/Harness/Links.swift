@@ -1,8 +1,8 @@
 import Foundation
+import MartletTestSupport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import TestSupport
 
 /// The links between the members of a cluster. Each member has a TCP proxy in front of it, which identifies the
 /// connecting member. Members only send on connections that they have opened, so a link has a direction.

@@ -1,8 +1,8 @@
 import Foundation
+import MartletTestSupport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import TestSupport
 import Testing
 
 extension ClusterTests {

@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 
 /// A machine of a cluster that has a CA of its own: a data directory, two ports, a clock, and perhaps a process.
 final class ManagedHost {

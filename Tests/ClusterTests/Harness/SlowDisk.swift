@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 
 /// Delays every sync and every write of one process. A test can change the delays while the process runs.
 ///

@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import ServerProcesses
-import TestSupport
 
 /// A cluster of processes on loopback. Members can be added and removed while it runs. Each member's folder and log are
 /// kept until the cluster is discarded.

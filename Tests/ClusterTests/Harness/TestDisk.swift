@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 
 /// A small file system in a file, for the data of one member. While it is frozen, all writes to it wait, and other
 /// disks are not affected. A test can also fill it. Needs root.

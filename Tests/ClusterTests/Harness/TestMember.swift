@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import ServerProcesses
-import TestSupport
 
 /// A member of a `TestCluster`: a process that can be killed, suspended, restarted and wiped.
 final class TestMember: Sendable {

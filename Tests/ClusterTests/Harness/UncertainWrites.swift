@@ -1,6 +1,6 @@
-import Client
-import EtcdAPI
-import Transport
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
 
 /// Makes a write, and repeats it if an election has interrupted it. A write that fails under one leader is an error: the
 /// cluster has lost it. Only for writes that may be executed twice, and only inside `withCluster`.

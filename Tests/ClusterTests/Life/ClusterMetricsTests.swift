@@ -1,6 +1,6 @@
-import Client
 import Foundation
-import TestSupport
+import MartletClient
+import MartletTestSupport
 import Testing
 
 extension ClusterTests {

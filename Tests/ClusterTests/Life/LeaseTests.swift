@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import Foundation
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
+import MartletTransport
 import Testing
-import Transport
 
 extension ClusterTests {
     @Suite("leases") struct Leases {

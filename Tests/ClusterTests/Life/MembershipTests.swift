@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import Testing
-import Transport
 
 extension ClusterTests {
     /// Membership changes, with the error messages that etcdctl 3.4 shows.

@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import NIOCore
-import ServerProcesses
-import TestSupport
 import Testing
 
 extension ClusterTests {

@@ -1,14 +1,14 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
+import MartletWire
 import NIOCore
 import NIOPosix
-import ServerProcesses
 import SwiftProtobuf
-import TestSupport
 import Testing
-import Transport
-import Wire
 
 extension ClusterTests {
     /// A member that cannot reach the others.

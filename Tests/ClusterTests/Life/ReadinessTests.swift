@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import Testing
-import Transport
 
 extension ClusterTests {
     /// The state of a member, and its answers to clients, from its start until it has joined.

@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 extension ClusterTests {

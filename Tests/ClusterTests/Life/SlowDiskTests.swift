@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
 import NIOConcurrencyHelpers
-import TestSupport
 import Testing
 
 extension ClusterTests {

@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import Foundation
-import MemberCore
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletMemberCore
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ClusterTests {

@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
-import ServerProcesses
-import TestSupport
 import Testing
-import Transport
 
 extension ClusterTests {
     /// The status of a single member. `Quorum` and `Membership` test members without a leader and learners.

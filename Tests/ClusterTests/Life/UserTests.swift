@@ -1,12 +1,12 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
+import MartletTransport
 import NIOCore
 import NIOPosix
 import SwiftProtobuf
-import TestSupport
 import Testing
-import Transport
 
 extension ClusterTests {
     /// Users and roles in a cluster.

@@ -1,5 +1,5 @@
-import MemberCore
-import StateMachine
+import MartletMemberCore
+import MartletStateMachine
 import Testing
 
 /// Tests when alarms about space are raised and cleared.

@@ -1,11 +1,11 @@
-import Fakes
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletFakes
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
 import Testing
 
 @Suite struct ApplyTurnTests {

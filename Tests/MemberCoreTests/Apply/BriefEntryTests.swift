@@ -1,7 +1,7 @@
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
 import Testing
 
 /// An event loop applies only brief entries, so no other may pass for one.

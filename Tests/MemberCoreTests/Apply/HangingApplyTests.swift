@@ -1,8 +1,8 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
 import Testing
 
 /// Members whose apply thread waits for the store's disk.

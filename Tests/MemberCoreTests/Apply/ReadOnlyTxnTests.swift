@@ -1,12 +1,12 @@
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
+import MartletWire
 import Testing
-import Wire
 
 /// An event loop answers a transaction without writes by itself. Its response must be that of the state machine.
 @Suite struct ReadOnlyTxnTests {

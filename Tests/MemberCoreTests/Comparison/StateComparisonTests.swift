@@ -1,7 +1,7 @@
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
 import Testing
 
 @Suite struct StateComparisonTests {

@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 /// Tests that a copied store is no witness for its source.

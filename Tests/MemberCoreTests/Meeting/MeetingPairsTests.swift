@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 /// Lets all pairs of members meet that a few commands can make, and checks the two invariants of `Meeting` against the

@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 
 /// A state of a cluster, with what its files record and with how it has really come about.
 struct Past {

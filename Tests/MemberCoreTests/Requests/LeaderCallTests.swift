@@ -1,10 +1,10 @@
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Testing
-import Wire
 
 /// Tests how a member forwards requests that only the leader can answer.
 @Suite struct LeaderCallTests {

@@ -1,8 +1,8 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Testing
-import Wire
 
 /// Tests how the leader handles a membership change. `MembershipChecksTests` tests the rules.
 @Suite struct MembershipProposalTests {

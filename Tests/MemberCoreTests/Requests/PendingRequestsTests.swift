@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 /// A fake `RequestPath` that can simulate a full inbox and a lagging store.

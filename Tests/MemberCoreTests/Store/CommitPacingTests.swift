@@ -1,6 +1,6 @@
 import Testing
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 /// A store with constant writes and a disk, in simulated time.
 private struct DiskModel {

@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
 import Testing
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 /// A store whose records are checked in the background, in simulated time.
 private struct ScrubModel {

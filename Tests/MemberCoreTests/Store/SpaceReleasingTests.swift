@@ -1,8 +1,8 @@
-import Fakes
-import MVCC
+import MartletFakes
+import MartletMVCC
 import Testing
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 @Suite struct SpaceReleasingTests {
     private static let second: UInt64 = 1_000_000_000

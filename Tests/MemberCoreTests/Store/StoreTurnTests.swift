@@ -1,12 +1,12 @@
-import Fakes
-import MVCC
-import Primitives
-import RaftCore
-import Simulator
-import StateMachine
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletSimulator
+import MartletStateMachine
 import Testing
 
-@testable import MemberCore
+@testable import MartletMemberCore
 
 /// A store turn with its backend and its disk. It does the same as the backend thread.
 private struct StoreRun {

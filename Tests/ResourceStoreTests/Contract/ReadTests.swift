@@ -1,6 +1,6 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
 import Testing
 
 @testable import RemoteStore

@@ -1,5 +1,5 @@
 import EmbeddedStore
-import TestSupport
+import MartletTestSupport
 import Testing
 
 @testable import RemoteStore

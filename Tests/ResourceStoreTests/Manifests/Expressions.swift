@@ -1,5 +1,5 @@
 import Foundation
-import ServerProcesses
+import MartletServerProcesses
 
 @testable import RemoteStore
 

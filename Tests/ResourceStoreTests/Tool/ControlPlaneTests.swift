@@ -1,5 +1,5 @@
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 @testable import RemoteStore

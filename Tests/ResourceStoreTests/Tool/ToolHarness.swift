@@ -1,8 +1,8 @@
 import EmbeddedStore
 import Foundation
+import MartletServerProcesses
+import MartletTestSupport
 import ResourceStore
-import ServerProcesses
-import TestSupport
 
 /// Runs `martletctl` on a store in this process, with a folder for manifests.
 struct Tool: Sendable {

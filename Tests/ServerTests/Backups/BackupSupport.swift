@@ -1,7 +1,7 @@
-import Backups
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletServerProcesses
+import MartletTestSupport
 
 func fileNames(in folder: String) -> [String] {
     ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).sorted()

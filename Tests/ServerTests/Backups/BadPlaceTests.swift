@@ -1,10 +1,10 @@
-import Backups
-import Client
-import EtcdAPI
 import Foundation
-import Primitives
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

@@ -1,11 +1,11 @@
-import Backups
-import Client
-import EtcdAPI
-import Fakes
 import Foundation
-import Primitives
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletClient
+import MartletEtcdAPI
+import MartletFakes
+import MartletPrimitives
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests.ContinuousBackupTests {

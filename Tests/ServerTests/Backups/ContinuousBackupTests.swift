@@ -1,14 +1,14 @@
-import Backups
-import Client
-import DataTransfer
-import EtcdAPI
-import Fakes
 import Foundation
-import MVCC
-import Primitives
-import ServerProcesses
-import StateMachine
-import TestSupport
+import MartletBackups
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
+import MartletServerProcesses
+import MartletStateMachine
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

@@ -1,9 +1,9 @@
-import Backups
-import Client
 import Foundation
-import Primitives
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletClient
+import MartletPrimitives
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

@@ -1,7 +1,7 @@
-import Backups
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletServerProcesses
+import MartletTestSupport
 
 /// A folder for backups, and servers whose clock and whose writes there a test can spoil. See `Tests/bad-place.c`.
 struct FaultyPlace {

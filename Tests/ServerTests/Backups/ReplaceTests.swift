@@ -1,9 +1,9 @@
-import Client
-import DataTransfer
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

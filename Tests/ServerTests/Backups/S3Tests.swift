@@ -1,8 +1,8 @@
-import Backups
 import Foundation
-import Primitives
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletPrimitives
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

@@ -1,11 +1,11 @@
-import Backups
-import Client
-import DataTransfer
-import EtcdAPI
 import Foundation
-import Primitives
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

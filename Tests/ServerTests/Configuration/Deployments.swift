@@ -1,5 +1,5 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 
 /// The flags, variables and files with which tools and distributions start etcd. Ports and files are replaced by those
 /// of a test.

@@ -1,10 +1,10 @@
-import Diagnosis
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletDiagnosis
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 extension ServerTests {
     /// Tests the shipped settings and guides with the certificates of `scripts/certificates`.

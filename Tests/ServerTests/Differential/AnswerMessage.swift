@@ -1,4 +1,4 @@
-import EtcdAPI
+import MartletEtcdAPI
 import SwiftProtobuf
 
 /// A response with a header.

@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import Foundation
-import Primitives
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
 import SwiftProtobuf
-import TestSupport
 
 /// Makes random calls as random users to one server, and returns the answers as comparable text.
 ///

@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import Foundation
-import TestSupport
-import Transport
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
+import MartletTransport
 
 /// The first difference between the servers, and the calls before it.
 struct SequenceFailure: Sendable, CustomStringConvertible {

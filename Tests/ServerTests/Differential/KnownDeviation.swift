@@ -1,4 +1,4 @@
-import EtcdAPI
+import MartletEtcdAPI
 
 /// The known differences between etcd 3.5.1, which the tests compare with, and etcd 3.7, whose behaviour Martlet has.
 enum KnownDeviation {

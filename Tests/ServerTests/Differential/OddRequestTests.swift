@@ -1,11 +1,11 @@
-import Client
 import Foundation
+import MartletClient
+import MartletTestSupport
+import MartletTransport
+import MartletWire
 import NIOCore
 import NIOPosix
-import TestSupport
 import Testing
-import Transport
-import Wire
 
 extension ServerTests {
     /// Tests requests that normal clients never send. Martlet must answer them like etcd 3.5.1, with the same code,

@@ -1,5 +1,5 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
 
 /// A call in a random sequence.
 enum Operation: Sendable, CustomStringConvertible {

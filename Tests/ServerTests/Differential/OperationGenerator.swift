@@ -1,7 +1,7 @@
-import EtcdAPI
 import Foundation
-import Primitives
-import TestSupport
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
 
 /// Draws calls from a seed. There are few keys, so that calls affect each other. All options occur, and some requests
 /// are invalid.

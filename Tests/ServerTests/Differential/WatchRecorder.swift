@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
 import NIOConcurrencyHelpers
-import TestSupport
 
 /// Collects the responses of a watch stream, by watch: messages about the watch itself, and its events in order.
 final class WatchRecorder: Sendable {

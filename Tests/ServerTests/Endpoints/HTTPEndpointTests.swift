@@ -1,7 +1,7 @@
-import Client
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

@@ -1,12 +1,12 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import NIOPosix
-import ServerProcesses
 import SwiftProtobuf
-import TestSupport
 import Testing
-import Transport
 
 extension ServerTests {
     /// Tests for the authentication of users.

@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import NIOConcurrencyHelpers
-import ServerProcesses
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 extension ServerTests {

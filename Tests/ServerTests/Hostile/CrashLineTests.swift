@@ -1,6 +1,6 @@
 import Foundation
-import Server
-import TestSupport
+import MartletServer
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

@@ -1,7 +1,7 @@
-import Client
-import EtcdAPI
 import Foundation
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

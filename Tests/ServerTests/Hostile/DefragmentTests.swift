@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import Foundation
-import Primitives
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import Testing
-import Transport
 
 extension ServerTests {
     /// Tests with no space left, because of the quota or the disk. Writes are refused, reads continue, and new room is

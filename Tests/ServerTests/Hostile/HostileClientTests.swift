@@ -1,14 +1,14 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
 import SwiftProtobuf
-import TestSupport
 import Testing
-import Transport
 
 extension ServerTests {
     /// Clients that violate the protocol cost little and do not affect others.

@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
+import MartletTransport
 import SwiftProtobuf
-import TestSupport
 import Testing
-import Transport
 
 extension ServerTests {
     /// A request of one kilobyte can ask for gigabytes. Only the member that received it reads that data, once, while

@@ -1,5 +1,5 @@
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 
 /// A small file system in memory, which is soon full.
 struct SmallDisk {

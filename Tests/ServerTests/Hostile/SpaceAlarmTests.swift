@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import Testing
-import Transport
 
 extension ServerTests {
     /// Tests that every refusal for lack of space comes with an alarm, which clears without an operator.

@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 
 /// An ext4 file system in a file, on which a test changes blocks behind the page cache, or makes one unreadable. Needs root.
 struct WornDisk {

@@ -1,6 +1,6 @@
-import Client
-import EtcdAPI
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

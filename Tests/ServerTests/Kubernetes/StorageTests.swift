@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import Foundation
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
+import MartletTransport
 import Testing
-import Transport
 
 extension ServerTests {
     /// Compares the limits that the API server's storage layer meets with etcd's. The conformance suite checks its

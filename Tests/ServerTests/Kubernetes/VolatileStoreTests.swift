@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import NIOCore
 import NIOPosix
-import ServerProcesses
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 /// A durable member with a socket, and a volatile store beside it.

@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
-import TestSupport
 import Testing
-import Transport
 
 extension ServerTests {
     /// Tests the guarantees that the API server's watch cache needs, beyond the quick cases of the conformance suite.

@@ -1,10 +1,10 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
+import MartletTransport
 import NIOCore
 import NIOPosix
 import SwiftProtobuf
 import Synchronization
-import Transport
 
 /// Answers ranges as the releases of kine do, which differ from etcd and from each other.
 final class KineStandIn: Sendable {
@@ -32,7 +32,7 @@ final class KineStandIn: Sendable {
     /// Serves on loopback while `body` runs, which gets the endpoint.
     func serving(_ body: (String) async throws -> Void) async throws {
         let server = try await GRPCServer.make(
-            group: MultiThreadedEventLoopGroup.singleton, configuration: Transport.ServerConfiguration(),
+            group: MultiThreadedEventLoopGroup.singleton, configuration: MartletTransport.ServerConfiguration(),
             dispatcher: { _ in Dispatcher(self) })
         let address = try await server.bind(.init(address: .tcp(host: "127.0.0.1", port: 0)))
         var failure: (any Error)?
@@ -93,7 +93,7 @@ final class KineStandIn: Sendable {
         init(_ kine: KineStandIn) { self.kine = kine }
 
         var methodCount: Int { Self.table.count }
-        func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { Self.table.find(path) }
+        func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? { Self.table.find(path) }
         func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
         func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? { nil }
 

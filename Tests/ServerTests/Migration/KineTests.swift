@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import SwiftProtobuf
 import Synchronization
-import TestSupport
 import Testing
 
 extension ServerTests {

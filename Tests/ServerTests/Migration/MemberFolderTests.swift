@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

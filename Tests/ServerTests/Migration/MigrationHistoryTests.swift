@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
-import Primitives
-import ServerProcesses
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletServerProcesses
+import MartletTestSupport
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 /// One random history on two members. One stays on etcd. The other moves between etcd and Martlet by every migration

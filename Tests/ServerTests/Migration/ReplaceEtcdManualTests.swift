@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 /// A control plane node in a folder. It does the kubelet's work: it runs the static pod that the manifest describes.

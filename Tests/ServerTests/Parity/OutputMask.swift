@@ -1,7 +1,7 @@
-import Client
-import EtcdAPI
 import Foundation
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletTestSupport
 
 /// Replaces values that always differ between two servers: IDs, ports, sizes, terms, times and versions.
 struct OutputMask {

@@ -1,8 +1,8 @@
-import Client
 import Foundation
+import MartletClient
+import MartletServerProcesses
+import MartletTestSupport
 import NIOPosix
-import ServerProcesses
-import TestSupport
 import Testing
 
 extension ServerTests {

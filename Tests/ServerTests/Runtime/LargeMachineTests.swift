@@ -1,10 +1,10 @@
 import Foundation
-import Primitives
-import TestSupport
+import MartletPrimitives
+import MartletTestSupport
 import Testing
 
-@testable import Console
-@testable import Server
+@testable import MartletConsole
+@testable import MartletServer
 
 /// Tests limits that show only with many processors, long passwords or many users.
 @Suite struct LargeMachineTests {

@@ -1,7 +1,7 @@
-import Client
-import EtcdAPI
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 extension ServerTests {

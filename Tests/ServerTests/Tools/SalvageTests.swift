@@ -1,11 +1,11 @@
-import Client
-import DataTransfer
-import EtcdAPI
 import Foundation
-import Primitives
-import ServerProcesses
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletServerProcesses
+import MartletTestSupport
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 extension ServerTests {

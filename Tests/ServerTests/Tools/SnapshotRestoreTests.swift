@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
+import MartletTransport
 import Testing
-import Transport
 
 extension ServerTests {
     @Suite("snapshots saved and restored") struct SnapshotRestoreTests {

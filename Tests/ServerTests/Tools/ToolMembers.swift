@@ -1,6 +1,6 @@
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 
 /// Runs `martletctl`, which is next to the server's binary.
 enum Tool {

@@ -1,9 +1,9 @@
-import Backups
-import Client
-import EtcdAPI
 import Foundation
-import ServerProcesses
-import TestSupport
+import MartletBackups
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
 /// A store with the keys that an API server would write.

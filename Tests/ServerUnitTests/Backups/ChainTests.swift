@@ -1,5 +1,5 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import Testing
 
 extension ServerUnitTests {

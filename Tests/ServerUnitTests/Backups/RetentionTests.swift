@@ -1,6 +1,6 @@
-import Backups
-import Primitives
-import StateMachine
+import MartletBackups
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
 /// Names of backups whose revisions count like their indexes.

@@ -1,7 +1,7 @@
 import Glibc
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests the YAML or JSON file that replaces the flags.
 @Suite struct ConfigurationFileTests {

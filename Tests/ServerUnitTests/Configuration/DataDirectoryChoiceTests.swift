@@ -1,8 +1,8 @@
 import Foundation
-import TestSupport
+import MartletTestSupport
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests the settings that name several data directories.
 @Suite final class DataDirectoryChoiceTests {

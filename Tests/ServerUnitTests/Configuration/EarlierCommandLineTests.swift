@@ -1,8 +1,8 @@
-import Backups
+import MartletBackups
+import MartletTransport
 import Testing
-import Transport
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests command lines with which Martlet 0.1.0 starts, and that no setting's secret is shown.
 @Suite struct EarlierCommandLineTests {

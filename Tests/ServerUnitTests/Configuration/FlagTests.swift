@@ -1,8 +1,8 @@
 import Foundation
-import MemberCore
+import MartletMemberCore
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests the flags of etcd's server, as manifests and scripts use them.
 @Suite struct FlagTests {

@@ -1,9 +1,9 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests the decisions about joins and new addresses, for the voters 1, 2 and 3.
 struct JoinPlanTests {

@@ -1,9 +1,9 @@
-import EtcdAPI
-import Primitives
-import StateMachine
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletStateMachine
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Compares the checks of requests with a simple model of etcd's checks.
 @Suite struct RequestCheckTests {

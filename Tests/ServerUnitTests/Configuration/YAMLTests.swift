@@ -1,5 +1,5 @@
+import MartletYAML
 import Testing
-import YAML
 
 /// Tests that texts are read as etcd and kubectl read them.
 @Suite struct YAMLTests {

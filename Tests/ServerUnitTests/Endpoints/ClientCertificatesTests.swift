@@ -1,8 +1,8 @@
-import Diagnosis
+import MartletDiagnosis
 import NIOCore
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 struct ClientCertificatesTests {
     private let start = NIODeadline.uptimeNanoseconds(1)

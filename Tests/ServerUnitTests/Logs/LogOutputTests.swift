@@ -1,10 +1,10 @@
 import Foundation
 import Logging
-import ServerProcesses
-import TestSupport
+import MartletServerProcesses
+import MartletTestSupport
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests the rotation of log files, and the journal.
 @Suite final class LogOutputTests {

@@ -1,5 +1,5 @@
+import MartletTransport
 import Testing
-import Transport
 
 @Suite struct EventLoopCountTests {
     @Test(

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests when freed memory is returned to the system.
 struct HeapTrimmingTests {

@@ -2,7 +2,7 @@ import Foundation
 import Logging
 import Testing
 
-@testable import Server
+@testable import MartletServer
 
 /// Texts from clients and the system can contain any character.
 @Suite("JSON that the server writes") struct JSONOutputTests {

@@ -1,15 +1,15 @@
-import EtcdAPI
 import Foundation
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTestSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
-import Primitives
 import SwiftProtobuf
-import TestSupport
 import Testing
-import Transport
 
-@testable import Server
+@testable import MartletServer
 
 /// Tests services with a dispatcher that the test controls, for orders of events that a real cluster rarely has.
 @Suite struct LocalServiceTests {

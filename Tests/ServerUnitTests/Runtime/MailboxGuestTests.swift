@@ -1,8 +1,8 @@
 import Glibc
+import MartletServer
+import MartletTestSupport
 import NIOConcurrencyHelpers
 import NIOCore
-import Server
-import TestSupport
 import Testing
 
 @Suite struct MailboxGuestTests {

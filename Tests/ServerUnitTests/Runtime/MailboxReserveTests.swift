@@ -1,4 +1,4 @@
-import Server
+import MartletServer
 import Testing
 
 @Suite struct MailboxReserveTests {

@@ -1,10 +1,10 @@
-import MemberCore
-import Peers
-import StateMachine
+import MartletMemberCore
+import MartletPeers
+import MartletStateMachine
+import MartletTransport
 import Testing
-import Transport
 
-@testable import Server
+@testable import MartletServer
 
 @Suite struct PeerCallTests {
     /// The server classifies a forwarded call's failure by its status, and the simulator by the leader's error.
@@ -18,7 +18,7 @@ import Transport
     }
 
     @Test func thePeerPortShowsWritersOnlyIfItIsAsClosedAsTheClientPort() throws {
-        var flags = Server.ServerConfiguration()
+        var flags = MartletServer.ServerConfiguration()
         #expect(flags.showsWritersToPeers(isAuthEnabled: false) && !flags.showsWritersToPeers(isAuthEnabled: true))
         flags.trustedCAFile = "ca.crt"
         flags.listenPeerURLs = [try ServerURL("https://127.0.0.1:2380")]

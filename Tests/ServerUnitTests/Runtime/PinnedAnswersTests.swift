@@ -1,8 +1,8 @@
+import MartletTransport
 import NIOCore
 import Testing
-import Transport
 
-@testable import Server
+@testable import MartletServer
 
 @Suite struct PinnedAnswersTests {
     private final class Answer: PinnedAnswer {

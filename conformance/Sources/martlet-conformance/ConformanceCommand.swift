@@ -1,10 +1,10 @@
 import ArgumentParser
-import Client
-import Conformance
 import FoundationEssentials
-import IOInterfaces
-import SystemIO
-import TransportSecurity
+import MartletClient
+import MartletConformance
+import MartletIOInterfaces
+import MartletSystemIO
+import MartletTransportSecurity
 
 /// The command line of the conformance suite.
 struct ConformanceCommand: AsyncParsableCommand {

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Conformance
 import FoundationEssentials
+import MartletConformance
 
 /// `martlet-conformance list`: prints the cases.
 struct ListCommand: AsyncParsableCommand {

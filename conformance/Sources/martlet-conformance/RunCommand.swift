@@ -1,11 +1,11 @@
 import ArgumentParser
-import Client
-import Conformance
 import Dispatch
 import FoundationEssentials
 import Glibc
+import MartletClient
+import MartletConformance
+import MartletTransportSecurity
 import Synchronization
-import TransportSecurity
 
 /// `martlet-conformance run`, which is also the default command.
 struct RunCommand: AsyncParsableCommand {

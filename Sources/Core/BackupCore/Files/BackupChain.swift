@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The files of one chain, or one snapshot on its own.
 ///

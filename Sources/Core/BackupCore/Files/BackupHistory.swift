@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The backups of one history: of a cluster from its founding or its restore on.
 package struct BackupHistory: Sendable, CustomStringConvertible {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Identifies a chain: snapshots of one history, and the pieces with all entries since the first of them.
 package struct ChainID: Hashable, Comparable, Sendable, CustomStringConvertible {

@@ -1,5 +1,5 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// The entries that have led to one state of a history.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Committed entries that a member applied together, and the state that they led to.
 package struct ChangeBatch: Equatable, Sendable {

@@ -1,5 +1,5 @@
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// Calendar times as seconds since 1970, and their texts.
 package enum UTCTime {

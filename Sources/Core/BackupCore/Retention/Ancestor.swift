@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-import StateMachine
+package import MartletMVCC
+package import MartletPrimitives
+import MartletStateMachine
 
 /// A history from which a cluster was restored. Every restore records it in the store's meta table.
 ///

@@ -1,5 +1,5 @@
-package import Primitives
-import StateMachine
+package import MartletPrimitives
+import MartletStateMachine
 
 /// What a store or a snapshot says about its history, and about those before it.
 package struct BackupLineage: Equatable, Sendable {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Decides which files go. It lets go only of what provably precedes the state of its owner.
 package struct BackupRetention {

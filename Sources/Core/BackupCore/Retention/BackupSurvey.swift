@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// What one member's settings keep.
 package struct RetentionRule: Equatable, Sendable {

@@ -1,5 +1,5 @@
-package import Primitives
-import StateMachine
+package import MartletPrimitives
+import MartletStateMachine
 
 /// A history that the operator has ended by a restore. Its backups count as the older ones of the restored cluster.
 package struct EndedHistory: Equatable, Sendable {

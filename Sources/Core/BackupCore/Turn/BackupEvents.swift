@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The settings that decide a member's backups.
 package struct BackupSchedule: Sendable {

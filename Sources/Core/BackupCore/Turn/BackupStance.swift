@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// What a member tells the others about its backups.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The result of one step of a `BackupTurn`.
 package struct BackupStep: Sendable {

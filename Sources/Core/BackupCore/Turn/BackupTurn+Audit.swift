@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// What a leader has seen of its chain, and when. `AuditPace` explains probes and audits.
 struct AuditState: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// A leader's work on a chain.
 struct ChainLink: Sendable {

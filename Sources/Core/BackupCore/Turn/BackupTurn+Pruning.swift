@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The files at the location, as far as the member knows.
 struct Inventory: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The state of the lane that saves snapshots and prunes. Each wake-up begins a round: ask the other members, list the
 /// location, make room if it has refused a write, save a snapshot if one is due, read it back, and only then prune.

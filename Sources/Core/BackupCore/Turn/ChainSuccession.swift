@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// What a leader does with the chains at its place. The members agree on nothing beyond their log.
 package enum ChainSuccession: Equatable, Sendable {

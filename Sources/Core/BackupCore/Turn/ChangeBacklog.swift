@@ -1,5 +1,5 @@
 import DequeModule
-package import Primitives
+package import MartletPrimitives
 import Synchronization
 
 /// The newest applied entries, for continuous backups. The apply thread adds them and never waits for the backups.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// What a member knows of the others' backup settings. A side file keeps it across restarts, because a member often leads
 /// just because another is down. If that file is unreadable, every other member may encrypt and may keep any backup,

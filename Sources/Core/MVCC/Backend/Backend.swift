@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// Durable storage for revisions and meta entries: an LMDB file, or memory in the simulator.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The key of a record in etcd's store and in its hashes: the main revision, `_`, the sub revision, and `t` for a
 /// tombstone. Both numbers have 8 bytes, big-endian.

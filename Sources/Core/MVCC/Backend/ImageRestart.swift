@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The meta entries that a restore replaces in an image, so that a new member can start from it.
 package struct ImageRestart: Equatable, Sendable {

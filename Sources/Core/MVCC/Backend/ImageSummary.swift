@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The position and the revisions of an image, read from its meta table.
 package struct ImageSummary: Equatable, Sendable {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The keys of the store's own entries in the meta table. Other entries must not have keys that begin with `store/`.
 package enum MetaKey {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The encoding of a revision on disk: 12 bytes, big-endian, so that the bytes sort like revisions.
 package enum RevisionKey {

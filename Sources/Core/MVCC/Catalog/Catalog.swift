@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 import Synchronization
 
 /// The tables of a backend during a commit, after the batch's records were removed and appended.

@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// A stored record without its value: all that the key index and the lessor need of it.
 ///

@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// What the catalog says of a record: everything but its value. A salvage learns from it which records are lost.
 package struct ListedRecord: Sendable {

@@ -1,5 +1,5 @@
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// Totals over the keys of a subtree.
 struct IndexTotals: Equatable {

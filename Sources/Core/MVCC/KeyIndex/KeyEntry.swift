@@ -1,6 +1,6 @@
-import CPlatform
-import Primitives
-import Wire
+import CMartletPlatform
+import MartletPrimitives
+import MartletWire
 
 /// A key in a leaf, with all its versions. 32 bytes.
 ///

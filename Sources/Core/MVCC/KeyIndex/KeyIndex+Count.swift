@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// A half-open range of keys, over borrowed bytes.
 struct KeySpan {

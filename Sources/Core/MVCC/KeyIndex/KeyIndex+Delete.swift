@@ -1,5 +1,5 @@
-import CPlatform
-import Primitives
+import CMartletPlatform
+import MartletPrimitives
 
 /// The tombstones that one operation has added to the index. They have consecutive revisions.
 struct Tombstones {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 extension KeyIndex {
     /// Checks the order, links, prefixes, heads and totals of the whole tree. Traps if one is wrong. O(n).

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Builds an index from sorted versions, without searching. That is ten times as fast as inserting them.
 extension KeyIndex {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The reason why a scan of entries ended.
 enum ScanEnd {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Insertion, splitting, removal and merging. Only the apply thread calls these, with the store's lock held.
 extension KeyIndex {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 extension KeyIndex {
     /// Finds the first leaf at or after `key` that has superseded versions, and stores the path to it. Returns false if

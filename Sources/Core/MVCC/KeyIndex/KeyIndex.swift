@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// An index of all keys and their versions: a B-tree in memory with totals in every inner node.
 ///

@@ -1,5 +1,5 @@
-import CPlatform
-import Primitives
+import CMartletPlatform
+import MartletPrimitives
 
 /// Sorts many keys that are spread over memory. Equal keys keep their order.
 ///

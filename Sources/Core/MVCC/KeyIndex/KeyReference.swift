@@ -1,5 +1,5 @@
-import CPlatform
-import Primitives
+import CMartletPlatform
+import MartletPrimitives
 
 /// The address (48 bits) and the length (16 bits) of a key. A long key has its length in the word before it.
 struct KeyReference: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// A version of a key in the index: its revisions, its version number and the size of its record, but not its value. 32
 /// bytes.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// A point in the store's history: after all changes of a revision, or between two of them. The operations of a
 /// transaction read between changes.

@@ -1,5 +1,5 @@
-import CPlatform
-package import Primitives
+import CMartletPlatform
+package import MartletPrimitives
 
 /// The keys of a deletion in ascending order. They lie in one buffer, because an object for each key would cost a cache
 /// miss at each use. The list shares the keys of a large deletion instead of copying them.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Protects the history that a reader at one revision needs from compaction, until the pin is released. Use it for
 /// answers that are read later. A `RangePlan` pins its revision itself. Any thread may release the pin.

@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// A planned answer to a range request, at one pinned revision. Its counts and sizes are known. Its rows are written
 /// slice by slice.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// A range request, without the fields that do not concern the store. Its pointers are borrowed for the call that takes
 /// the query.

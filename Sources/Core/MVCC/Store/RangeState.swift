@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// A row of a prepared slice. If the record is not in memory, it is read from the backend by its revision.
 struct RowReference {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The work that a `StoreReader` may do. For anything more it throws `StoreError.wouldBlock`.
 package enum ReaderScope: Sendable, Hashable {

@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 
 /// Records that were recently read from the backend, so that an event loop can serve them again without another thread.
 ///

@@ -1,5 +1,5 @@
 import DequeModule
-package import Primitives
+package import MartletPrimitives
 
 /// The state that only the apply thread uses.
 struct ApplierState: ~Copyable {

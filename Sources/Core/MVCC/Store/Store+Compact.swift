@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 
 /// The result of one sweep step.
 package enum SweepProgress: Equatable, Sendable {

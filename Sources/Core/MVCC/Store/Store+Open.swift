@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// Facts about the opening of a store.
 package struct StoreOpening: Sendable {

@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 import Synchronization
 
 /// Persisting. The backend thread takes batches and reports when they are durable.

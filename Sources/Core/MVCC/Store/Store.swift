@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 import Synchronization
 
 /// The multi-version store.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// An error of the store. The first two are answers to a client, and the third asks for another reader. After any
 /// other, the process must stop serving, because the data or the disk cannot be trusted.

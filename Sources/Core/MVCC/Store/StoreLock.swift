@@ -1,5 +1,5 @@
 import Glibc
-import Primitives
+import MartletPrimitives
 import Synchronization
 
 /// The store's only lock. It is held for one change or one step of a read, about a microsecond. It is never held during

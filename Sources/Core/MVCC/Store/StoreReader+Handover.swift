@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 // An event loop never reads the backend. It hands two kinds of work to readers on other threads: fetching the records
 // of a prepared slice, and making a plan that takes long.

@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// The result of HashKV. Source: docs/internals/etcd-behaviour.md, section 1.5.
 package struct KeyValueHash: Equatable, Sendable {

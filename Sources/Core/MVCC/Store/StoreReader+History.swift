@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 extension StoreReader {
     /// Reads the events after revision `after` from the backend, in order, for a watcher that is behind the tail. Stops

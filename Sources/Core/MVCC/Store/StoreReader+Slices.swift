@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 extension RangeState {
     /// True if a row of the slice must be read from the backend.

@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 extension StoreReader {
     /// Collects references to all rows and sorts them. A sort by value also holds the values in memory meanwhile.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import Synchronization
 
 /// Reads the store for one thread at a time: the first one that uses the reader, or the last one that called `claim`.

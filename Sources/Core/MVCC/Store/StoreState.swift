@@ -1,5 +1,5 @@
 import DequeModule
-package import Primitives
+package import MartletPrimitives
 import Synchronization
 
 /// Limits of a store, in bytes or counts as their names say.

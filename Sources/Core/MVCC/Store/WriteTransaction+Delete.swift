@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 package struct DeleteResult {
     /// The number of deleted keys.

@@ -1,5 +1,5 @@
-package import Primitives
-package import Wire
+package import MartletPrimitives
+package import MartletWire
 
 /// A running write transaction. All its changes get one main revision, and each sees the changes before it. Apply
 /// thread only. Its errors (`.corrupted`, `.system`) mean that the backend cannot be read, and that the process must

@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// A change of one key. It is encoded once, and shared by the store, all watchers and the backend.
 @usableFromInline

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import Synchronization
 
 /// The keys of one delete operation with many keys. All writes wait for such an operation, and making its events would

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// All changes of one main revision. The position of a change is its sub revision.
 package struct RevisionEvents: Sendable, Equatable {

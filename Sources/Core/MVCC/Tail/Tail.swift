@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 
 /// The newest revisions in memory: all that are not persisted, and older ones up to the byte budget.
 ///

@@ -1,7 +1,7 @@
-import MVCC
-package import Primitives
-package import RaftCore
-package import StateMachine
+import MartletMVCC
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletStateMachine
 import Synchronization
 
 /// State of other threads that `ApplyTurn` needs, read once per turn.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// One item of the apply thread's inbox.
 package enum ApplyItem: Sendable {

@@ -7,10 +7,10 @@
 // Invariants: a membership change is reported to the replica before its entry is reported as applied. An answer is sent
 // only after the state that it depends on is published (the order of `ApplyActions`).
 
-package import MVCC
-import Primitives
-import RaftCore
-package import StateMachine
+package import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+package import MartletStateMachine
 import Synchronization
 
 /// See the head of this file. Owner: the apply thread.

@@ -1,7 +1,7 @@
-import Primitives
-import RaftCore
-import StateMachine
-import Wire
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 
 extension Entry {
     /// True if applying this entry takes little time however large the store is: it is small, names single keys, and

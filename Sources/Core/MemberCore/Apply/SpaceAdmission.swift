@@ -1,4 +1,4 @@
-package import StateMachine
+package import MartletStateMachine
 
 /// Decides whether the log may take a request that needs space. Requests that do not grow the store always pass: they
 /// are the way out of a full store. Source: docs/internals/etcd-behaviour.md, section 3.

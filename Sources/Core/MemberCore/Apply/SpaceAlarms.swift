@@ -1,7 +1,7 @@
-import MVCC
-package import Primitives
-package import StateMachine
-import Wire
+import MartletMVCC
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletWire
 
 /// An alarm to raise or to clear through the log.
 package struct AlarmProposal: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
 
 extension Store {
     /// The ranges in which a Kubernetes API server keeps keys of its own: the mark of its compactions, which appears

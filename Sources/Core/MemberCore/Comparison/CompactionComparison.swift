@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-package import StateMachine
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// Compares the hashes that members have taken at compactions or on request. Such a hash covers the records as they
 /// were read from the store, while `StateComparison` covers them as they were applied.

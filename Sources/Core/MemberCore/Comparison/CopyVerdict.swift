@@ -1,5 +1,5 @@
-package import Primitives
-import StateMachine
+package import MartletPrimitives
+import MartletStateMachine
 
 /// What a comparison of all records says about a store that was copied from another member.
 ///

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// What a member says about itself in each probe, and in each answer to one.
 package enum ProbeReport: Sendable, Equatable {

@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-package import StateMachine
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// The feature gate `InitialCorruptCheck`: a starting member compares a hash of all its records with the others.
 package enum StartComparison: Equatable {

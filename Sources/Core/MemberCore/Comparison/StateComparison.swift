@@ -1,5 +1,5 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
 import Synchronization
 
 /// The always-on comparison of states. Members exchange hashes of their states at shared indexes (`StateHashes`) with every

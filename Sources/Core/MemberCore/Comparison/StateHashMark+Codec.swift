@@ -1,5 +1,5 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// The form in which members exchange hashes of their states with every probe: for each mark the index (8 bytes) and the
 /// hash (4 bytes), little-endian.

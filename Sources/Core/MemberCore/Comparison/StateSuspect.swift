@@ -1,5 +1,5 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// A member whose state hash differs from that of other members.
 package struct StateSuspect: Sendable, Hashable {

@@ -6,9 +6,9 @@
 //
 // Invariant: nothing is reported durable, and no vote or acknowledgement is sent, before the sync that covers it.
 
-package import Primitives
-package import RaftCore
-package import WriteAheadLog
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletWriteAheadLog
 
 /// One item of the inbox of the log's owner.
 package enum LogItem: Sendable {

@@ -1,6 +1,6 @@
-package import Primitives
-package import RaftCore
-package import WriteAheadLog
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletWriteAheadLog
 
 /// The result of one round of log writing.
 package struct LogProgress: Sendable {

@@ -1,5 +1,5 @@
-package import IOInterfaces
-import Primitives
+package import MartletIOInterfaces
+import MartletPrimitives
 
 /// The files of a member that has lost its log.
 ///

@@ -1,9 +1,9 @@
-import MVCC
-import Primitives
-import RaftCore
-import StateMachine
-import Wire
-import WriteAheadLog
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
+import MartletWriteAheadLog
 
 extension Opening {
     /// Makes this member the only one: promotes it if it is a learner, and removes all other members. The changes are

@@ -1,9 +1,9 @@
-import IOInterfaces
-import MVCC
-import Primitives
-import RaftCore
-import StateMachine
-import WriteAheadLog
+import MartletIOInterfaces
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// Finds out the condition of the store and the log. It changes no file, but for the log's torn tail.
 extension Opening {

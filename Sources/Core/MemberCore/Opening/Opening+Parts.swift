@@ -1,10 +1,10 @@
-import IOInterfaces
-import Leasing
-import MVCC
-import Primitives
-import RaftCore
-import StateMachine
-import WriteAheadLog
+import MartletIOInterfaces
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// Makes the parts of a member from its open store and log.
 extension Opening {

@@ -1,9 +1,9 @@
-import IOInterfaces
-import MVCC
-import Primitives
-import RaftCore
-import StateMachine
-import WriteAheadLog
+import MartletIOInterfaces
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// The store and the log of a member that starts, and the changes that the steps of `MemberStart` make to them.
 final class Opening {

@@ -1,8 +1,8 @@
-package import IOInterfaces
-package import MVCC
-package import Primitives
-import StateMachine
-package import WriteAheadLog
+package import MartletIOInterfaces
+package import MartletMVCC
+package import MartletPrimitives
+import MartletStateMachine
+package import MartletWriteAheadLog
 
 /// Decides whether another member's image may take the place of a store that is damaged or differs.
 ///

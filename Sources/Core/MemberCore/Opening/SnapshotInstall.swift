@@ -1,7 +1,7 @@
-package import IOInterfaces
-import MVCC
-import Primitives
-import StateMachine
+package import MartletIOInterfaces
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
 
 /// Replaces this member's store by another member's image, during a restart. A leader's snapshot and a repair take the
 /// same steps.

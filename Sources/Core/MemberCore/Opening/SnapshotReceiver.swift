@@ -1,7 +1,7 @@
-package import MVCC
-package import Primitives
-package import RaftCore
-package import StateMachine
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletStateMachine
 import Synchronization
 
 /// Decides about a snapshot from another member in three steps: at its offer, at its header, and at its end. The member

@@ -1,5 +1,5 @@
-package import IOInterfaces
-import Primitives
+package import MartletIOInterfaces
+import MartletPrimitives
 
 /// The transfers of another member's store that this member's disk has refused. Each one wears the flash and fills the
 /// link, so they are limited, also across restarts. `SnapshotInstall.publish` forgets them.

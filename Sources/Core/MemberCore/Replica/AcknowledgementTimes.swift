@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The time that each member takes to store an entry of this leader, precise to a tick. It is measured on one entry at
 /// a time. Owner: `ReplicaTurn`.

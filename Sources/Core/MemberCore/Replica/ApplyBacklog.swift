@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 
 /// The size of the committed entries that wait for the state machine. While it waits for a disk, they would otherwise
 /// fill the memory. Owner: `Replica`.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Notices that this member's state machine hangs, and knows which other members still apply entries. Time is counted
 /// in ticks, so that a pause of the whole process does not look like a hang. Owner: `ReplicaTurn`.

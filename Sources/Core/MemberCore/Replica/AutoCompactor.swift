@@ -1,5 +1,5 @@
-import MVCC
-import StateMachine
+import MartletMVCC
+import MartletStateMachine
 
 /// The share of the store's space that its history takes.
 package struct HistorySpace: Sendable {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Notices that a leader's entries reach no majority although the majority answers it.
 ///

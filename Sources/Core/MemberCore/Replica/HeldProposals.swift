@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Proposals that wait for a leader, in the order in which they came, bounded in bytes and in time.
 struct HeldProposals {

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The part of the log that Raft no longer has in memory. This object knows the terms, but must ask the log's owner to
 /// read entries from disk.

@@ -1,6 +1,6 @@
-package import Primitives
-package import RaftCore
-import Wire
+package import MartletPrimitives
+package import MartletRaftCore
+import MartletWire
 
 /// Raft messages as members exchange them: `raftpb.Message`. Pure functions; any thread.
 package enum MessageCodec {

@@ -1,5 +1,5 @@
-import Primitives
-package import RaftCore
+import MartletPrimitives
+package import MartletRaftCore
 
 /// A message from another member, by its meaning. On the wire everything is a `Message` (`raftpb.Message`), whose fields
 /// mean different things for each type. This file alone knows how the replica's own messages use those fields.

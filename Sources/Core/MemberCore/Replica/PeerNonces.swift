@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Distinguishes genuine messages from forged ones, on connections that do not prove who the sender is.
 ///

@@ -1,6 +1,6 @@
-import Primitives
-import RaftCore
-import Wire
+import MartletPrimitives
+import MartletRaftCore
+import MartletWire
 
 /// Proposals that one member forwards to the leader, over a network that may lose them.
 ///

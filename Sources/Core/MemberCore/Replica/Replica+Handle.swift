@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 extension Replica {
     /// Processes one event. The next `collect` returns the actions.

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 extension Replica {
     /// Checks the invariants that hold after each `collect`. It looks at every waiting request, so only tests and the

@@ -1,6 +1,6 @@
-import Primitives
-import RaftCore
-import StateMachine
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
 
 /// What the other members say of their logs to a member whose operator has accepted a loss.
 ///

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Proposals and reads on their way to the leader, which may be this member. `Replica+Forwarding` has the messages.
 extension Replica {

@@ -9,9 +9,9 @@
 // instead of being refused; a proposal that a leader or the network has lost is submitted again, and none is applied
 // twice; there is at most one `LogRead` without its answer.
 
-package import Primitives
-package import RaftCore
-import StateMachine
+package import MartletPrimitives
+package import MartletRaftCore
+import MartletStateMachine
 
 /// One member's coordinator: see the head of this file for owner and invariants.
 package final class Replica {

@@ -1,5 +1,5 @@
-package import Primitives
-package import RaftCore
+package import MartletPrimitives
+package import MartletRaftCore
 
 /// The state of other threads that `ReplicaTurn` needs, read once per turn.
 package struct ReplicaView: Sendable {

@@ -1,7 +1,7 @@
-import MVCC
-import Primitives
-import RaftCore
-import StateMachine
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
 import Synchronization
 
 /// The reasons for which a leader gives up its leadership.

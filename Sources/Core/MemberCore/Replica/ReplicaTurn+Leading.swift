@@ -1,11 +1,11 @@
-import Auth
-import Leasing
-import MVCC
-import Primitives
-import RaftCore
-import StateMachine
+import MartletAuth
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// A leader's periodic work: the expiry and checkpoints of leases, and automatic compaction. All of it goes through the
 /// log.
@@ -35,7 +35,9 @@ extension ReplicaTurn {
     private mutating func proposeCheckpoints(now: UInt64, into actions: inout ReplicaActions) {
         let due = lessor.checkpointsDue(now: now)
         guard !due.isEmpty else { return }
-        let checkpoints = due.map { Wire.LeaseCheckpoint(id: $0.id.rawValue, remainingSeconds: $0.remainingSeconds) }
+        let checkpoints = due.map {
+            MartletWire.LeaseCheckpoint(id: $0.id.rawValue, remainingSeconds: $0.remainingSeconds)
+        }
         propose(
             InternalRaftRequest.FieldNumber.leaseCheckpoint,
             LeaseCheckpointRequest(checkpoints: checkpoints).encoded(), into: &actions)

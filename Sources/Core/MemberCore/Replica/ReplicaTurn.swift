@@ -7,11 +7,11 @@
 // Invariants: the lessor counts down only on a leader that has applied everything from before its term; a member whose
 // state is wrong ends no lease and compacts nothing.
 
-import Leasing
-import MVCC
-import Primitives
-import RaftCore
-package import StateMachine
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletRaftCore
+package import MartletStateMachine
 import Synchronization
 
 /// See the head of this file. Owner: the replica thread.

@@ -1,7 +1,7 @@
-package import Auth
-package import Primitives
-package import RaftCore
-import Wire
+package import MartletAuth
+package import MartletPrimitives
+package import MartletRaftCore
+import MartletWire
 
 /// One request for the log: the encoded `InternalRaftRequest` and the ID that matches it to its answer.
 package struct Proposal: Sendable {

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// This member's proposals that were given to a leader and are not committed yet. The leader may be this member.
 ///

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Remembers a leader's answers to forwarded proposals in its term, so that a duplicate message is not proposed again.
 struct TakenProposals {

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Linearizable reads that wait for a read index. Reads share one numbered ReadIndex request, called a question, if
 /// they arrived before it was sent.

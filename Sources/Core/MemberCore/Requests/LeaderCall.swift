@@ -1,5 +1,5 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// Routes one `LeaderRequest` from the member that received it to the leader. Decides which member to ask, when to
 /// retry, and with which error to give up.

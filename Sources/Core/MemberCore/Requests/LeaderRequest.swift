@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// A request that only the leader can answer: the deadlines of leases, and changes of the membership that depend on the
 /// progress of the other members. A follower forwards it over its connection to the leader.

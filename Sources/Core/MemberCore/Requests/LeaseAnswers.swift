@@ -1,7 +1,7 @@
-package import Leasing
-package import Primitives
-package import StateMachine
-package import Wire
+package import MartletLeasing
+package import MartletPrimitives
+package import MartletStateMachine
+package import MartletWire
 
 /// Answers requests about leases on the leader, which alone knows their deadlines.
 ///

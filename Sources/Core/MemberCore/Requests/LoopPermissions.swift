@@ -1,6 +1,6 @@
-package import Auth
-package import Primitives
-package import StateMachine
+package import MartletAuth
+package import MartletPrimitives
+package import MartletStateMachine
 import Synchronization
 
 /// Checks permissions on an event loop, with a copy of the users and roles that follows the published ones. Writes are

@@ -1,5 +1,5 @@
-package import StateMachine
-package import Wire
+package import MartletStateMachine
+package import MartletWire
 
 /// The condition of a member that decides which calls it serves at all. The event loop reads it from the published
 /// values for each call.

@@ -1,7 +1,7 @@
-package import Primitives
-import RaftCore
-package import StateMachine
-package import Wire
+package import MartletPrimitives
+import MartletRaftCore
+package import MartletStateMachine
+package import MartletWire
 
 /// Handles a membership request on the leader, between the linearizable read that confirms the leader and the proposal.
 ///

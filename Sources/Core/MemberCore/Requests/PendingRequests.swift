@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-package import StateMachine
+import MartletPrimitives
+package import MartletStateMachine
 
 /// The interface through which an event loop reaches the replica. The server and the simulator each implement it with
 /// their own inboxes.

@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import MartletPrimitives
 package import Synchronization
 
 /// Proposals of one event loop that wait for room. A burst of large values comes faster than a disk takes it, and

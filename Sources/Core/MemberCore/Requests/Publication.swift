@@ -1,7 +1,7 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// The steps of a member between its start and its first client. The member applies all entries from before its start,
 /// and publishes its name and client URLs in the list of members. Both need a quorum, and are repeated until they

@@ -1,5 +1,5 @@
-package import RaftCore
-package import StateMachine
+package import MartletRaftCore
+package import MartletStateMachine
 
 extension RequestError {
     /// The error that a client is told when its proposal is not in the log.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The identity of a request in the log: the member and the event loop that wait for its answer, and a number that is
 /// never used again.

@@ -1,5 +1,5 @@
-package import IOInterfaces
-import Primitives
+package import MartletIOInterfaces
+import MartletPrimitives
 
 /// The peer URLs of the members that a restore or a force has left behind. The member goes on looking there, because
 /// those members may still serve, or may have been restored or forced too.

@@ -8,8 +8,8 @@
 //
 // A member gives way only to what it has found by dialling, at a member whose certificate it trusts.
 
-package import Primitives
-import StateMachine
+package import MartletPrimitives
+import MartletStateMachine
 
 /// See the head of this file.
 package enum Meeting: Sendable, Equatable {

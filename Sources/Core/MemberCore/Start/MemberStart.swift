@@ -1,8 +1,8 @@
-package import IOInterfaces
-package import MVCC
-package import Primitives
-import StateMachine
-import WriteAheadLog
+package import MartletIOInterfaces
+package import MartletMVCC
+package import MartletPrimitives
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// One start of a member, in the server and in the simulator alike. It keeps the findings, asks `StartPlan` for the next
 /// step, and carries out what a step does to the log, the markers and an open store.

@@ -1,5 +1,5 @@
-package import IOInterfaces
-import Primitives
+package import MartletIOInterfaces
+import MartletPrimitives
 
 /// Where a member's data began empty. Such a founding may be a mistake, made on a disk that was wiped or not mounted.
 ///

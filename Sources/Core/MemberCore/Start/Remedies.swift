@@ -1,5 +1,5 @@
-import Primitives
-package import StateMachine
+import MartletPrimitives
+package import MartletStateMachine
 
 /// What an operator can do about a member that stops. A member in a case is the one concerned, if it is known.
 package enum Remedy: Sendable, Equatable {

@@ -1,5 +1,5 @@
-package import Primitives
-import StateMachine
+package import MartletPrimitives
+import MartletStateMachine
 
 /// What a running member tells of itself when it meets another (`Meeting`).
 package struct Standing: Sendable, Equatable {

@@ -1,6 +1,6 @@
-package import Primitives
-package import StateMachine
-package import WriteAheadLog
+package import MartletPrimitives
+package import MartletStateMachine
+package import MartletWriteAheadLog
 
 /// A member's place in a cluster, according to one source: its store, its note, its flags or a peer.
 package struct Membership: Sendable, Equatable {

@@ -1,5 +1,5 @@
-package import IOInterfaces
-import Primitives
+package import MartletIOInterfaces
+import MartletPrimitives
 
 /// An empty file beside the log, by which one start tells the next what has happened. The raw value is its name.
 package enum StartMarker: String, Sendable, CaseIterable {

@@ -1,4 +1,4 @@
-import StateMachine
+import MartletStateMachine
 
 /// The first steps in a cluster with join tokens. They precede all others, because no peer can be asked without a key and
 /// certificates.

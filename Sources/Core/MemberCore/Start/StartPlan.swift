@@ -6,9 +6,9 @@
 // Invariants: a member that may have forgotten a vote or an acknowledgement recovers before it votes. An empty directory
 // founds a cluster only after every peer that can be heard has been asked. No step removes data: files are set aside.
 
-import Primitives
-import StateMachine
-import WriteAheadLog
+import MartletPrimitives
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// See the head of this file.
 package struct StartPlan {

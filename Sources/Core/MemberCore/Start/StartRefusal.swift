@@ -1,5 +1,5 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// Why a member does not start, and what its operator can do.
 package struct StartRefusal: Sendable, Equatable {

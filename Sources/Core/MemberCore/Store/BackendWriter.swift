@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// Writes the effects of applied entries from memory to the backend, in a few large, synced commits. Each commit
 /// records the applied index of its last entry. `StoreTurn` decides when to commit.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Decides when the background check of stored records takes its next step, and where.
 ///

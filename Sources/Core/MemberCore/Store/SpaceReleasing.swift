@@ -1,4 +1,4 @@
-import MVCC
+import MartletMVCC
 
 /// Decides when disk space of free pages goes back to the file system, and in which steps. A pass begins for a client's
 /// call, for a full disk, or when the store's file has been mostly free for a while.

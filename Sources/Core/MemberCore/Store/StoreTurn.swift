@@ -8,8 +8,8 @@
 // Invariant: while the disk is full, only removals, and effects of entries that were acknowledged before, use the reserve.
 // Removals are what makes room again.
 
-package import MVCC
-import Primitives
+package import MartletMVCC
+import MartletPrimitives
 
 /// State of other threads that `StoreTurn` needs.
 package struct StoreView: Sendable {

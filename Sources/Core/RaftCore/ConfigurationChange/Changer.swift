@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Computes the membership and progress after a change, without side effects. Source: the thesis, section 4.3, with
 /// learners.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// A membership change: a set of single steps, made at once (when it moves at most one voter) or through a joint
 /// configuration. Source: Ongaro's thesis, chapter 4; `raftpb.ConfChangeV2`.

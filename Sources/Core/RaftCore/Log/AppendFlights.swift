@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The Readys that are being made durable. When the log is truncated meanwhile, the truncated entries no longer count
 /// as part of the append. So another entry that later gets the same index is not taken for durable when the append

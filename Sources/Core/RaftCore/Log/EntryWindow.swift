@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Contiguous log entries in memory: grows and shrinks at the end, shrinks at the front. Amortised O(1) per entry.
 struct EntryWindow {

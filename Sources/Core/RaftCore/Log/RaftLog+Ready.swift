@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 extension RaftLog {
     // MARK: To the disk

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The Raft log and the indexes that track its progress. The log has three parts. Of the compacted entries, only the
 /// last term is known. The next entries exist only in `LogStorage`. The newest entries are in memory, and some of them

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The term of every entry of a stretch of the log, as runs: a log has one run per election, so terms stay known long
 /// after the entries have left memory. Lookups are O(log runs).

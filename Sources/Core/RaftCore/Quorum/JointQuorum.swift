@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Two sets of voters that must both agree, while membership moves from one to the other. With an empty outgoing set
 /// it is a simple majority. Source: the paper, section 6.

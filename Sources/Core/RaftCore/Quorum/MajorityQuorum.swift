@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The state of a vote.
 package enum VoteResult: UInt8, Sendable, Hashable {

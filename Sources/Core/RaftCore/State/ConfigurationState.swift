@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The membership as it is stored in snapshots: every array sorted and without duplicates. Source:
 /// `raftpb.ConfState`.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The type of a message. Raw values are those of `raftpb.MessageType`; its process-internal types (hup, beat, check
 /// quorum, storage threads, ...) are methods here and have no case.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The role of a member in its term.
 package enum Role: UInt8, Sendable, Hashable {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The append messages sent to one member and not acknowledged, oldest first: a window bounded in messages and bytes.
 package struct Inflights: Sendable, Hashable {

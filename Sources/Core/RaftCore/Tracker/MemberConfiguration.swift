@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The membership in the form the algorithm works with.
 package struct MemberConfiguration: Sendable, Hashable {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// A leader's knowledge of one member's log, and the state of replication to that member. Source: the paper, section
 /// 5.3 (nextIndex, matchIndex); the thesis, section 10.2 (pipelining).

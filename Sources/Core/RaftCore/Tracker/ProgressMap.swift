@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Members' progress in order of identity, so that nothing ever depends on a hash's order. Few members: O(n) access.
 package struct ProgressMap: Sendable {

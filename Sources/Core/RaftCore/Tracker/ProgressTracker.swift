@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The membership, what is known about each member, and the votes of the current campaign.
 package struct ProgressTracker: Sendable {

@@ -1,7 +1,7 @@
 // The members of a cluster: their addresses, the IDs derived from them, and how a member is stored. These are pure
 // values. The state machine owns the table of members, and changes it only when it applies log entries.
 
-package import Primitives
+package import MartletPrimitives
 
 /// One member of the cluster.
 package struct ClusterMember: Sendable, Equatable {

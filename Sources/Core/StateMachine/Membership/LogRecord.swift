@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-import Wire
+package import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 
 /// An entry by which the cluster remembers a fact about the members' logs.
 ///

@@ -1,6 +1,6 @@
-package import Primitives
-package import RaftCore
-import Wire
+package import MartletPrimitives
+package import MartletRaftCore
+import MartletWire
 
 /// A change of one member in the log: a `raftpb.ConfChangeV2` with a single step and a context. The context is a
 /// protobuf message: request ID 1 (uint64), member 2 (`MemberCodec`; for a removal or promotion only its ID), promotion

@@ -1,5 +1,5 @@
-package import Primitives
-package import Wire
+package import MartletPrimitives
+package import MartletWire
 
 /// Encodes a member for the store: the protobuf message `membershippb.Member`. Its nested messages are `RaftAttributes`
 /// (field 2: peer URLs, learner) and `Attributes` (field 3: name, client URLs). Martlet adds the member's key

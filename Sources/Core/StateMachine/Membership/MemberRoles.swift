@@ -1,5 +1,5 @@
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// Tells clients which members are store-only. etcd's API has no field for that, so a `MemberListResponse` ends with a
 /// field that etcd's clients skip: one for each such member, with its ID and role as `MemberCodec` encodes them. A

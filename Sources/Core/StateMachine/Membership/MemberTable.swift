@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The members of the cluster, and the IDs of those that were removed. Every member derives the same table from the
 /// log. A removed ID is never used again.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The checks that a leader makes before it proposes a change of the membership: pure functions of the member table and
 /// of the state of the other members. The rules are etcd's. `MemberTable` checks again when the entry is applied,

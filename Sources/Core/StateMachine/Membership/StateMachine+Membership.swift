@@ -1,7 +1,7 @@
-package import MVCC
-package import Primitives
-package import RaftCore
-package import Wire
+package import MartletMVCC
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletWire
 
 /// Changes of the membership.
 extension StateMachine {
@@ -51,11 +51,11 @@ extension StateMachine {
     /// revision.
     private func response(to change: MemberTable.Change) -> Bytes {
         let header = header(revision: 0)
-        let members = table.members.map(Wire.Member.init)
+        let members = table.members.map(MartletWire.Member.init)
         guard case .add(let added, _) = change else {
             return MemberListResponse(header: header, members: members).encoded()
         }
-        let member = Wire.Member(added)
+        let member = MartletWire.Member(added)
         var size = ProtoSize.message(1, header) + ProtoSize.message(2, member)
         for member in members { size += ProtoSize.message(3, member) }
         return Bytes(count: size) { buffer in
@@ -68,7 +68,7 @@ extension StateMachine {
     }
 }
 
-extension Wire.Member {
+extension MartletWire.Member {
     /// Converts a member for the client API.
     package init(_ member: ClusterMember) {
         self.init(

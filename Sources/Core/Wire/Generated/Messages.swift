@@ -1,6 +1,6 @@
 // Written by scripts/codecs from Sources/Libraries/EtcdAPI/Protos. Do not edit.
 
-package import Primitives
+package import MartletPrimitives
 
 /// `etcdserverpb.LeaseGrantRequest`.
 package struct LeaseGrantRequest: WireEncodable, Equatable, Sendable {

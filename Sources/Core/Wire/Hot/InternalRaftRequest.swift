@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// `etcdserverpb.InternalRaftRequest`: the payload of a normal log entry. It contains the bytes of a client's request
 /// unchanged, so that the request need not be encoded again. Source: etcd's `raft_internal.proto`.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// A decoded `mvccpb.KeyValue` over borrowed bytes. It is valid only as long as these bytes. If a field occurs twice,
 /// the last occurrence counts. Unknown fields are skipped. Source: etcd's `kv.proto`.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Writes protobuf fields into a buffer whose size was computed with `ProtoSize`. Writing past the end, or leaving
 /// bytes unwritten at `finish()`, is a programming error and stops the process.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// `raftpb.ConfState`: a configuration, simple or joint. `RaftEntry.swift` says which fields are always written.
 package struct RaftConfStateRecord: WireEncodable, Equatable, Sendable {

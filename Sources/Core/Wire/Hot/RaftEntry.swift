@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 // The raftpb messages are proto2, and etcd's Go code (etcd-io/raft v3.6 `raftpb/raft.pb.go`) marks their scalars as
 // non-nullable. So it always writes them, even if they are 0 or false: Entry.Type, Term and Index, every scalar of

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The scalars of `raftpb.Message`. `RaftEntry.swift` says why they are always written.
 package struct RaftMessageFields: Equatable, Sendable {

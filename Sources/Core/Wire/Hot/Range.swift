@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// `etcdserverpb.RangeRequest` over borrowed bytes. Source: etcd's `rpc.proto`.
 package struct RangeRequestView: WireEncodable {

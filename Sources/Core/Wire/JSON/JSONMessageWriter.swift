@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Writes one message as JSON as its bytes arrive, so that a large answer is never held as a whole. The format is that
 /// of etcd's grpc-gateway: field names as in the `.proto` files, 64-bit integers as text, bytes in base64, enums by

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Reads messages from JSON. It takes what the gateway of etcd 3.5 or that of 3.7 takes: both spellings of names,
 /// integers as text or numbers, bytes in either base64 or as a list of numbers, enums by name or number. Unknown fields

@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
 import SwiftProtobuf
-import Transport
 
 /// Finds the writes that the server would refuse for their size.
 ///

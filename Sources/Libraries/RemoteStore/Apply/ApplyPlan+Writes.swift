@@ -1,6 +1,6 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
 
 /// Carries out a plan. Every write is a compare-and-swap on the version that the plan has read.
 extension ApplyPlan {

@@ -1,5 +1,5 @@
-import Primitives
-import TransportSecurity
+import MartletPrimitives
+import MartletTransportSecurity
 
 /// A manifest with digests instead of its long values.
 ///

@@ -1,4 +1,4 @@
-import Client
+import MartletClient
 
 /// The place of a stored object, whether or not an API server would look there.
 package struct ObjectPlacement: Sendable {

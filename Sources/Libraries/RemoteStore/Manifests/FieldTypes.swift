@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The types of the fields in which people most often write a number for a text, or the reverse. An API server cannot
 /// decode such an object, and then fails every list of its kind. Source: Kubernetes' API reference.

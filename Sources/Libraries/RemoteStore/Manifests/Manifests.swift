@@ -1,6 +1,6 @@
 import FoundationEssentials
 import Glibc
-import YAML
+import MartletYAML
 
 /// Kubernetes objects from YAML or JSON, read as kubectl reads them. ``ObjectStore/apply(_:options:onEvent:)`` stores
 /// them.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Replaces the values of a Secret with their sizes, for output that may reach a log.
 ///

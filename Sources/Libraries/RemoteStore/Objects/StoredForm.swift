@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The outermost format of a stored value. Kubernetes adds formats from time to time, so a value that is not known here
 /// is not damaged for that reason.

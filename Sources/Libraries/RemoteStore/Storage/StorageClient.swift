@@ -1,7 +1,7 @@
-package import Client
-package import EtcdAPI
 import FoundationEssentials
-import Transport
+package import MartletClient
+package import MartletEtcdAPI
+import MartletTransport
 
 /// The requests that the store sends. They have the same form as those of the Kubernetes API server. Source:
 /// docs/internals/kubernetes-contract.md, section 2.

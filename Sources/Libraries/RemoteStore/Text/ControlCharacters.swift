@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Replaces the characters that a terminal would obey with escapes such as `\u001b`.
 package enum ControlCharacters {

@@ -1,7 +1,7 @@
 // Swift takes two strings for equal if Unicode calls them equivalent, such as "é" as one code point and as two. To the
 // store and to Kubernetes they differ, so names and values are compared by their bytes.
 
-import Primitives
+import MartletPrimitives
 
 extension String {
     package func hasSameBytes(as other: String) -> Bool { utf8.elementsEqual(other.utf8) }

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// A JSON document as a value. Numbers keep the distinction that Kubernetes makes: whole numbers are 64-bit integers,
 /// all others doubles.

@@ -1,4 +1,4 @@
-package import YAML
+package import MartletYAML
 
 /// A document of a YAML text, or a value of a JSON text, with the line and column of every field.
 ///

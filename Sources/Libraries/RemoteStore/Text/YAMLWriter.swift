@@ -1,5 +1,5 @@
-import Primitives
-import YAML
+import MartletPrimitives
+import MartletYAML
 
 /// Writes values as YAML in block style, with sorted keys. Strings that a parser could read as a number, boolean or
 /// date are quoted.

@@ -1,5 +1,5 @@
+import MartletPrimitives
 import NIOCore
-import Primitives
 
 /// The initial members of a cluster and their peer URLs, from `--initial-cluster`. The rules are etcd's.
 package struct InitialCluster: Sendable, CustomStringConvertible {

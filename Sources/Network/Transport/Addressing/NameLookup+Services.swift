@@ -1,4 +1,4 @@
-import CResolver
+import CMartletResolver
 import Glibc
 
 /// A server that a DNS SRV record names (RFC 2782).

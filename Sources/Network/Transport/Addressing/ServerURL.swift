@@ -1,5 +1,5 @@
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// The URL of a server: the address on which it listens, or at which others reach it.
 ///

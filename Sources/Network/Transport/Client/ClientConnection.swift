@@ -1,6 +1,6 @@
-import CNghttp2
+import CMartletNghttp2
+import MartletPrimitives
 package import NIOCore
-import Primitives
 
 /// An HTTP/2 connection of a client. Calls become streams, and responses go to the completions and handlers of the
 /// calls.

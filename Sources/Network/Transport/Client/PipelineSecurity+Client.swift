@@ -1,5 +1,5 @@
+package import MartletTransportSecurity
 import NIOCore
-package import TransportSecurity
 
 extension PipelineSecurity {
     /// TLS for an outgoing connection.

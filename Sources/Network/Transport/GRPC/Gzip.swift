@@ -1,5 +1,5 @@
-import CZlib
-import Primitives
+import CMartletZlib
+import MartletPrimitives
 
 /// Compresses and decompresses whole messages with gzip. All calls of an event loop use the same object. Owner: that
 /// loop.

@@ -1,6 +1,6 @@
 import DequeModule
+package import MartletPrimitives
 package import NIOCore
-package import Primitives
 
 /// The caller's side of a call that is made within the process, to the services of the caller's event loop. The service
 /// sees an ordinary `RPCCall`.

@@ -1,4 +1,4 @@
-import CNghttp2
+import CMartletNghttp2
 import NIOCore
 
 // Plain HTTP requests over HTTP/2: `/metrics` and `/health`, for clients that negotiated h2.

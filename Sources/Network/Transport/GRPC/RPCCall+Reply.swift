@@ -1,4 +1,4 @@
-import CNghttp2
+import CMartletNghttp2
 import NIOCore
 
 /// Constant lists of response headers.

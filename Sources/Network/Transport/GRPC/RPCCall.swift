@@ -1,6 +1,6 @@
-import CNghttp2
+import CMartletNghttp2
+import MartletPrimitives
 package import NIOCore
-import Primitives
 
 /// A call on the server, from its headers to its trailers.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The sides of a call that can send more than one message.
 package enum RPCKind: UInt8, Sendable {

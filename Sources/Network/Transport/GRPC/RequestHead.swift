@@ -1,5 +1,5 @@
+import MartletPrimitives
 import NIOCore
-import Primitives
 
 /// The headers of a request. nghttp2 decodes them field by field; the common ones need no allocation. This is a class,
 /// because each access to a struct inside the call would be checked for exclusivity at run time. Owner: the call.

@@ -1,5 +1,5 @@
+import MartletPrimitives
 import NIOCore
-import Primitives
 
 /// An object with a deadline: a call, or a connection with its timers. Owner: the event loop of the `DeadlineWheel`.
 /// The wheel does not retain the entry, so cancel it before the last reference is released.

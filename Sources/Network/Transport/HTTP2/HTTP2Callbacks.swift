@@ -1,6 +1,6 @@
-import CNghttp2
+import CMartletNghttp2
+import MartletPrimitives
 import NIOCore
-import Primitives
 
 /// The callbacks of nghttp2. They find the `HTTP2Session` through `user_data` and call its methods, without reference
 /// counting. This is safe, because nghttp2 runs only within methods of the session, which keep it alive.

@@ -1,7 +1,7 @@
-import CNghttp2
+import CMartletNghttp2
 import Glibc
+import MartletPrimitives
 import NIOCore
-import Primitives
 
 /// An HTTP/2 connection without I/O. It owns an `nghttp2_session`. Received bytes go into `receive`, and `drain`
 /// returns the bytes to send. Events call methods that `ServerConnection` and `ClientConnection` override.

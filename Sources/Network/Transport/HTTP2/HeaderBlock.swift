@@ -1,4 +1,4 @@
-import CNghttp2
+import CMartletNghttp2
 
 /// A constant list of header fields. nghttp2 reads the bytes in place (`NO_COPY`), so they are never freed.
 struct StaticHeaderBlock: @unchecked Sendable {

@@ -1,8 +1,8 @@
 import Glibc
+import MartletTransportSecurity
 import NIOConcurrencyHelpers
 package import NIOCore
 import NIOPosix
-import TransportSecurity
 
 /// Refers to the state of an event loop. Any thread may hold it, but only the loop may use the value.
 private struct LoopReference: Sendable {

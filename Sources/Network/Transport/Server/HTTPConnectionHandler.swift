@@ -1,5 +1,5 @@
+import MartletTransportSecurity
 import NIOCore
-import TransportSecurity
 
 /// The HTTP handler of a server connection. It waits for the TLS handshake and detects the protocol, from ALPN or the
 /// first bytes. Then it passes bytes to `ServerConnection`, or to the HTTP/1.1 handlers that it adds. Owner: the

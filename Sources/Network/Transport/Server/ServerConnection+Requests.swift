@@ -1,4 +1,4 @@
-import CNghttp2
+import CMartletNghttp2
 import NIOCore
 
 // Decodes requests and passes them to the dispatcher.

@@ -1,6 +1,6 @@
-import CNghttp2
+import CMartletNghttp2
+import MartletPrimitives
 import NIOCore
-import Primitives
 
 /// An HTTP/2 connection of the server. Streams become `RPCCall`s, calls go to the dispatcher, and replies become
 /// frames. Owner: the connection's event loop. It exists from the detection of the protocol until `connectionClosed`.

@@ -1,4 +1,4 @@
-import CPlatform
+import CMartletPlatform
 import NIOPosix
 
 /// The threads that run Swift's tasks in the programs `martlet` and `martletctl`.

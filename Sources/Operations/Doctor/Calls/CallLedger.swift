@@ -1,6 +1,6 @@
-import Diagnosis
-import Primitives
-import ToolSupport
+import MartletDiagnosis
+import MartletPrimitives
+import MartletToolSupport
 
 /// Decides from one verdict after another which messages are due. Pure.
 ///

@@ -1,7 +1,7 @@
-import Diagnosis
-import Host
-package import Primitives
-package import ToolSupport
+import MartletDiagnosis
+import MartletHost
+package import MartletPrimitives
+package import MartletToolSupport
 
 /// Whom a run of `doctor` tells of its findings. The fields have the meaning of its flags.
 package struct CallRequest {

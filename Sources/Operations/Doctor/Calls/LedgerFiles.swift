@@ -1,11 +1,11 @@
-import Diagnosis
 import Glibc
-import Host
-import IOInterfaces
-import Primitives
-import SystemIO
-import ToolSupport
-import TransportSecurity
+import MartletDiagnosis
+import MartletHost
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransportSecurity
 
 /// A `CallLedger` and its files, which are JSON. One run at a time holds them.
 ///

@@ -1,9 +1,9 @@
-import Client
-import Host
+import MartletClient
+import MartletHost
+import MartletPrimitives
+package import MartletToolSupport
+import MartletTransport
 import NIOCore
-import Primitives
-package import ToolSupport
-import Transport
 
 /// The URL of `--notify` or `--heartbeat`. Its path is usually the only secret, so no error repeats more than the host.
 package struct Receiver {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Hand-made settings that the commands cannot work with.
 extension HostFindings {

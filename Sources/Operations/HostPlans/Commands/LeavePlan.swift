@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The plan of `leave`.
 extension HostPlan {

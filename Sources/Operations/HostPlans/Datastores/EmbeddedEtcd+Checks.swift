@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The checks of a move from embedded etcd.
 extension HostFindings {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The embedded etcd of this host's k3s.
 package struct EtcdFindings: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// All that a plan knows about a host.
 package struct HostFindings: Sendable {

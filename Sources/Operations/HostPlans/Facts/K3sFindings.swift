@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The k3s of a host: its settings as k3s combines them, and what its folder holds.
 package struct K3sFindings: Sendable {

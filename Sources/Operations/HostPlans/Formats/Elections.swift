@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The timers with which the controllers of one k3s server elect their leaders.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The code that `invite` prints and `join` takes.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// All that a new machine needs besides the backups.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// What a k3s server has outside of its datastore. Each member keeps its record in the store, so every backup has it.
 ///

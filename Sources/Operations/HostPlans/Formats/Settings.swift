@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Variables, in the format of systemd's `EnvironmentFile`.
 package struct Settings: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The settings of k3s that all servers of a cluster must have alike. k3s itself compares some of them, but only with
 /// its embedded etcd. Source: `CriticalControlArgs` in k3s' package `config`, and "Critical Configuration Values" in

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Go's text formats in etcdctl's output: quoted strings, sizes and hexadecimal numbers. Scripts parse them, so they
 /// must match byte for byte.

@@ -1,5 +1,5 @@
-package import EtcdAPI
-import Primitives
+package import MartletEtcdAPI
+import MartletPrimitives
 
 /// The parts of a record that `get` prints in the simple format.
 package enum RecordParts: Sendable {

@@ -1,6 +1,6 @@
-package import EtcdAPI
 import FoundationEssentials
-package import Primitives
+package import MartletEtcdAPI
+package import MartletPrimitives
 package import SwiftProtobuf
 
 /// The output formats of `-w`.

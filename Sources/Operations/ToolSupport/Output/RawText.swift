@@ -1,6 +1,6 @@
 import Glibc
-import IOInterfaces
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// Represents arbitrary bytes as a `String`: the parser takes strings, but keys and values are bytes. A byte that is
 /// not part of valid UTF-8 becomes one of the last 256 code points, which are private. If the input contains such a

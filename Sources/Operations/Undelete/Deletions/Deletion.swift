@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 import RemoteStore
 
 /// Deletions of objects that belong together, such as those of one `kubectl delete -f`.

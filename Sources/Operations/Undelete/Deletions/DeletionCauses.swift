@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// Tells which deletions follow from others. Endings are named by their place in `endings`.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Divides the deletions of a history into those that belong together, and drops the routine ones. It has no I/O.
 ///

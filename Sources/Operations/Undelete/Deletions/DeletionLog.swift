@@ -1,5 +1,5 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import RemoteStore
 
 /// Collects the deletions of all objects in a history. It has no I/O, keeps no values, and gets its parts as a

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// An object from its creation to its deletion, with what it takes to tell why it went.

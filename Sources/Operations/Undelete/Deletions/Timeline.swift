@@ -1,5 +1,5 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import RemoteStore
 
 /// A point in a history.

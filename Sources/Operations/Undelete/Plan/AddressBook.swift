@@ -1,5 +1,5 @@
 import Glibc
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// The cluster IPs and node ports of the target's Services, and the pod ranges of its Nodes.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// The terminating objects that wait for an operator. It has no I/O.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// Judges whether the target's API server can read old values. One value that it cannot read breaks every list of its

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// The reason why a written key is gone again, terminating, or replaced.

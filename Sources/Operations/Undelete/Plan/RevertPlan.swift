@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// Decides whether an old version may replace an object. It has no I/O.

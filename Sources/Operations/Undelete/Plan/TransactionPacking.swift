@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// The limits of a server for one transaction. The defaults are etcd's, and Martlet's.

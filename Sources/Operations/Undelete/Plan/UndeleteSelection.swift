@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// The objects of the source that belong to a scope, and their ties. Objects are named by their place in `objects`.

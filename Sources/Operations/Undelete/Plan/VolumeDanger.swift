@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 import RemoteStore
 
 /// Finds the volumes whose data Kubernetes is about to erase. It has no I/O.

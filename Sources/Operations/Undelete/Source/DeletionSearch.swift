@@ -1,5 +1,5 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import RemoteStore
 
 /// The revision that serves all keys, and the reason for it.

@@ -1,5 +1,5 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import RemoteStore
 
 /// Gets the history of a source in parts, the newest part first, until it has enough. Parts may overlap, and there may be

@@ -1,7 +1,7 @@
-package import Backups
-import DataTransfer
-import MVCC
-import Primitives
+package import MartletBackups
+import MartletDataTransfer
+import MartletMVCC
+import MartletPrimitives
 
 /// The state that a source had at the chosen revision.
 package struct SourceState {

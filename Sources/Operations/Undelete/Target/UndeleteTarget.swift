@@ -1,9 +1,9 @@
-import Backups
-package import Client
-import EtcdAPI
 import FoundationEssentials
-import Primitives
-import Transport
+import MartletBackups
+package import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTransport
 
 /// The running store, which may be Martlet or etcd.
 package struct UndeleteTarget {

@@ -1,8 +1,8 @@
-import Backups
-import Client
-package import Primitives
+import MartletBackups
+import MartletClient
+package import MartletPrimitives
+import MartletTransport
 import RemoteStore
-import Transport
 
 /// Carries out the transactions of a plan, and finds out what has become of the keys.
 package struct UndeleteWrites {

@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
 import Glibc
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletToolSupport
 import NIOCore
-import ServerProcesses
-import ToolSupport
 
 extension ServerProcess {
     /// A server under test, with an empty folder and room for the largest workload.

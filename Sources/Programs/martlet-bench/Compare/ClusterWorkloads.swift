@@ -1,11 +1,11 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import Glibc
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletServerProcesses
+import MartletToolSupport
 import NIOCore
-import Primitives
-import ServerProcesses
-import ToolSupport
 
 /// The context of a workload.
 struct ClusterContext {

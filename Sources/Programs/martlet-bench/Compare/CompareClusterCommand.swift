@@ -1,5 +1,5 @@
 import ArgumentParser
-import ToolSupport
+import MartletToolSupport
 
 struct CompareClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 import ArgumentParser
-import ServerProcesses
-import ToolSupport
+import MartletServerProcesses
+import MartletToolSupport
 
 struct CompareCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

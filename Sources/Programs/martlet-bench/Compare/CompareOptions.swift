@@ -1,6 +1,6 @@
 import ArgumentParser
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// A workload of a comparison. It runs on new servers.
 struct CompareWorkload<Context>: Sendable {

@@ -1,5 +1,5 @@
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// The comparison as a table for the terminal, and as JSON.
 extension CompareReport {

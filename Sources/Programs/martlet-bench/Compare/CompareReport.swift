@@ -1,5 +1,5 @@
-import Primitives
-import ToolSupport
+import MartletPrimitives
+import MartletToolSupport
 
 /// The figures of all rounds of a comparison, and their medians and ratios.
 struct CompareReport: Sendable {

@@ -1,8 +1,8 @@
-import Client
+import MartletClient
+import MartletPrimitives
+import MartletServerProcesses
+import MartletToolSupport
 import NIOCore
-import Primitives
-import ServerProcesses
-import ToolSupport
 
 /// A figure of a comparison.
 struct CompareMetric: Sendable, Hashable {

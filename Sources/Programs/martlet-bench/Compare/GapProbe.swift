@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletToolSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
-import ServerProcesses
-import ToolSupport
-import Transport
 
 /// Measures the time without successful writes. Any task may use it.
 struct GapProbe: Sendable {

@@ -1,8 +1,8 @@
 import FoundationEssentials
 import Glibc
+import MartletServerProcesses
+import MartletToolSupport
 import NIOCore
-import ServerProcesses
-import ToolSupport
 
 /// Workloads that leave a server idle for most of the time.
 enum LightWorkloads {

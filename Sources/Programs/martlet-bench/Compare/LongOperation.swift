@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletToolSupport
 import NIOCore
-import ServerProcesses
 import SwiftProtobuf
-import ToolSupport
 
 /// A call that changes many keys. The benchmark measures how long the call delays another client's writes.
 enum LongOperation: String, CaseIterable {

@@ -1,6 +1,6 @@
+import MartletToolSupport
 import NIOCore
 import NIOPosix
-import ToolSupport
 
 /// A TCP relay on loopback that delays all bytes, like a long-distance link with unlimited bandwidth.
 struct SlowLink {

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
-import ServerProcesses
-import ToolSupport
+import MartletServerProcesses
+import MartletToolSupport
 
 /// A loop-mounted file system for a member's data. While it is frozen, its writes and syncs wait; other disks are not
 /// affected. Needs root. Owner: one task.

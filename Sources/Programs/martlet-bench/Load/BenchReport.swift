@@ -1,7 +1,7 @@
+import MartletPrimitives
+import MartletToolSupport
 import NIOCore
-import Primitives
 import RemoteStore
-import ToolSupport
 
 /// The server's CPU time and memory during a run.
 struct ServerUse: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The keys of a workload: a prefix and a number in base 36 with a fixed number of digits. Keys have equal lengths, are
 /// printable, and sort like their numbers.

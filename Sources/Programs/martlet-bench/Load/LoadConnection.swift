@@ -1,8 +1,8 @@
-import Client
+import MartletClient
+import MartletToolSupport
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import ToolSupport
-import Transport
-import TransportSecurity
 
 /// A connection of the load generator, with the transport's callback interface. Owner: its event loop, except for
 /// `connect` and `close`.

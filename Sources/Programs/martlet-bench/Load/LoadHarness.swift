@@ -1,8 +1,8 @@
-import Client
+import MartletClient
+import MartletToolSupport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import ToolSupport
-import TransportSecurity
 
 /// The server of a benchmark, and the connections to it.
 struct BenchTarget: Sendable {

@@ -1,6 +1,6 @@
+import MartletToolSupport
+import MartletTransport
 import NIOCore
-import ToolSupport
-import Transport
 
 /// A call of a workload.
 struct LoadCall {

@@ -1,7 +1,7 @@
 import Glibc
+import MartletToolSupport
 import NIOConcurrencyHelpers
 import NIOCore
-import ToolSupport
 
 /// Shows the progress of a run on stderr: on a terminal as a line that is redrawn ten times a second, else as a line
 /// every five seconds. Any thread may use it.

@@ -1,4 +1,4 @@
-import Wire
+import MartletWire
 
 /// Reads the response fields that the workloads check, without copying.
 enum ReplyReader {

@@ -1,8 +1,8 @@
-import Client
+import MartletClient
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOConcurrencyHelpers
-import Primitives
-import Transport
-import Wire
 
 /// The requests of a Kubernetes API server for 60 resources: creations, guaranteed updates and deletions as
 /// transactions on the mod revision, reads of one object, paged lists at a pinned revision, and counts.

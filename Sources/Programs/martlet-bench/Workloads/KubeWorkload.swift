@@ -1,9 +1,9 @@
-import Client
+import MartletClient
+import MartletToolSupport
+import MartletTransport
+import MartletWire
 import NIOConcurrencyHelpers
 import NIOCore
-import ToolSupport
-import Transport
-import Wire
 
 /// The calls of `KubeSource` with a watch on each prefix, like the caches of an API server.
 struct KubeWorkload: Sendable {

@@ -1,8 +1,8 @@
-import Client
+import MartletClient
+import MartletToolSupport
+import MartletTransport
+import MartletWire
 import NIOCore
-import ToolSupport
-import Transport
-import Wire
 
 /// The heartbeats of Kubernetes nodes. Each node updates its Lease object by a transaction on the mod revision, and
 /// one watch receives all updates with their previous values.

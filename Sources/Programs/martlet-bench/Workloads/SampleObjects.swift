@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// Keys and values for `KubeSource` from manifests. Each object has its own name, namespace and uid. An annotation pads
 /// the object to a randomly chosen size.

@@ -1,7 +1,7 @@
-import Client
-import Primitives
-import Transport
-import Wire
+import MartletClient
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 
 /// Puts of values of one size.
 final class PutSource: LoadSource {

@@ -1,9 +1,9 @@
-import Client
+import MartletClient
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import ToolSupport
-import Transport
-import Wire
 
 /// The workloads without watches.
 enum SimpleWorkloads {

@@ -1,10 +1,10 @@
-import Client
+import MartletClient
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
+import MartletWire
 import NIOConcurrencyHelpers
 import NIOCore
-import Primitives
-import ToolSupport
-import Transport
-import Wire
 
 /// Puts keys under a prefix that many watchers watch. Each value begins with its sending time, which gives the delay of
 /// each event. Every watcher must receive all events in order.

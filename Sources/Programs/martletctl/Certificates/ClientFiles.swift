@@ -1,9 +1,9 @@
-import Client
 import Glibc
-import Host
-import Primitives
-import ToolSupport
-import TransportSecurity
+import MartletClient
+import MartletHost
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransportSecurity
 
 /// The certificate, the key and the root of one client of a cluster that has a CA of its own.
 struct ClientFiles {

@@ -1,10 +1,10 @@
-import Diagnosis
 import Glibc
-import IOInterfaces
-import Primitives
-import SystemIO
-import ToolSupport
-import TransportSecurity
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransportSecurity
 
 /// The record of a certificate that was issued with `--renew`: all that is needed to issue it again. It is a JSON file
 /// that has paths and no secret.

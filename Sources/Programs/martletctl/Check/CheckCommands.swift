@@ -1,7 +1,7 @@
 import ArgumentParser
-import Client
-import Primitives
-import ToolSupport
+import MartletClient
+import MartletPrimitives
+import MartletToolSupport
 
 /// The loads, limits and texts are etcdctl's.
 struct CheckCommand: AsyncParsableCommand {

@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
+import MartletTransport
 import NIOConcurrencyHelpers
 import NIOCore
 import SwiftProtobuf
-import ToolSupport
-import Transport
 
 /// The clients of a check. Each has a connection of its own and one write in flight.
 struct CheckLoad: Sendable {

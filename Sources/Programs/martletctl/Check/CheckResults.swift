@@ -1,4 +1,4 @@
-import ToolSupport
+import MartletToolSupport
 
 /// The latencies and errors of a check's writes.
 struct CheckResults: Sendable {

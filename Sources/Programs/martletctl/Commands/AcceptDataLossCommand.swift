@@ -1,9 +1,9 @@
 import ArgumentParser
-import DataTransfer
-import IOInterfaces
-import MemberCore
-import SystemIO
-import ToolSupport
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletSystemIO
+import MartletToolSupport
 
 struct AcceptDataLossCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

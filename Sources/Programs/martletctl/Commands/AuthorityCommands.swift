@@ -1,12 +1,12 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import Glibc
-import Host
-import Peers
-import Primitives
-import ToolSupport
-import TransportSecurity
+import MartletClient
+import MartletEtcdAPI
+import MartletHost
+import MartletPeers
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransportSecurity
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 import ArgumentParser
-import Backups
-import Primitives
-import ToolSupport
+import MartletBackups
+import MartletPrimitives
+import MartletToolSupport
 
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

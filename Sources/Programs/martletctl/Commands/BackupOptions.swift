@@ -1,7 +1,7 @@
 import ArgumentParser
-import Backups
-import Restore
-import ToolSupport
+import MartletBackups
+import MartletRestore
+import MartletToolSupport
 
 /// The public keys that a file is encrypted for.
 struct RecipientOptions: ParsableArguments {

@@ -1,13 +1,13 @@
 import ArgumentParser
-import Backups
-import DataTransfer
 import Glibc
-import IOInterfaces
-import Primitives
-import Snapshots
-import SystemIO
-import ToolSupport
-import Transport
+import MartletBackups
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSnapshots
+import MartletSystemIO
+import MartletToolSupport
+import MartletTransport
 
 /// The command of the package's timer.
 struct BackupSaveCommand: AsyncParsableCommand {

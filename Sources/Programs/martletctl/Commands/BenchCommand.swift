@@ -1,8 +1,8 @@
 import ArgumentParser
-import Client
 import Glibc
-import IOInterfaces
-import ToolSupport
+import MartletClient
+import MartletIOInterfaces
+import MartletToolSupport
 
 /// Runs martlet-bench in place of this process, with the endpoints and TLS files of the global options.
 struct BenchCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ToolSupport
+import MartletToolSupport
 
 struct CompletionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

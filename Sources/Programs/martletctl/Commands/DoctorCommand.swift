@@ -1,11 +1,11 @@
 import ArgumentParser
-import Client
-import Diagnosis
-import Doctor
-import Host
-import HostPlans
-import Primitives
-import ToolSupport
+import MartletClient
+import MartletDiagnosis
+import MartletDoctor
+import MartletHost
+import MartletHostPlans
+import MartletPrimitives
+import MartletToolSupport
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

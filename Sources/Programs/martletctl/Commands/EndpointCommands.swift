@@ -1,10 +1,10 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 import NIOCore
-import Primitives
-import ToolSupport
 
 struct EndpointCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

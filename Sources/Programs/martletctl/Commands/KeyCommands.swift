@@ -1,9 +1,9 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import FoundationEssentials
-import ToolSupport
-import Transport
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
+import MartletTransport
 
 /// The arguments and flags of `get`.
 struct GetArguments: ParsableArguments {

@@ -1,11 +1,11 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import FoundationEssentials
 import Glibc
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
+import MartletTransport
 import Synchronization
-import ToolSupport
-import Transport
 
 struct LockCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,10 +1,10 @@
 import ArgumentParser
-import Client
-import DataTransfer
-import EtcdAPI
-import ToolSupport
-import Transport
-import Versioning
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletToolSupport
+import MartletTransport
+import MartletVersioning
 
 struct AlarmCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

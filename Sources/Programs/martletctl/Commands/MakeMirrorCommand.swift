@@ -1,10 +1,10 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
+import MartletTransport
 import SwiftProtobuf
-import ToolSupport
-import Transport
 
 struct MakeMirrorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

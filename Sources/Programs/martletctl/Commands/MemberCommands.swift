@@ -1,8 +1,8 @@
 import ArgumentParser
-import Client
-import EtcdAPI
-import ToolSupport
-import Transport
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
+import MartletTransport
 
 struct MemberCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 import ArgumentParser
-import DataTransfer
-import ToolSupport
+import MartletDataTransfer
+import MartletToolSupport
 
 struct MigrateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import FoundationEssentials
-import ToolSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
 
 struct RoleCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

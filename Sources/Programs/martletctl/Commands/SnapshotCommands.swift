@@ -1,11 +1,11 @@
 import ArgumentParser
-import Backups
-import Client
-import DataTransfer
-import EtcdAPI
 import FoundationEssentials
 import Glibc
-import ToolSupport
+import MartletBackups
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletToolSupport
 
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,10 +1,10 @@
 import ArgumentParser
-import DataTransfer
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import ToolSupport
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletToolSupport
 
 enum SnapshotFormatName: String, CaseIterable, ExpressibleByArgument {
     case martlet, etcd

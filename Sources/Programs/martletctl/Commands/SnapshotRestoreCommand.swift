@@ -1,9 +1,9 @@
 import ArgumentParser
-import Backups
-import DataTransfer
-import Primitives
-import Restore
-import ToolSupport
+import MartletBackups
+import MartletDataTransfer
+import MartletPrimitives
+import MartletRestore
+import MartletToolSupport
 
 struct SnapshotRestoreCommand: ParsableCommand {
     /// The default revision bump, which is more than a cluster writes between two backups. etcdutl's default is 0.

@@ -1,7 +1,7 @@
 import ArgumentParser
-import Client
-import EtcdAPI
-import ToolSupport
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
 
 struct TxnCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

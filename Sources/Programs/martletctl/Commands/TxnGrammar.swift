@@ -1,7 +1,7 @@
 import ArgumentParser
-import EtcdAPI
 import FoundationEssentials
-import ToolSupport
+import MartletEtcdAPI
+import MartletToolSupport
 
 /// The grammar of `txn`: three blocks of lines (compares, requests on success, requests on failure), each ended by an
 /// empty line.

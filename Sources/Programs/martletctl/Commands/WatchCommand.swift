@@ -1,10 +1,10 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import FoundationEssentials
 import Glibc
-import ToolSupport
-import Transport
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
+import MartletTransport
 
 /// The arguments and flags of `watch`, on the command line and in interactive mode.
 struct WatchArguments: ParsableArguments {

@@ -1,9 +1,9 @@
 import ArgumentParser
-import Client
+import MartletClient
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 import NIOCore
-import Primitives
-import ToolSupport
-import Transport
 
 struct ConsoleCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -57,7 +57,7 @@ struct ConsoleCommand: AsyncParsableCommand {
 /// The dispatcher of a server that speaks only plain HTTP.
 private final class NoCalls: RPCDispatcher {
     var methodCount: Int { 0 }
-    func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { nil }
+    func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? { nil }
     func hasService(_ service: String) -> Bool { false }
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {}
     func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? { nil }

@@ -1,6 +1,6 @@
-import Client
+import MartletClient
+import MartletTransport
 import NIOCore
-import Transport
 
 /// Passes a browser's requests for `/SECRET/console/...` to a member, with the command's credentials. Owner: the event
 /// loop.

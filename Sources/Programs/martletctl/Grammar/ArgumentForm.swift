@@ -1,7 +1,7 @@
 import ArgumentParser
-import Host
-import Primitives
-import ToolSupport
+import MartletHost
+import MartletPrimitives
+import MartletToolSupport
 
 /// A command line in etcdctl's syntax, converted to the syntax that ArgumentParser accepts.
 struct ArgumentForm {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Primitives
+import MartletPrimitives
 
 /// Finds the commands that a user may have meant by a word that is no command.
 enum CommandSuggestion {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ToolSupport
+import MartletToolSupport
 
 /// Finds the command that arguments name, by the rules of cobra, the command parser of etcd's tools: flags may stand
 /// before and between the names, and a name may be shortened.

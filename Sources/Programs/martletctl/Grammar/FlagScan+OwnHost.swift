@@ -1,6 +1,6 @@
 import Glibc
-import Host
-import HostPlans
+import MartletHost
+import MartletHostPlans
 
 /// Adds what a command line leaves out and the host knows. A flag or a variable always wins.
 extension FlagScan {

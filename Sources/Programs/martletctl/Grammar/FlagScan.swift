@@ -1,4 +1,4 @@
-import ToolSupport
+import MartletToolSupport
 
 /// The arguments of one command, read by the rules of pflag, the flag parser of etcd's tools.
 ///

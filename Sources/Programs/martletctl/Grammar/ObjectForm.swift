@@ -1,5 +1,5 @@
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// kubectl's way to read objects: `get KIND` with a flag that only objects have is `resource get KIND`, and `-w` without
 /// an output format is `--watch`. Under etcd's names `get` always reads keys.

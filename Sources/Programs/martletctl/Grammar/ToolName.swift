@@ -1,5 +1,5 @@
-import IOInterfaces
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// The name under which the tool was started. Scripts that use etcd's names expect etcd's formats and defaults.
 enum ToolName: String {

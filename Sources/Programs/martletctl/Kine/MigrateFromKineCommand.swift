@@ -1,11 +1,11 @@
 import ArgumentParser
-import Client
-import DataTransfer
 import Glibc
-import Kine
-import Primitives
-import ToolSupport
-import Transport
+import MartletClient
+import MartletDataTransfer
+import MartletKine
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 
 struct MigrateFromKineCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,11 +1,11 @@
 import ArgumentParser
-import Client
-import DataTransfer
-import EtcdAPI
 import FoundationEssentials
-import Kine
-import SystemIO
-import ToolSupport
+import MartletClient
+import MartletDataTransfer
+import MartletEtcdAPI
+import MartletKine
+import MartletSystemIO
+import MartletToolSupport
 
 struct MigrateToKineCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
-import Primitives
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 import SwiftProtobuf
-import ToolSupport
 
 /// Responses of `etcdserverpb.Auth`.
 extension Printer {

@@ -1,6 +1,6 @@
-import EtcdAPI
-package import Primitives
-import ToolSupport
+import MartletEtcdAPI
+package import MartletPrimitives
+import MartletToolSupport
 
 /// The result of `endpoint health` for one endpoint.
 package struct EndpointHealth: Sendable {

@@ -1,7 +1,7 @@
-import DataTransfer
-import MVCC
-import Primitives
-import ToolSupport
+import MartletDataTransfer
+import MartletMVCC
+import MartletPrimitives
+import MartletToolSupport
 
 /// The output of commands that read a file.
 extension Printer {

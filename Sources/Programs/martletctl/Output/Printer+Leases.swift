@@ -1,6 +1,6 @@
-import EtcdAPI
-import Primitives
-import ToolSupport
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 
 extension Printer {
     /// Prints the response of `lease grant`.

@@ -1,7 +1,7 @@
-import EtcdAPI
-import Primitives
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 import SwiftProtobuf
-import ToolSupport
 
 extension Printer {
     /// Prints the response of `member list`.

@@ -1,10 +1,10 @@
-import DataTransfer
-import Diagnosis
 import Glibc
+import MartletDataTransfer
+import MartletDiagnosis
+import MartletPrimitives
+import MartletToolSupport
 import NIOCore
-import Primitives
 import Synchronization
-import ToolSupport
 
 /// Shows the progress of a long command on stderr: as one line on a terminal, as lines of JSON with `-w json`, and
 /// otherwise not at all. A command that ends quickly shows nothing. Any thread may use this type.

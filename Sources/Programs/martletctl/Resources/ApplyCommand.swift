@@ -1,6 +1,6 @@
 import ArgumentParser
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// Creates or updates objects from manifests, by three-way merge. `ObjectStore.apply` does the work.
 struct ApplyCommand: AsyncParsableCommand {

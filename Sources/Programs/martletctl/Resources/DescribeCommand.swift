@@ -1,9 +1,9 @@
 import ArgumentParser
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// Prints an object and the metadata of its record.
 struct DescribeCommand: AsyncParsableCommand {

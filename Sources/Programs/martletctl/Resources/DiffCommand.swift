@@ -1,6 +1,6 @@
 import ArgumentParser
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// Shows the changes that `apply` would make. `ObjectStore.diff` does the work.
 struct DiffCommand: AsyncParsableCommand {

@@ -1,5 +1,5 @@
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// Applies a label selector to stored objects, and remembers those whose labels cannot be read.
 struct ObjectChoice {

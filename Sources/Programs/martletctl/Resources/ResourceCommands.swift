@@ -1,7 +1,7 @@
 import ArgumentParser
-import Client
+import MartletClient
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// Commands on resource objects, which are stored under `/registry`.
 ///

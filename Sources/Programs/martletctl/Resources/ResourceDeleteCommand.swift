@@ -1,6 +1,6 @@
 import ArgumentParser
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// Deletes objects by name, by labels, or from manifests.
 ///

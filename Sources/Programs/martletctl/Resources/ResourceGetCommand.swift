@@ -1,6 +1,6 @@
 import ArgumentParser
+import MartletToolSupport
 import RemoteStore
-import ToolSupport
 
 /// The output formats for objects.
 enum ObjectOutput: String, ExpressibleByArgument, CaseIterable {

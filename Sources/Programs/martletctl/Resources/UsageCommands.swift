@@ -1,6 +1,6 @@
 import ArgumentParser
-import Primitives
-import ToolSupport
+import MartletPrimitives
+import MartletToolSupport
 
 /// The flags that `du` and `top` share.
 struct UsageOptions: ParsableArguments {

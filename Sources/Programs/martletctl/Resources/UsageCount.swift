@@ -1,9 +1,9 @@
-import Client
-import Diagnosis
-import EtcdAPI
 import FoundationEssentials
-import Primitives
-import Transport
+import MartletClient
+import MartletDiagnosis
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTransport
 
 /// Makes a `UsageTable` through etcd's API. It reads all keys without values, and estimates sizes from some values of
 /// each resource unless `--exact` is given. Writes are counted by a watch.

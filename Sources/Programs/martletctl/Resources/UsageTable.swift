@@ -1,11 +1,11 @@
-import Client
-import Diagnosis
-import Doctor
-import EtcdAPI
-import Primitives
+import MartletClient
+import MartletDiagnosis
+import MartletDoctor
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 import RemoteStore
-import ToolSupport
-import Transport
 
 /// Keys, bytes and writes by resource. A member with a console counts them itself.
 struct UsageTable {

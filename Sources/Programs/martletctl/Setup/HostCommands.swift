@@ -1,9 +1,9 @@
 import ArgumentParser
 import FoundationEssentials
-import HostPlans
-import HostSteps
-import Primitives
-import ToolSupport
+import MartletHostPlans
+import MartletHostSteps
+import MartletPrimitives
+import MartletToolSupport
 
 /// The flags of all commands that change the host.
 struct ConsentOptions: ParsableArguments {

@@ -1,10 +1,10 @@
 import ArgumentParser
-import Client
-import Doctor
 import Glibc
-import Primitives
-import ToolSupport
-import Transport
+import MartletClient
+import MartletDoctor
+import MartletPrimitives
+import MartletToolSupport
+import MartletTransport
 
 struct TopCommand: AsyncParsableCommand {
     /// The number of recent samples that the sync latency distribution covers.

@@ -1,8 +1,8 @@
-import Diagnosis
-import Doctor
-import EtcdAPI
-import Primitives
-import ToolSupport
+import MartletDiagnosis
+import MartletDoctor
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletToolSupport
 
 /// Formats samples of a cluster as the screen of `top`.
 package struct TopView: Sendable {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Backups
-import Primitives
-import ToolSupport
-import Undelete
+import MartletBackups
+import MartletPrimitives
+import MartletToolSupport
+import MartletUndelete
 
 /// Lists the deletions of a source, each with the command that undoes it.
 struct DeletedCommand: AsyncParsableCommand {

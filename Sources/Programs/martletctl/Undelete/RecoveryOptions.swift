@@ -1,8 +1,8 @@
 import ArgumentParser
-import Primitives
+import MartletPrimitives
+import MartletToolSupport
+import MartletUndelete
 import RemoteStore
-import ToolSupport
-import Undelete
 
 /// The flags that `undelete` and `revert` share.
 struct RecoveryOptions: ParsableArguments {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Primitives
+import MartletPrimitives
+import MartletToolSupport
+import MartletUndelete
 import RemoteStore
-import ToolSupport
-import Undelete
 
 /// Replaces an object with an earlier version of itself, on a running store.
 struct RevertCommand: AsyncParsableCommand {

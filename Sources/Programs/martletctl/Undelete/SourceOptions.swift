@@ -1,9 +1,9 @@
 import ArgumentParser
-import Backups
-import IOInterfaces
-import SystemIO
-import ToolSupport
-import Undelete
+import MartletBackups
+import MartletIOInterfaces
+import MartletSystemIO
+import MartletToolSupport
+import MartletUndelete
 
 /// The flags that name the source of old versions.
 struct OriginOptions: ParsableArguments {

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Primitives
+import MartletPrimitives
+import MartletToolSupport
+import MartletUndelete
 import RemoteStore
-import ToolSupport
-import Undelete
 
 /// Brings back deleted keys on a running store.
 struct UndeleteCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
-import Backups
-import Primitives
+import MartletBackups
+import MartletPrimitives
+import MartletToolSupport
+import MartletUndelete
 import RemoteStore
-import ToolSupport
-import Undelete
 
 /// A plan and its result as text, which names a few objects of each resource, and as JSON, which has all keys.
 extension UndeleteReport {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// New keys, their texts, and short messages.
 extension AgeIdentity {

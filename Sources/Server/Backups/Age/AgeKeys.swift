@@ -1,6 +1,6 @@
-import DataTransfer
-import Primitives
-import TransportSecurity
+import MartletDataTransfer
+import MartletPrimitives
+import MartletTransportSecurity
 
 /// A public key of age, such as `age1ql3z…`.
 package struct AgeRecipient: Sendable {

@@ -1,6 +1,6 @@
-import COpenSSL
-import DataTransfer
-import Primitives
+import CMartletOpenSSL
+import MartletDataTransfer
+import MartletPrimitives
 
 /// The building blocks of age's format, from OpenSSL. Source: https://c2sp.org/age, version 1.
 enum Age {

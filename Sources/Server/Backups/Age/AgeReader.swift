@@ -1,8 +1,8 @@
-import DataTransfer
 import Glibc
-import IOInterfaces
-import Primitives
-import SystemIO
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 
 /// Reads a file that may be encrypted in age's format. It returns only authenticated bytes of such a file, and throws
 /// if the file is cut off.

@@ -1,5 +1,5 @@
-import DataTransfer
-package import Primitives
+import MartletDataTransfer
+package import MartletPrimitives
 
 /// Encrypts one file in age's format. The results of all calls, in order, are the file.
 package final class AgeWriter: FileCipher {

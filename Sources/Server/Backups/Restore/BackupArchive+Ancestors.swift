@@ -1,6 +1,6 @@
-package import BackupCore
-import MVCC
-import Primitives
+package import MartletBackupCore
+import MartletMVCC
+import MartletPrimitives
 
 /// Follows a history back across the restores that have led to it.
 extension BackupArchive {

@@ -1,9 +1,9 @@
-package import BackupCore
-import DataTransfer
-import IOInterfaces
-import MVCC
-package import Primitives
-import SystemIO
+package import MartletBackupCore
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMVCC
+package import MartletPrimitives
+import MartletSystemIO
 
 /// A part of a history that is read in one go: a snapshot, and the pieces up to a later snapshot or to a span's end.
 package struct BackupStretch {

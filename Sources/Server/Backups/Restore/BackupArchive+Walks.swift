@@ -1,9 +1,9 @@
-package import BackupCore
-import DataTransfer
-import IOInterfaces
-import MVCC
-package import Primitives
-import Wire
+package import MartletBackupCore
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 
 /// A change of one key.
 package struct KeyChange {

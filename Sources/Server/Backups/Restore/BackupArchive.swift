@@ -1,13 +1,13 @@
-package import BackupCore
-package import DataTransfer
 import Glibc
-import IOInterfaces
-import MVCC
-import MemberCore
-package import Primitives
-import Snapshots
-import StateMachine
-import SystemIO
+package import MartletBackupCore
+package import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+package import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
+import MartletSystemIO
 
 /// The backups at a place, for reading.
 package final class BackupArchive {

@@ -1,5 +1,5 @@
-package import BackupCore
-import Primitives
+package import MartletBackupCore
+import MartletPrimitives
 
 /// The files from which a moment is restored, and the doubts about them. It rests on names alone.
 package struct BackupChoice {

@@ -1,6 +1,6 @@
-import BackupCore
-import DataTransfer
-import Primitives
+import MartletBackupCore
+import MartletDataTransfer
+import MartletPrimitives
 
 extension BackupHistory {
     /// The chain with the last entry. Throws if the history has forked, as after a start from an old copy of a disk.

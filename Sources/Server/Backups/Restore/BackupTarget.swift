@@ -1,6 +1,6 @@
-package import BackupCore
-import DataTransfer
-import Primitives
+package import MartletBackupCore
+import MartletDataTransfer
+import MartletPrimitives
 
 /// The moment to restore.
 package enum BackupTarget: Equatable, Sendable {

@@ -1,6 +1,6 @@
-import BackupCore
-import DataTransfer
-import Primitives
+import MartletBackupCore
+import MartletDataTransfer
+import MartletPrimitives
 
 /// The recorded times of one history, in the order of its entries. It tells where they can be believed.
 struct BackupTimeline {

@@ -1,7 +1,7 @@
-import BackupCore
-import DataTransfer
-import Primitives
-import Snapshots
+import MartletBackupCore
+import MartletDataTransfer
+import MartletPrimitives
+import MartletSnapshots
 
 /// Finds the entries and histories that the names of snapshots lack up to version 0.3. The result is good enough to
 /// choose a backup, but no proof for a removal: most files get the history of their neighbour.

@@ -1,6 +1,6 @@
-package import BackupCore
-import MVCC
-import Primitives
+package import MartletBackupCore
+import MartletMVCC
+import MartletPrimitives
 
 /// What tells one history from another for a person.
 package struct HistorySummary: Sendable, CustomStringConvertible {

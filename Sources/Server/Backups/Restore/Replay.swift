@@ -1,13 +1,13 @@
-import BackupCore
-import DataTransfer
-import IOInterfaces
-import LMDBStore
-import Leasing
-import MVCC
-import Primitives
-import Snapshots
-import StateMachine
-import SystemIO
+import MartletBackupCore
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
+import MartletSystemIO
 
 /// A store in a nameless file that begins with a snapshot, and applies the entries of its chain like a member.
 final class Replay {

@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-import Wire
+package import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 
 /// One version of a key, or its deletion.
 package struct KeyRecord: Sendable {

@@ -1,7 +1,7 @@
-import CCurl
-import DataTransfer
+import CMartletCurl
 import Glibc
-import Primitives
+import MartletDataTransfer
+import MartletPrimitives
 
 /// Sends requests to S3 and to its token service with libcurl, and repeats those that may succeed later.
 final class HTTPSession {

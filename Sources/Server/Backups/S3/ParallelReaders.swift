@@ -1,5 +1,5 @@
 import Glibc
-import Primitives
+import MartletPrimitives
 
 /// Reads small files over several connections at once, because the time of each read is that of a round trip.
 final class ParallelReaders {

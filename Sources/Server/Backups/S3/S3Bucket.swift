@@ -1,7 +1,7 @@
-import COpenSSL
-import DataTransfer
-import Primitives
-import TransportSecurity
+import CMartletOpenSSL
+import MartletDataTransfer
+import MartletPrimitives
+import MartletTransportSecurity
 
 /// Backups in a bucket of an S3 server. A backup is uploaded in parts while it is made, so it needs no local disk.
 /// Source: the API reference of Amazon S3.

@@ -1,8 +1,8 @@
-import BackupCore
-import DataTransfer
 import Glibc
-import IOInterfaces
-import Primitives
+import MartletBackupCore
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// A key that signs requests.
 struct S3Key {

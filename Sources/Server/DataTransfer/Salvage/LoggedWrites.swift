@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// The keys that a log entry may write. The branches of a transaction all count.
 struct LoggedWrites {

@@ -1,12 +1,12 @@
-import IOInterfaces
-import LMDBStore
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import Wire
-import WriteAheadLog
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletWire
+import MartletWriteAheadLog
 
 /// Makes a new data directory from what is intact in a stopped member's store and log. The source is only read.
 ///

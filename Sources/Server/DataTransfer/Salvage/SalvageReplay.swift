@@ -1,9 +1,9 @@
-import Leasing
-import MVCC
-import Primitives
-import StateMachine
+import MartletLeasing
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// Applies the end of a damaged log to a salvaged store.
 ///

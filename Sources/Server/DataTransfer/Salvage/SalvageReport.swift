@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// What a salvage has rescued, and what not.
 package struct SalvageReport {

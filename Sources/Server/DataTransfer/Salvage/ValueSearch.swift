@@ -1,6 +1,6 @@
-import LMDBStore
-import MVCC
-import Primitives
+import MartletLMDBStore
+import MartletMVCC
+import MartletPrimitives
 
 /// Finds the values of damaged records in the part of the log that the store has applied.
 ///

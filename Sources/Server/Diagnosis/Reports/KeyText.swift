@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Keys as printable ASCII, which is safe in JSON and on a terminal. Other bytes and `%` are written as `%XX`.
 package enum KeyText {

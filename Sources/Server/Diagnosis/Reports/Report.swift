@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// A value with a JSON form.
 package protocol ReportValue: Sendable {

@@ -1,4 +1,4 @@
-package import MVCC
+package import MartletMVCC
 
 extension StoreReport {
     /// Takes the figures that the store knows by itself.

@@ -1,5 +1,5 @@
 import DequeModule
-import MVCC
+import MartletMVCC
 
 /// Visits the changes since the last compaction, going back until a limit of events or bytes is reached. The store is
 /// read forwards, so the walk takes blocks of revisions, the newest block first.

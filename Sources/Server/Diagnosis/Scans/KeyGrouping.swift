@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Assigns keys to the rows of a usage table.
 package enum KeyGrouping: Sendable {

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// The keys that a scan may see: disjoint ranges in ascending order. A scan reads no other keys from the index, so they
 /// cannot show in its sums or cursors.

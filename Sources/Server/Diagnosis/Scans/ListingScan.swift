@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// Lists the keys and prefixes directly under a prefix. Each row takes O(log keys), however many keys it stands for.
 package final class ListingScan: StoreScan {

@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-import Wire
+package import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 
 /// A long read in short steps. It holds no lock and pins no revision between them. Owner: the reader's thread.
 package protocol StoreScan: AnyObject {

@@ -1,6 +1,6 @@
-package import MVCC
-package import Primitives
-import Wire
+package import MartletMVCC
+package import MartletPrimitives
+import MartletWire
 
 /// Sums up history, keys and watchers by prefix. Keys are counted in the index, without reading their values. Writes go
 /// on meanwhile, so the sums are not those of one revision.

@@ -1,5 +1,5 @@
-package import MVCC
-package import Primitives
+package import MartletMVCC
+package import MartletPrimitives
 
 /// Lists the versions of a key, backwards from a revision.
 ///

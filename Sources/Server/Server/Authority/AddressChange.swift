@@ -1,9 +1,9 @@
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import NIOCore
 import NIOPosix
-import Peers
-import Primitives
-import StateMachine
-import Transport
 
 /// Decides whether a member may record the peer URLs of its flags in place of the recorded ones. It asks the other
 /// members to dial both.

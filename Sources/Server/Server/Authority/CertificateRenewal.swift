@@ -1,11 +1,11 @@
-import IOInterfaces
 import Logging
-import MemberCore
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import Primitives
-import SystemIO
-import Transport
-import TransportSecurity
 
 /// Makes a voter's certificates and the administrator's. It makes one again if it is damaged, lacks a host, or has less
 /// than half a year left. TLS reloads the changed files. Owner: the task of the start, then a task of its own.

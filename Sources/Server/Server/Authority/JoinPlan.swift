@@ -1,7 +1,7 @@
-import MemberCore
-import Primitives
-import StateMachine
-import Transport
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 
 /// Decides the next change of the membership for a server that shows a genuine token. It is a pure function of what the
 /// answering member sees. The leader checks each change again.

@@ -1,12 +1,12 @@
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
+import MartletWire
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
-import Transport
-import TransportSecurity
-import Wire
 
 /// A voter's side of a join: checks the token, adds the caller as a learner, and signs its key. `JoinPlan` makes the
 /// decisions.

@@ -1,5 +1,5 @@
-import Peers
-import TransportSecurity
+import MartletPeers
+import MartletTransportSecurity
 
 extension JoinToken {
     var isExpired: Bool { MemberPKI.now > expiry }

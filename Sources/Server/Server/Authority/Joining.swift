@@ -1,12 +1,12 @@
 import Glibc
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Peers
-import Primitives
-import Transport
-import TransportSecurity
 
 /// A server's side of a join: shows the token to the members until one has added it, and stores the certificates.
 /// `JoinService` is the other side, and describes the messages.

@@ -1,13 +1,13 @@
-import DataTransfer
-import IOInterfaces
 import Logging
-import MemberCore
-import Peers
-import Primitives
-import StateMachine
-import SystemIO
-import Transport
-import TransportSecurity
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
 
 /// Carries out the first steps of `StartPlan` for a member whose cluster has join tokens: it founds the CA or joins, and
 /// renews certificates. It decides nothing. Owner: the task of the start.

@@ -1,7 +1,7 @@
 import Glibc
 import Logging
+import MartletTransportSecurity
 import Synchronization
-import TransportSecurity
 
 /// Checks the files. A certificate's signature is its checksum, and the two halves of a key check each other.
 extension MemberPKI {

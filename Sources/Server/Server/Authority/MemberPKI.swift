@@ -5,13 +5,13 @@
 // certificates without the cluster. All validity begins in 1970, because small machines start with a wrong clock.
 
 import Glibc
-import IOInterfaces
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import Transport
-import TransportSecurity
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
 
 /// The files in `member/pki` and `pki` of a data directory. Used by any thread.
 struct MemberPKI: Sendable {

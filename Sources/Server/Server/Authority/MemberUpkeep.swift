@@ -1,13 +1,13 @@
 import Glibc
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
-import TransportSecurity
 
 /// The chores of a running member. In a cluster with a CA of its own, a learner asks for its promotion, a voter fetches
 /// the CA's key and removes its predecessor, and every member records a new address and keeps track of its peers. A

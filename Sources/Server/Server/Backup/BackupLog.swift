@@ -1,6 +1,6 @@
-import Backups
 import Logging
-import Primitives
+import MartletBackups
+import MartletPrimitives
 import Synchronization
 
 /// Turns the notices of a `BackupTurn` into log lines and counts.

@@ -1,9 +1,9 @@
-import Backups
-import Diagnosis
-import IOInterfaces
-import Primitives
+import MartletBackups
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// The results of scheduled backups. The backup threads write them, and any thread reads them.
 final class BackupMetrics: MetricsSection {

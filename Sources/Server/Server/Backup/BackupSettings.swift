@@ -1,6 +1,6 @@
-package import Backups
-import Diagnosis
-import Primitives
+package import MartletBackups
+import MartletDiagnosis
+import MartletPrimitives
 
 /// The settings of scheduled backups.
 package struct BackupSettings: Sendable {

@@ -1,13 +1,13 @@
-import Backups
 import Glibc
-import IOInterfaces
 import Logging
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletBackups
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// Holds a member's `BackupTurn`: shows it the member, and carries out the effects of its steps. The threads of both lanes
 /// use it, and steps never overlap.

@@ -1,11 +1,11 @@
-import Backups
-import DataTransfer
 import Logging
-import MVCC
-import MemberCore
-import Peers
-import Primitives
-import StateMachine
+import MartletBackups
+import MartletDataTransfer
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
 import Synchronization
 
 /// Runs a member's `BackupTurn`. Each of its lanes has a thread, which takes a step and then carries out its action.

@@ -1,14 +1,14 @@
-import Backups
-import DataTransfer
-import MVCC
-import MemberCore
+import MartletBackups
+import MartletDataTransfer
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Peers
-import Primitives
-import Snapshots
-import StateMachine
 import Synchronization
-import Transport
 
 /// Carries out the actions of one lane of a `BackupTurn`. It decides nothing.
 final class BackupWorker: @unchecked Sendable {

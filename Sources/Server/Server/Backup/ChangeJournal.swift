@@ -1,7 +1,7 @@
-import Backups
-import MVCC
-import MemberCore
-import Primitives
+import MartletBackups
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
 import Synchronization
 
 /// Passes the applied entries to the backlog of the continuous backups, if there are any.

@@ -1,9 +1,9 @@
-import Backups
-import DataTransfer
-import IOInterfaces
-import Primitives
+import MartletBackups
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// A folder whose calls run on another thread. A network folder can hold a system call for ever, and the caller must
 /// still be able to close the store's image and to stop. Used by one thread at a time.

@@ -1,5 +1,5 @@
-package import MemberCore
-import Primitives
+package import MartletMemberCore
+import MartletPrimitives
 
 /// The schedule of automatic compactions. Source: etcd's `--auto-compaction-mode` and `--auto-compaction-retention`.
 package struct AutoCompaction: Sendable, Equatable {

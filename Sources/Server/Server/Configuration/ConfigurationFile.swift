@@ -1,6 +1,6 @@
 import Glibc
-import Primitives
-import YAML
+import MartletPrimitives
+import MartletYAML
 
 /// The file that `--config-file` names. Source: docs/internals/etcd-behaviour.md, section 6, last paragraph.
 enum ConfigurationFile {

@@ -1,6 +1,6 @@
 import Glibc
-import IOInterfaces
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// Decides between the data directories that the settings name. A member must not serve an empty or an old store
 /// because one setting has overridden another.

@@ -1,4 +1,4 @@
-import Transport
+import MartletTransport
 
 /// The settings of the `--discovery-*` flags, by which a new member finds the others.
 package struct DiscoveryFlags: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// A name in `--feature-gates`. Source: docs/internals/etcd-behaviour.md, section 5.
 enum FeatureGate: String, CaseIterable, Sendable {

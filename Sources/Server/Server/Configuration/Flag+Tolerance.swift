@@ -1,5 +1,5 @@
-import Primitives
-import Transport
+import MartletPrimitives
+import MartletTransport
 
 /// Spellings that etcd refuses, but with which Martlet 0.1.0 starts. Its command lines must keep working.
 extension Flag {

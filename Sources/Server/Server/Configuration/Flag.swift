@@ -1,5 +1,5 @@
-import Primitives
-import Transport
+import MartletPrimitives
+import MartletTransport
 
 /// One setting of the server: its name, how its text becomes configuration, and what `--help` says.
 ///

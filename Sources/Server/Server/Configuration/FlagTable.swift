@@ -1,6 +1,6 @@
-import Peers
-import Primitives
-import Transport
+import MartletPeers
+import MartletPrimitives
+import MartletTransport
 
 /// All settings of the server. The table defines the effect of current, old and unsupported names, for the command
 /// line, the environment and the configuration file.

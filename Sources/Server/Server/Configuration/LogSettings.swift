@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// One element of `--log-outputs`.
 enum LogDestination: Equatable, Sendable {

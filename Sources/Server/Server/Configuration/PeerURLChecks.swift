@@ -1,5 +1,5 @@
+package import MartletTransport
 import NIOCore
-package import Transport
 
 extension InitialCluster {
     /// A cluster of this member alone, with its advertised URLs.

@@ -1,4 +1,4 @@
-import YAML
+import MartletYAML
 
 /// The action that the command line asks for.
 package enum ServerCommand: Sendable {

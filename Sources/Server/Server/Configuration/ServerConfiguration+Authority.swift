@@ -1,8 +1,8 @@
-import Peers
-import Primitives
-import StateMachine
-import Transport
-import TransportSecurity
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
 
 /// The settings of a member whose cluster has a CA of its own.
 extension ServerConfiguration {

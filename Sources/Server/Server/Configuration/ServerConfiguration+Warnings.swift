@@ -1,8 +1,8 @@
-import Backups
-import Diagnosis
+import MartletBackups
+import MartletDiagnosis
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import Transport
-import TransportSecurity
 
 /// Combinations of settings that protect less, or do less, than they seem to.
 extension ServerConfiguration {

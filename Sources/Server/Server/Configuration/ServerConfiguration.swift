@@ -1,6 +1,6 @@
-import Peers
-package import Transport
-import TransportSecurity
+import MartletPeers
+package import MartletTransport
+import MartletTransportSecurity
 
 /// The settings of the server, with etcd's defaults. `FlagTable` fills them from flags, environment or a file, and
 /// `validate()` checks them. They do not change while the server runs.

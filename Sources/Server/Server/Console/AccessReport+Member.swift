@@ -1,9 +1,9 @@
-import Diagnosis
 import Glibc
+import MartletDiagnosis
+import MartletPeers
+import MartletPrimitives
+import MartletTransport
 import NIOCore
-import Peers
-import Primitives
-import Transport
 
 extension AccessReport {
     /// - Parameter now: in seconds since 1970.

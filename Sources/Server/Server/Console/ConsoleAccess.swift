@@ -1,11 +1,11 @@
-import Auth
-import Console
-import Diagnosis
-import MVCC
-import Primitives
-import StateMachine
+import MartletAuth
+import MartletConsole
+import MartletDiagnosis
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import Synchronization
-import Transport
 
 extension ConsoleEndpoints.KeyAccess {
     /// Lets the console read on the threads of `reads`, with the permissions of a serializable range.

@@ -1,17 +1,17 @@
-import Auth
-import Console
-import Diagnosis
-import IOInterfaces
-import Leasing
-import MVCC
+import MartletAuth
+import MartletConsole
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletLeasing
+import MartletMVCC
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletWatch
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
-import Watch
 
 /// Gives the console the figures of this member. Any thread.
 final class ConsoleSource: MonitoredMember {

@@ -1,10 +1,10 @@
-import Diagnosis
-import IOInterfaces
-import MemberCore
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletSystemIO
+import MartletTransportSecurity
 import NIOCore
 import Synchronization
-import SystemIO
-import TransportSecurity
 
 /// The expiry times of the member's certificates, and the free space of its disks. The maintenance thread reads them,
 /// because an event loop must not wait for a disk. Any thread.

@@ -1,7 +1,7 @@
 import Logging
+import MartletTransport
 import NIOCore
 import NIOPosix
-import Transport
 
 /// Finds the members of a cluster for a member without data: in DNS, or at a discovery service.
 enum Discovery {

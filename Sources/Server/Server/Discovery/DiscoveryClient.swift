@@ -1,9 +1,9 @@
 import Logging
+import MartletPrimitives
+import MartletTransport
+import MartletTransportSecurity
+import MartletWire
 import NIOCore
-import Primitives
-import Transport
-import TransportSecurity
-import Wire
 
 /// Reads and writes keys of the discovery service. A failed call is repeated at the next endpoint, without a limit,
 /// because the service may start later than this member. Only a refusal is an error.

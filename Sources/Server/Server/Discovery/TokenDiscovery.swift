@@ -1,10 +1,10 @@
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import Primitives
-import StateMachine
-import Transport
-import TransportSecurity
 
 /// etcd's v3 discovery protocol. Under `/_etcd/registry/TOKEN/` in another cluster, the operator puts the number of
 /// members into `_config/size`, and each member puts `name=URL` into `members/ID`. The oldest keys form the cluster.

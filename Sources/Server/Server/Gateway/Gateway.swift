@@ -1,8 +1,8 @@
-import Diagnosis
+import MartletDiagnosis
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import Transport
-import Wire
 
 /// The JSON gateway: the API's methods as HTTP requests. It calls the services that gRPC calls, with the client's token
 /// and never with its certificate. Source: docs/reference/gateway.md. Owner: the event loop.
@@ -23,11 +23,11 @@ struct Gateway {
 
     /// True for the paths of the methods that take several messages.
     static func takesStream(_ path: String) -> Bool {
-        Wire.RPCMethod(gatewayPath: path)?.description.streaming == .bidirectional
+        MartletWire.RPCMethod(gatewayPath: path)?.description.streaming == .bidirectional
     }
 
     func respond(to request: HTTPRequest, at path: String, _ reply: HTTPReply) {
-        guard let method = Wire.RPCMethod(gatewayPath: path), let types = method.messageTypes,
+        guard let method = MartletWire.RPCMethod(gatewayPath: path), let types = method.messageTypes,
             let called = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) })
         else { return reply.send(GatewayError.response(RPCStatus(.notFound, "Not Found"))) }
         let isWebSocket = request.asksForWebSocket

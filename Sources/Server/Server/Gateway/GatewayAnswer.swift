@@ -1,8 +1,8 @@
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
-import Transport
-import Wire
 
 /// Writes the answer of one call as JSON, at the client's pace: a message for a unary call, a line for each message of a
 /// stream. Owner: the event loop.

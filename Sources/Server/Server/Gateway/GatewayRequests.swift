@@ -1,6 +1,6 @@
-import Primitives
-import Transport
-import Wire
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 
 /// Reads the messages of one call from JSON, as they arrive. Owner: the event loop.
 final class GatewayRequests {

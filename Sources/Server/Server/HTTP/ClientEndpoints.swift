@@ -1,4 +1,4 @@
-import Transport
+import MartletTransport
 
 /// Plain HTTP for clients: the JSON gateway beside health, version and metrics. Owner: the event loop.
 final class ClientEndpoints: HTTPResponder {

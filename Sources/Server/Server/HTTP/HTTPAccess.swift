@@ -1,4 +1,4 @@
-import Transport
+import MartletTransport
 
 /// Checks the origin of HTTP requests, and the host name of those without TLS. The host check prevents DNS rebinding,
 /// in which a web page points its own name at a member's address. Source: etcd's `--cors` and `--host-whitelist`.

@@ -1,8 +1,8 @@
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
 
 /// Health, version and metrics over plain HTTP. One for each event loop; owner: the loop.
 ///

@@ -1,11 +1,11 @@
 import Logging
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
-import TransportSecurity
 
 /// Makes join tokens and client certificates for the administrator. Owner: the event loop.
 ///

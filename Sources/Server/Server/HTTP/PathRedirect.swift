@@ -1,4 +1,4 @@
-import Transport
+import MartletTransport
 
 /// Redirects a path that has empty segments or dots, as from an endpoint that ends with a slash. Such a path is not
 /// served, because a proxy in front may have judged it as another one. Source: Go's `ServeMux`, which etcd uses.

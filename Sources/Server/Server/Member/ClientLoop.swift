@@ -1,15 +1,15 @@
-import Console
-import Diagnosis
 import Logging
-import MVCC
-import MemberCore
+import MartletConsole
+import MartletDiagnosis
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWatch
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
-import Watch
 
 /// The services of one event loop.
 struct LoopServices {

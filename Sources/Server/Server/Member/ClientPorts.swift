@@ -1,9 +1,9 @@
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletTransport
 import NIOCore
 import NIOPosix
 import Synchronization
-import Transport
 
 /// The listeners for clients and probes, their connections, and the event loops and metrics behind them. They last as
 /// long as the process, while the member restarts to replace its store. A kubelet would kill a member whose probes fail.

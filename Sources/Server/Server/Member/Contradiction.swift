@@ -1,5 +1,5 @@
-import MemberCore
-import RaftCore
+import MartletMemberCore
+import MartletRaftCore
 
 extension RaftError {
     /// Returns a message that says why this member stops and what its operator can do.

@@ -1,17 +1,17 @@
-import Console
-import IOInterfaces
 import Logging
-import MVCC
-import MemberCore
+import MartletConsole
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
-import TransportSecurity
 
 /// The listeners for clients, and the event loops that serve them. Addresses for metrics serve from the start.
 /// Addresses for clients serve when the member has joined its cluster.
@@ -236,8 +236,8 @@ struct Front {
 
     static func transportConfiguration(
         _ configuration: ServerConfiguration, _ rejections: RejectionLog, _ logger: Logger
-    ) -> Transport.ServerConfiguration {
-        var transport = Transport.ServerConfiguration()
+    ) -> MartletTransport.ServerConfiguration {
+        var transport = MartletTransport.ServerConfiguration()
         transport.reusesPort = configuration.reusesPort
         transport.connectionsMax = DescriptorLimit.clientConnectionsMax(under: DescriptorLimit.current)
         transport.onTrouble = { trouble in

@@ -1,15 +1,15 @@
-import DataTransfer
-import Diagnosis
 import Logging
-import MVCC
-import MemberCore
+import MartletDataTransfer
+import MartletDiagnosis
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
 
 /// Lets a running member meet whoever is at a URL that it has recorded, and whoever calls it, and carries out what
 /// `Meeting` decides. Any thread.

@@ -1,9 +1,9 @@
-import Diagnosis
+import MartletDiagnosis
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
 
 /// The place of the member's services on one event loop. It outlives them, as the clients' connections do.
 ///
@@ -79,7 +79,7 @@ final class LoopSlot: RPCDispatcher {
     // MARK: gRPC
 
     var methodCount: Int { LoopDispatcher.table.count }
-    func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { LoopDispatcher.table.find(path) }
+    func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? { LoopDispatcher.table.find(path) }
     func hasService(_ service: String) -> Bool { LoopDispatcher.table.hasService(service) }
 
     func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {

@@ -1,8 +1,8 @@
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletStateMachine
 import NIOCore
 import NIOPosix
-import StateMachine
 
 /// What all owners and services of a running member share. Any thread. It is a class, because the code that
 /// copies so large a value would be in every type that holds it.

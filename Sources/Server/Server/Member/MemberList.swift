@@ -1,6 +1,6 @@
-import Primitives
-import StateMachine
-import Wire
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// Encodes the list of members for other members: a protobuf message with the stored members (`MemberCodec`) in field
 /// 1.

@@ -1,9 +1,9 @@
-import Auth
 import Logging
-import MemberCore
+import MartletAuth
+import MartletMemberCore
+import MartletPeers
+import MartletStateMachine
 import NIOCore
-import Peers
-import StateMachine
 import Synchronization
 
 /// A running member without its listeners: the owners' threads, the network to the peers, and the work that needs both.

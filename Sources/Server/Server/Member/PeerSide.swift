@@ -1,22 +1,22 @@
-import Auth
-import BackupCore
-import Console
-import Diagnosis
-import IOInterfaces
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
+import MartletAuth
+import MartletBackupCore
+import MartletConsole
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletRaftCore
+import MartletSnapshots
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
+import MartletWire
 import NIOCore
-import Peers
-import Primitives
-import RaftCore
-import Snapshots
-import StateMachine
 import Synchronization
-import Transport
-import TransportSecurity
-import Wire
 
 /// Connects this member to its peers: handles their messages, snapshots, probes and forwarded requests. `PeerDelegate`
 /// names the thread of each method.

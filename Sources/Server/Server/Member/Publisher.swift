@@ -1,9 +1,9 @@
-import MemberCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import Wire
 
 /// Carries out the steps of `Publication`. Owner: the event loop.
 struct Publisher {

@@ -7,20 +7,20 @@
 // A member that was added to a cluster has no store at first. It restarts when it has received a snapshot. A restart
 // keeps the listeners, the clients' connections and the metrics (`ClientPorts`).
 
-package import DataTransfer
 import Glibc
-import IOInterfaces
-import LMDBStore
 package import Logging
-import MVCC
-import MemberCore
+package import MartletDataTransfer
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+package import MartletStateMachine
+import MartletTransport
 package import NIOCore
 import NIOPosix
-import Peers
-import Primitives
-package import StateMachine
 import Synchronization
-import Transport
 
 /// A member that runs until `stop`.
 package final class RunningMember: Sendable {

@@ -1,9 +1,9 @@
-import BackupCore
-import MemberCore
-import Peers
-import Primitives
-import StateMachine
-import Wire
+import MartletBackupCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// The message by which members that meet describe themselves: `uint64 cluster_id = 1; uint64 member_id = 2; bytes
 /// members = 3; uint64 founding = 4; uint64 process = 5; bool is_empty = 6; uint64 leader = 7; repeated uint64 removed =

@@ -1,8 +1,8 @@
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
 
 /// Measures and logs the work of the apply thread, with etcd's messages. Owner: that thread.

@@ -1,6 +1,6 @@
+import MartletWire
 import NIOCore
 import Synchronization
-import Wire
 
 /// The durations of the requests of one event loop. Each loop has its own, so that no two threads write to the same
 /// counters. Any thread may read them.

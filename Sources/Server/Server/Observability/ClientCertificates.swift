@@ -1,8 +1,8 @@
-import Diagnosis
+import MartletDiagnosis
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import Synchronization
-import Transport
-import TransportSecurity
 
 /// The ends of the certificates that clients have shown. A certificate lies on the client's disk, so the handshake is
 /// the only place where a member can see that it is about to end. Any thread.

@@ -1,7 +1,7 @@
-import Auth
-import Leasing
-import Primitives
-import StateMachine
+import MartletAuth
+import MartletLeasing
+import MartletPrimitives
+import MartletStateMachine
 import Synchronization
 
 /// The metrics of the member itself: its Raft state, health, alarms and leases.

@@ -1,10 +1,10 @@
+import MartletPeers
+import MartletStateMachine
+import MartletTransport
+import MartletWatch
+import MartletWire
 import NIOCore
-import Peers
-import StateMachine
 import Synchronization
-import Transport
-import Watch
-import Wire
 
 /// The metrics of one part of the server. Any thread.
 protocol MetricsSection: Sendable {
@@ -99,7 +99,7 @@ final class MetricsCollector: Sendable {
 
     private func makePage() async -> String {
         let sources = sources.withLock { $0 }
-        var counters = ServerCounters(methodCount: Wire.RPCMethod.table.count)
+        var counters = ServerCounters(methodCount: MartletWire.RPCMethod.table.count)
         var watch = WatchCounters()
         var clientBytes = 0
         if let sources {

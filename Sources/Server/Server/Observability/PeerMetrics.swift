@@ -1,6 +1,6 @@
-import Peers
-import Primitives
-import StateMachine
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
 import Synchronization
 
 /// Metrics about the other members, labelled by member ID.

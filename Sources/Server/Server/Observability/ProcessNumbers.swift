@@ -1,5 +1,5 @@
 import Glibc
-import Transport
+import MartletTransport
 
 /// The kernel's numbers for this process, from `/proc/self`.
 struct ProcessNumbers: MetricsSection {

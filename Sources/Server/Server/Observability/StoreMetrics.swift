@@ -1,5 +1,5 @@
-import MVCC
-import StateMachine
+import MartletMVCC
+import MartletStateMachine
 import Synchronization
 
 /// The metrics of the store: its disk space, its revisions, and the operations on it.

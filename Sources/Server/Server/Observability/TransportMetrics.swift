@@ -1,7 +1,7 @@
-import MemberCore
+import MartletMemberCore
+import MartletTransport
+import MartletWire
 import Synchronization
-import Transport
-import Wire
 
 /// The transport's metrics: connections, calls and messages of clients.
 struct TransportMetrics {
@@ -47,7 +47,7 @@ struct TransportMetrics {
         var handled: [(labels: String, value: Double)] = []
         var received: [(labels: String, value: Double)] = []
         var sent: [(labels: String, value: Double)] = []
-        for description in Wire.RPCMethod.table {
+        for description in MartletWire.RPCMethod.table {
             let index = description.method.rawValue
             let labels = Self.labels(of: description)
             started.append((labels, Double(transport.started[index])))
@@ -68,7 +68,7 @@ struct TransportMetrics {
     private func addHandling(_ transport: ServerCounters, to page: inout MetricsPage) {
         let bounds = ServerCounters.handlingBounds
         page.header("grpc_server_handling_seconds", "How long calls took until they were over.", "histogram")
-        for description in Wire.RPCMethod.table {
+        for description in MartletWire.RPCMethod.table {
             let index = description.method.rawValue
             let labels = Self.labels(of: description)
             var total: UInt64 = 0

@@ -1,8 +1,8 @@
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// Proposes the alarms that the server raises and clears by itself. Without a leader a proposal is dropped, and the
 /// caller repeats it. Any thread.

@@ -1,13 +1,13 @@
-import IOInterfaces
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// Runs `ApplyTurn`: applies committed entries, publishes the new state, and passes results on to the replica and the
 /// loops. The replica may run a turn as a guest (`Mailbox`).

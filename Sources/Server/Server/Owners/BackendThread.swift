@@ -1,12 +1,12 @@
-import IOInterfaces
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// Runs `StoreTurn`: commits the effects of applied entries, and returns disk space to the file system.
 final class BackendThread {

@@ -1,13 +1,13 @@
-import DataTransfer
-import IOInterfaces
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
-import Primitives
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
+import MartletWriteAheadLog
 import Synchronization
-import SystemIO
-import WriteAheadLog
 
 /// Looks for damage in a running member's files, while other copies are still good. `ScrubPacing` decides when.
 ///

@@ -1,10 +1,10 @@
-import IOInterfaces
 import Logging
-import MemberCore
-import Primitives
-import StateMachine
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// Carries out `StateComparison`: exchanges hashes of the state with every probe, logs differences, and raises the
 /// alarm CORRUPT. Any thread.

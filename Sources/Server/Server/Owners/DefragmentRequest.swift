@@ -1,4 +1,4 @@
-package import MemberCore
+package import MartletMemberCore
 
 /// A call that waits until disk space has been returned to the file system.
 package struct DefragmentRequest: Sendable {

@@ -1,6 +1,6 @@
-import CPlatform
+import CMartletPlatform
 import Glibc
-import IOInterfaces
+import MartletIOInterfaces
 
 /// Decides when to return freed memory to the system. The C library keeps it, so after a burst of large answers the
 /// process would stay at its largest size.

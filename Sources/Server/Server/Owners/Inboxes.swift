@@ -1,5 +1,5 @@
-package import MemberCore
-import Primitives
+package import MartletMemberCore
+import MartletPrimitives
 package import Synchronization
 
 /// The inboxes of all owners. Any thread may use them.

@@ -1,12 +1,12 @@
-import IOInterfaces
-import LMDBStore
 import Logging
-import MemberCore
-import Peers
-import Primitives
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletSystemIO
+import MartletWriteAheadLog
 import Synchronization
-import SystemIO
-import WriteAheadLog
 
 /// Runs `LogTurn`: publishes the state of the log's disk, measures syncs, and ends the process when the log can no longer
 /// be trusted.

@@ -1,6 +1,6 @@
+import MartletPrimitives
+package import MartletStateMachine
 package import NIOCore
-import Primitives
-package import StateMachine
 import Synchronization
 
 /// The inbox of an event loop: results of requests, completed reads, and new revisions. Other threads fill it. The loop

@@ -1,4 +1,4 @@
-import CPlatform
+import CMartletPlatform
 import NIOConcurrencyHelpers
 import Synchronization
 

@@ -1,7 +1,7 @@
-import IOInterfaces
-import MVCC
-import MemberCore
-import SystemIO
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletSystemIO
 
 /// Work that takes too long for an event loop, such as hashing and snapshots.
 package struct MaintenanceJob: Sendable {

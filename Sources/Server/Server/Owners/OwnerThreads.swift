@@ -1,10 +1,10 @@
-import CPlatform
-import LMDBStore
+import CMartletPlatform
 import Logging
-import MemberCore
+import MartletLMDBStore
+import MartletMemberCore
+import MartletPeers
+import MartletStateMachine
 import NIOCore
-import Peers
-import StateMachine
 import Synchronization
 
 /// The threads of one member, each the owner of one part.

@@ -1,5 +1,5 @@
-import MemberCore
-import Primitives
+import MartletMemberCore
+import MartletPrimitives
 
 /// The calls that one member makes at another (`PeerNetwork.call`).
 enum PeerCallKind: Equatable {

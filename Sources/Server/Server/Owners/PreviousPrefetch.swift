@@ -1,7 +1,7 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
+import MartletWire
 import Synchronization
-import Wire
 
 /// Reads the records that new entries will replace into the store's cache, while the log syncs these entries.
 ///

@@ -1,5 +1,5 @@
 import DequeModule
-import MVCC
+import MartletMVCC
 import Synchronization
 
 /// A read that has been handed to a `ReaderPool`.

@@ -1,13 +1,13 @@
-import IOInterfaces
-import LMDBStore
 import Logging
-import MemberCore
-import Peers
-import Primitives
-import RaftCore
-import StateMachine
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// Runs `ReplicaTurn`: hands clients' and peers' events to the replica, and its actions to their owners. Never waits
 /// for a client; waits for the log's disk only while there are no peers (see `LogOwner`). With peers a turn does no

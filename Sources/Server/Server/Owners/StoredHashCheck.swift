@@ -1,12 +1,12 @@
 import Logging
-import MVCC
-import MemberCore
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
 
 /// Compares the members' hashes of their stored records. `ConsistencyCheck` covers records as they were applied, so it
 /// misses a later change that leaves the checksums valid. Any thread.

@@ -1,4 +1,4 @@
-import CPlatform
+import CMartletPlatform
 import Glibc
 
 /// A named operating-system thread that runs one function to its end.

@@ -1,5 +1,5 @@
-package import MVCC
-import MemberCore
+package import MartletMVCC
+import MartletMemberCore
 
 /// Stops the process at once, because the disk or the program can no longer be trusted. Any thread.
 package final class FailStop: Sendable {

@@ -1,8 +1,8 @@
-import CPlatform
+import CMartletPlatform
 import Glibc
 import Logging
-import Peers
-import Primitives
+import MartletPeers
+import MartletPrimitives
 
 /// Ends the process, handles its signals, and notifies the service manager.
 package enum ProcessControl {

@@ -1,4 +1,4 @@
-import Versioning
+import MartletVersioning
 
 /// The versions that clients see. Source: docs/internals/kubernetes-contract.md, section 8.
 package enum ProductVersion {

@@ -1,9 +1,9 @@
 import Logging
+import MartletPrimitives
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Primitives
-import Transport
-import TransportSecurity
 
 /// The entry point of `martlet gateway`, a stateless TCP proxy in front of the members.
 enum ProxyMain {

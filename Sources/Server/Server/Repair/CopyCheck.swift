@@ -1,11 +1,11 @@
-import IOInterfaces
 import Logging
-import MemberCore
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
 
 /// Compares a store that came from another member with those of all voters, until they have confirmed it
 /// (`CopyVerdict`). Any thread.

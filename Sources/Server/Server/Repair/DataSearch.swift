@@ -1,10 +1,10 @@
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
 
 /// Accompanies an empty member that waits for its cluster's data. If all other members are empty too, no wait would end:
 /// the member then founds the new cluster that its flags name, or says what the operator can do.

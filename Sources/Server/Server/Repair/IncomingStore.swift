@@ -1,12 +1,12 @@
-import IOInterfaces
 import Logging
-import MVCC
-import MemberCore
-import Peers
-import Primitives
-import Snapshots
-import SystemIO
-import Transport
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletSnapshots
+import MartletSystemIO
+import MartletTransport
 
 /// Decides about another member's store while it arrives: a running member about its leader's snapshot, or a repair.
 /// Called on the thread that receives snapshots.

@@ -1,14 +1,14 @@
-import DataTransfer
 import Glibc
-import IOInterfaces
 import Logging
-import MemberCore
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
 
 /// Accompanies a member that recovers from the loss of its log (Raft+Recovery.swift). It says what the member waits for,
 /// notices the operator's override, and records the end.

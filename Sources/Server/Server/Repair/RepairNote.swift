@@ -1,9 +1,9 @@
-import DataTransfer
-import IOInterfaces
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
 
 /// What a member must know for a repair and cannot read from a damaged store. It is a file beside the log.
 ///

@@ -1,12 +1,12 @@
-import MVCC
-import MemberCore
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Peers
-import Primitives
-import RaftCore
-import StateMachine
 import Synchronization
-import Transport
 
 /// A running member's part in repairs. It keeps the `RepairNote` up to date, sends its store to a member that asks, asks
 /// for its own repair when a majority has other data, clears its alarm afterwards, and has a received store confirmed.

@@ -1,20 +1,20 @@
-import Backups
-import DataTransfer
-import IOInterfaces
 import Logging
-import MVCC
-import MemberCore
+import MartletBackups
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletRaftCore
+import MartletSnapshots
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletWriteAheadLog
 import NIOCore
 import NIOPosix
-import Peers
-import Primitives
-import RaftCore
-import Snapshots
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
-import WriteAheadLog
 
 /// Replaces the store of a stopped member by another member's image. `RepairRules` makes the decisions.
 ///

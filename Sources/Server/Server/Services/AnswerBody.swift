@@ -1,9 +1,9 @@
-import MVCC
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
-import Transport
-import Wire
 
 extension RPCCall {
     /// The time that the loop may spend computing one answer's size before it does other work.

@@ -1,11 +1,11 @@
-import MemberCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import RaftCore
-import StateMachine
 import Synchronization
-import Transport
-import Wire
 
 /// `etcdserverpb.Cluster`, and `Maintenance.MoveLeader`. Owner: the event loop.
 final class ClusterService {
@@ -44,7 +44,7 @@ final class ClusterService {
             let members = stateMachine.published.withLock { $0.members }
             // Like in etcd, the header has no revision.
             let response = MemberListResponse(
-                header: headers.make(revision: 0), members: members.map { Wire.Member($0) })
+                header: headers.make(revision: 0), members: members.map { MartletWire.Member($0) })
             call.reply(response.encoded().array + MemberRoles.encode(members).array)
         }
         guard request.linearizable else { return answer() }
@@ -76,7 +76,8 @@ final class ClusterService {
     private func confirmOwnRemoval(_ call: RPCCall) {
         let others = stateMachine.published.withLock { $0.members }.filter { $0.id != own }
         // A `MemberRemoveResponse` has the same fields.
-        let response = MemberListResponse(header: headers.make(revision: 0), members: others.map { Wire.Member($0) })
+        let response = MemberListResponse(
+            header: headers.make(revision: 0), members: others.map { MartletWire.Member($0) })
         call.reply(response.encoded().array)
     }
 

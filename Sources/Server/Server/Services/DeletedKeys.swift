@@ -1,5 +1,5 @@
-import Primitives
-import Wire
+import MartletPrimitives
+import MartletWire
 
 /// The keys that a branch of a transaction deletes. The intervals are kept in sorted runs, each more than twice as long
 /// as the next. This keeps the check fast for transactions with tens of thousands of deletes, because it runs on an

@@ -1,8 +1,8 @@
 import Logging
-import Primitives
-import StateMachine
-import Transport
-import Wire
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 
 /// `Maintenance.Downgrade`. A downgrade lowers the version of the cluster and of its snapshots, until it is cancelled.
 /// The member's files stay as they are, because their format does not depend on the version of the API. Source:

@@ -1,7 +1,7 @@
-import Primitives
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import Synchronization
-import Transport
-import Wire
 
 /// `grpc.health.v1.Health`. Owner: the event loop.
 final class HealthService {

@@ -1,10 +1,10 @@
-import MVCC
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
-import Wire
 
 /// `etcdserverpb.KV`. Answers reads, checks and proposes writes. Owner: the event loop.
 final class KVService {

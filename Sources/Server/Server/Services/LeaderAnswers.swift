@@ -1,9 +1,9 @@
-import IOInterfaces
-import MemberCore
-import Primitives
-import StateMachine
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
 import Synchronization
-import SystemIO
 
 /// Answers a `LeaderRequest` on the leader, whether a client of this member made it or another member forwarded it.
 ///

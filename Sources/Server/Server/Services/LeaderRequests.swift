@@ -1,10 +1,10 @@
-import MemberCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
 
 /// Sends requests to the leader that only it can answer. If this member leads, it answers them itself. Without a leader
 /// or a connection to it, a request waits until its timeout. `LeaderCall` makes the decisions.

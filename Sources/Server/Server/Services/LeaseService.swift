@@ -1,12 +1,12 @@
-import IOInterfaces
-import Leasing
-import MemberCore
+import MartletIOInterfaces
+import MartletLeasing
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
-import Wire
 
 /// `etcdserverpb.Lease`. Proposes grants and revocations. The leader answers keep-alives and time-to-live requests.
 ///

@@ -1,17 +1,17 @@
-import Console
-import MemberCore
+import MartletConsole
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+package import MartletTransport
+import MartletWire
 package import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-package import Transport
-import Wire
 
 /// Sends each call to its service. One for each event loop; owner: that loop.
 package final class LoopDispatcher: RPCDispatcher {
     /// The methods of `Wire` as the transport's table. A method's index is its raw value.
     static let table = RPCMethodTable(
-        Wire.RPCMethod.table.map { description in
+        MartletWire.RPCMethod.table.map { description in
             let kind: RPCKind =
                 switch description.streaming {
                 case .unary: .unary
@@ -45,11 +45,11 @@ package final class LoopDispatcher: RPCDispatcher {
     }
 
     package var methodCount: Int { Self.table.count }
-    package func resolve(path: UnsafeRawBufferPointer) -> Transport.RPCMethod? { Self.table.find(path) }
+    package func resolve(path: UnsafeRawBufferPointer) -> MartletTransport.RPCMethod? { Self.table.find(path) }
     package func hasService(_ service: String) -> Bool { Self.table.hasService(service) }
 
     package func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
-        guard let method = Wire.RPCMethod(rawValue: call.method.index) else { return unimplemented(call) }
+        guard let method = MartletWire.RPCMethod(rawValue: call.method.index) else { return unimplemented(call) }
         let refusal = condition.refusal(
             of: method, isSerializable: { (try? RangeRequestView(decoding: message))?.serializable == true },
             requiresLeader: { call.requiresLeader })
@@ -68,7 +68,7 @@ package final class LoopDispatcher: RPCDispatcher {
     }
 
     package func unaryEnded(_ call: RPCCall, after duration: TimeAmount) {
-        guard let method = Wire.RPCMethod(rawValue: call.method.index) else { return }
+        guard let method = MartletWire.RPCMethod(rawValue: call.method.index) else { return }
         services.kv.durations.noteRequest(
             method, isReadOnly: call.isReadOnly, hasSucceeded: call.hasSucceeded, duration: duration)
         switch method {
@@ -80,14 +80,14 @@ package final class LoopDispatcher: RPCDispatcher {
 
     private func contest(of call: RPCCall) -> Contest { Contest(lines: lines, user: authorization.principal(of: call)) }
 
-    private func serveIfAdmitted(_ call: RPCCall, _ method: Wire.RPCMethod, _ message: UnsafeRawBufferPointer) {
+    private func serveIfAdmitted(_ call: RPCCall, _ method: MartletWire.RPCMethod, _ message: UnsafeRawBufferPointer) {
         do throws(RequestError) { try authorization.admit(call, to: method, message) } catch {
             return call.fail(RPCStatus(error))
         }
         serve(call, method, message)
     }
 
-    private func serve(_ call: RPCCall, _ method: Wire.RPCMethod, _ message: UnsafeRawBufferPointer) {
+    private func serve(_ call: RPCCall, _ method: MartletWire.RPCMethod, _ message: UnsafeRawBufferPointer) {
         switch method {
         case .range: services.kv.range(call, message)
         case .put: services.kv.put(call, message)
@@ -133,7 +133,7 @@ package final class LoopDispatcher: RPCDispatcher {
     }
 
     package func callStarted(_ call: RPCCall) -> (any RPCStreamHandler)? {
-        let method = Wire.RPCMethod(rawValue: call.method.index)
+        let method = MartletWire.RPCMethod(rawValue: call.method.index)
         let requiresLeader = call.requiresLeader
         if let refusal = condition.refusal(ofStream: method, requiresLeader: requiresLeader) {
             guard refusal == .noLeader else {
@@ -155,7 +155,7 @@ package final class LoopDispatcher: RPCDispatcher {
         return stream
     }
 
-    private func openIfAdmitted(_ call: RPCCall, _ method: Wire.RPCMethod?) -> (any RPCStreamHandler)? {
+    private func openIfAdmitted(_ call: RPCCall, _ method: MartletWire.RPCMethod?) -> (any RPCStreamHandler)? {
         do throws(RequestError) {
             if let method { try authorization.admit(call, to: method, .empty) }
             return open(call, method)
@@ -165,7 +165,7 @@ package final class LoopDispatcher: RPCDispatcher {
         }
     }
 
-    private func open(_ call: RPCCall, _ method: Wire.RPCMethod?) -> (any RPCStreamHandler)? {
+    private func open(_ call: RPCCall, _ method: MartletWire.RPCMethod?) -> (any RPCStreamHandler)? {
         switch method {
         case .rangeStream: return services.kv.rangeStream(call)
         case .watch: return services.watch.open(call)
@@ -189,7 +189,7 @@ package final class LoopDispatcher: RPCDispatcher {
 
     /// Fails a call to a method that Martlet does not implement.
     private func unimplemented(_ call: RPCCall) {
-        let description = Wire.RPCMethod(rawValue: call.method.index)?.description
+        let description = MartletWire.RPCMethod(rawValue: call.method.index)?.description
         let name = description.map { "\($0.name)" } ?? "?"
         call.fail(RPCStatus(.unimplemented, "method \(name) not implemented"))
     }

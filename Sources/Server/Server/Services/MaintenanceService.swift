@@ -1,13 +1,13 @@
-import IOInterfaces
-import MVCC
-import MemberCore
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
-import Wire
 
 /// `etcdserverpb.Maintenance` without snapshots and downgrades. Owner: the event loop. Hashes are made on the
 /// maintenance thread.

@@ -1,11 +1,11 @@
-import MemberCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import Peers
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
-import TransportSecurity
 
 /// Changes the membership on the leader. `MembershipProposal` makes the decisions, and gets the state of the
 /// connections from here.

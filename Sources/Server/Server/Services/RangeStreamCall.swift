@@ -1,8 +1,8 @@
-import MVCC
-import Primitives
-import StateMachine
-import Transport
-import Wire
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 
 /// One `KV.RangeStream` call. Sends the rows of a range in messages of bounded size, all at one revision. The last
 /// message also has the header, `more` and `count`. Rows are read when the client takes them. Owner: the event loop.

@@ -1,9 +1,9 @@
-import MVCC
-import Primitives
-import StateMachine
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import Synchronization
-import Transport
-import Wire
 
 /// Answers transactions without writes from the published state, like ranges. Owner: the event loop.
 struct ReadOnlyTransactions {

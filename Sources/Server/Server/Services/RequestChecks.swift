@@ -1,6 +1,6 @@
-import Primitives
-import StateMachine
-import Wire
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// Checks requests before they are answered or proposed. Source: etcd's checks, in its order.
 enum RequestChecks {

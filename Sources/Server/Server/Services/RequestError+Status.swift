@@ -1,6 +1,6 @@
-import Auth
-package import StateMachine
-package import Transport
+import MartletAuth
+package import MartletStateMachine
+package import MartletTransport
 
 /// The gRPC status of each refusal. Codes and texts are equal to etcd's, because clients compare them. Source:
 /// docs/internals/etcd-behaviour.md, section 2.

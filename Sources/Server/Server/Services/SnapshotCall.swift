@@ -1,15 +1,15 @@
-import DataTransfer
-import IOInterfaces
 import Logging
-import MVCC
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMVCC
+import MartletPrimitives
+import MartletSnapshots
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import Snapshots
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
-import Wire
 
 /// The snapshot calls of one event loop. Owner: that loop.
 final class SnapshotService {

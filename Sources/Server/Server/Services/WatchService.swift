@@ -1,10 +1,10 @@
-import MVCC
-import Primitives
-import StateMachine
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWatch
+import MartletWire
 import Synchronization
-import Transport
-import Watch
-import Wire
 
 /// `etcdserverpb.Watch`. Opens the streams; the `WatchHub` of the event loop serves them. Owner: the event loop.
 struct WatchService {

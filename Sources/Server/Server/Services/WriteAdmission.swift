@@ -1,10 +1,10 @@
 import Logging
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import Synchronization
-import Transport
-import Wire
 
 /// Decides with `SpaceAdmission` whether a write that grows the store may be proposed. Owner: the event loop.
 final class WriteAdmission {

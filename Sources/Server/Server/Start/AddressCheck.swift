@@ -1,7 +1,7 @@
 import Glibc
-import MemberCore
+import MartletMemberCore
+import MartletTransport
 import NIOCore
-import Transport
 
 /// Checks whether the addresses to listen on are free, before the data directory gets an identity.
 enum AddressCheck {

@@ -1,6 +1,6 @@
 import Logging
-import Peers
-import Transport
+import MartletPeers
+import MartletTransport
 
 /// Values that are made from flags. Wrong flags are found here, before the data directory is converted or gets an
 /// identity.

@@ -1,7 +1,7 @@
-import DataTransfer
-import IOInterfaces
-import MemberCore
-import SystemIO
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletSystemIO
 
 /// An empty file that a member leaves when it stops on a damaged store.
 ///

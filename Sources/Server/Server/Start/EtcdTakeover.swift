@@ -1,13 +1,13 @@
-import DataTransfer
-import EtcdFormats
-import IOInterfaces
 import Logging
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import Transport
+import MartletDataTransfer
+import MartletEtcdFormats
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
 
 /// Converts a data directory of etcd when the server starts on it.
 enum EtcdTakeover {

@@ -1,5 +1,5 @@
-package import MemberCore
-package import Primitives
+package import MartletMemberCore
+package import MartletPrimitives
 
 /// The reason to stop a running member.
 package enum LifeEnd: Sendable {

@@ -1,5 +1,5 @@
-import LMDBStore
-import MemberCore
+import MartletLMDBStore
+import MartletMemberCore
 
 /// The parts of a member, opened from its data directory.
 struct OpenedMember {

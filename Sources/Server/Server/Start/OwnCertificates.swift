@@ -1,11 +1,11 @@
-import EtcdFormats
 import Logging
-import MemberCore
-import Peers
-import Primitives
-import StateMachine
-import Transport
-import TransportSecurity
+import MartletEtcdFormats
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
 
 /// Checks a member's certificates before its data directory is converted. Members that refuse each other afterwards
 /// would have no quorum.

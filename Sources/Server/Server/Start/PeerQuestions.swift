@@ -1,12 +1,12 @@
 import Logging
-import MemberCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import NIOPosix
-import Peers
-import Primitives
-import StateMachine
-import Transport
-import TransportSecurity
 
 /// Asks the network what `StartPlan` wants to know. It decides nothing, and changes no file. Any thread.
 final class PeerQuestions: Sendable {

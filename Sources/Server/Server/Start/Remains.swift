@@ -1,11 +1,11 @@
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletTransport
 import NIOCore
 import NIOPosix
-import Primitives
-import Transport
 
 /// What a member that has stopped for a restart leaves to the next one in the same process.
 package struct Remains {

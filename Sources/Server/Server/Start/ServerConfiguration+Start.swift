@@ -1,13 +1,13 @@
-import Backups
-import DataTransfer
-import LMDBStore
-import Leasing
-import MVCC
-import MemberCore
-import Peers
-import Primitives
-import StateMachine
-import Transport
+import MartletBackups
+import MartletDataTransfer
+import MartletLMDBStore
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 
 /// The settings in the terms of MemberCore.
 extension ServerConfiguration {

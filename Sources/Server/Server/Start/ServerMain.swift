@@ -1,13 +1,13 @@
-import CPlatform
-import DataTransfer
+import CMartletPlatform
 import Glibc
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
-import Primitives
+import MartletDataTransfer
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletTransport
 import Synchronization
-import Transport
 
 /// The entry point of the server process.
 package enum ServerMain {

@@ -1,11 +1,11 @@
-import MemberCore
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import Peers
-import Primitives
-import RaftCore
-import StateMachine
 import Synchronization
-import Transport
 
 /// A delegate for a member that takes no part in Raft. To Raft, it is down.
 protocol AbsentMember: PeerDelegate {}

@@ -1,7 +1,7 @@
-import Diagnosis
+import MartletDiagnosis
+import MartletPeers
+import MartletPrimitives
 import NIOCore
-import Peers
-import Primitives
 import Synchronization
 
 /// Collects the `StartReport` of a process, over all lives of its member. Any thread.

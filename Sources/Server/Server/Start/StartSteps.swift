@@ -1,15 +1,15 @@
-import BackupCore
-import DataTransfer
-import IOInterfaces
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
+import MartletBackupCore
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import SystemIO
 
 /// Carries out the steps of `StartPlan` on this machine, until the member serves or refuses. `MemberStart` does the part
 /// of each step that the simulator shares. Owner: the `StartThread`.

@@ -1,14 +1,14 @@
-import CPlatform
-import DataTransfer
+import CMartletPlatform
 import Glibc
-import IOInterfaces
-import LMDBStore
 import Logging
-import MVCC
-import MemberCore
-import Primitives
-import SystemIO
-import Transport
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletLMDBStore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletSystemIO
+import MartletTransport
 
 /// An open data directory.
 struct StoreDirectory {
@@ -25,7 +25,9 @@ struct StoreDirectory {
     ///
     /// - Throws: `StartError`, also when another process holds the lock.
     static func lock(_ configuration: ServerConfiguration) throws(StartError) -> DirectoryLock {
-        do throws(IOInterfaces.IOError) { return try attemptLock(configuration) } catch { throw StartError("\(error)") }
+        do throws(MartletIOInterfaces.IOError) { return try attemptLock(configuration) } catch {
+            throw StartError("\(error)")
+        }
     }
 
     /// Locks the data directory, and waits while another process holds the lock. So a new process can start while the
@@ -35,7 +37,7 @@ struct StoreDirectory {
     ) async throws(StartError) -> DirectoryLock {
         var polls: UInt64 = 0
         while true {
-            do throws(IOInterfaces.IOError) { return try attemptLock(configuration) } catch {
+            do throws(MartletIOInterfaces.IOError) { return try attemptLock(configuration) } catch {
                 guard error.errno == EWOULDBLOCK else { throw StartError("\(error)") }
                 if polls % (lockReportSeconds * 1000 / lockPollMilliseconds) == 0 {
                     logger.warning(
@@ -50,7 +52,7 @@ struct StoreDirectory {
 
     private static func attemptLock(
         _ configuration: ServerConfiguration
-    ) throws(IOInterfaces.IOError) -> DirectoryLock {
+    ) throws(MartletIOInterfaces.IOError) -> DirectoryLock {
         try SystemFileSystem().createDirectoryAndParents(configuration.effectiveDataDirectory)
         return try configuration.directory.lock()
     }

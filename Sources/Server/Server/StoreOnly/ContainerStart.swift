@@ -1,14 +1,14 @@
-import DataTransfer
 import Glibc
-import IOInterfaces
 import Logging
-import MemberCore
+import MartletDataTransfer
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPeers
+import MartletPrimitives
+import MartletSystemIO
+import MartletTransport
 import NIOCore
 import NIOPosix
-import Peers
-import Primitives
-import SystemIO
-import Transport
 
 /// What a store-only member in a container does in place of the host commands. Nobody can run a command in it, so a new
 /// code replaces its data, and it waits where another member would exit. Owner: the task of the start.

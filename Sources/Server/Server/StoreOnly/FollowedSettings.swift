@@ -1,7 +1,7 @@
 import Logging
-import Peers
-import Primitives
-import TransportSecurity
+import MartletPeers
+import MartletPrimitives
+import MartletTransportSecurity
 
 /// The settings that a store-only member takes from the servers, whatever its own flags say.
 ///

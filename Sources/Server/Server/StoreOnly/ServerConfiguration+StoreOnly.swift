@@ -1,7 +1,7 @@
-import Peers
-import Primitives
-import StateMachine
-import Transport
+import MartletPeers
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 
 extension Flag {
     static let storeOnly: Flag = custom(

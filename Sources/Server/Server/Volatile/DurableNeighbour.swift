@@ -1,11 +1,11 @@
-import Diagnosis
 import Logging
-import MemberCore
+import MartletDiagnosis
+import MartletMemberCore
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOCore
 import NIOPosix
-import Primitives
-import Transport
-import Wire
 
 /// The durable store, as a volatile store sees it at its start. Owner: the task that starts the member.
 struct DurableNeighbour {

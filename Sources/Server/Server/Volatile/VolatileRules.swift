@@ -1,10 +1,10 @@
-import Diagnosis
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletDiagnosis
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import Synchronization
-import Transport
 
 /// The decisions about a volatile store.
 enum VolatileRules {

@@ -1,5 +1,5 @@
-import Transport
-import WriteAheadLog
+import MartletTransport
+import MartletWriteAheadLog
 
 /// The settings of a volatile store: an ordinary member whose files lie in memory, and which holds only data that mean
 /// nothing after a reboot, such as the Leases of a single API server. `VolatileStart` prepares its directory.

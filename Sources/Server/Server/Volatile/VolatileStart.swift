@@ -10,17 +10,17 @@
 //
 // File format: the revision in 19 decimal digits, and a newline. It is overwritten in place, which needs no free space.
 
-import DataTransfer
-import Diagnosis
-import IOInterfaces
 import Logging
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
-import SystemIO
-import Transport
-import TransportSecurity
+import MartletDataTransfer
+import MartletDiagnosis
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
 
 /// See the head of this file. Every step may be repeated after a crash.
 enum VolatileStart {

@@ -1,4 +1,4 @@
-package import StateMachine
+package import MartletStateMachine
 
 /// Checks the errors that clients receive. A request has no effect after an error that promises this. While there are
 /// no faults, every request is answered within `limit`.

@@ -1,6 +1,6 @@
-import Auth
-import Primitives
-import StateMachine
+import MartletAuth
+import MartletPrimitives
+import MartletStateMachine
 
 /// Checks that a user reads and writes exactly what the user's roles allow in the state that gives the answer.
 enum AuthorizationChecker {

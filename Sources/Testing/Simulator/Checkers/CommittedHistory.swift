@@ -1,6 +1,6 @@
-import Auth
-package import Primitives
-import StateMachine
+import MartletAuth
+package import MartletPrimitives
+import MartletStateMachine
 
 /// A guarantee that the cluster violated, found by a checker. It ends the run.
 package struct Violation: Error, CustomStringConvertible, Sendable {

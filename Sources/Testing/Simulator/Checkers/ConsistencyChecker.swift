@@ -1,5 +1,5 @@
-package import MemberCore
-package import Primitives
+package import MartletMemberCore
+package import MartletPrimitives
 
 /// Checks the comparison of the members' states. The alarm CORRUPT names a member whose state differs, and no other
 /// member while a majority has equal states. A member that the alarm names gives clients nothing from its store.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Checks that no two members serve different data at the same revision. The other checkers assume a single history.
 /// This check also applies after members have lost entries.

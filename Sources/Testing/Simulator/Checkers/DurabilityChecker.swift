@@ -1,5 +1,5 @@
-package import Primitives
-package import RaftCore
+package import MartletPrimitives
+package import MartletRaftCore
 
 /// Checks durability. An entry is on the disks of a quorum before any member applies it. Synced entries survive every
 /// crash, and so do the terms and votes that a member has sent to others.

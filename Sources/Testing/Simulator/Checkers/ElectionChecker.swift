@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Checks election safety: each term has at most one leader. Also checks pre-vote: a member that receives no messages
 /// keeps its term, so that it does not disturb the cluster when it comes back. Source: the Raft paper, section 5.2; the

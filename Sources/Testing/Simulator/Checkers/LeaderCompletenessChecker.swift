@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Checks leader completeness: an entry that was committed in one term is in the log of every leader of a later term.
 /// Source: the Raft paper, section 5.4.

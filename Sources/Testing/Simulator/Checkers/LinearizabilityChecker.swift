@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Checks linearizability, including transactions over several keys. The log gives the order in which requests took
 /// effect. The checker proves that this order agrees with real time, and that each answer fits the request's place in

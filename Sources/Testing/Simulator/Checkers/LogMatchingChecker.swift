@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Checks log matching: two logs with the same term at an index are equal up to that index. Two members never have
 /// different entries at an index that both consider committed. Source: the Raft paper, section 5.3.

@@ -1,5 +1,5 @@
-import Primitives
-import StateMachine
+import MartletPrimitives
+import MartletStateMachine
 
 /// Checks a process when it begins to serve clients. The process has applied every entry that a client saw before the
 /// start, and the list of members has its client URLs.

@@ -1,5 +1,5 @@
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Checks that a member that has lost its log neither votes nor counts too early. An entry that was made after the loss
 /// must first be committed without the member.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Checks revisions. Stores that have applied the same entries have the same revision. A store's revision never
 /// decreases while its process runs, and its history has every revision once.

@@ -1,4 +1,4 @@
-package import Primitives
+package import MartletPrimitives
 
 /// Checks that members with the same applied index have the same state. The hash covers all records. The digest covers
 /// leases, alarms and members.

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// An event as a client receives it.
 package struct WatchedEvent: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Fakes
-import MVCC
-import Primitives
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
 
 /// A backend with the planted bug `late-applied-index`, which stores each commit's applied index with the next one, or
 /// with `forget-failed-commits`.

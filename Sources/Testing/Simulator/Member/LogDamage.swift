@@ -1,6 +1,6 @@
-import Fakes
-import IOInterfaces
-import Primitives
+import MartletFakes
+import MartletIOInterfaces
+import MartletPrimitives
 
 /// A bit that flipped in a member's log while its process was down.
 struct LogDamage {

@@ -1,10 +1,10 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// Runs `ApplyTurn`, as `ApplyThread` does in production.
 extension MemberDriver {

@@ -1,11 +1,11 @@
-import Auth
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
-import WriteAheadLog
+import MartletAuth
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// The memory that planted bugs need within one process.
 struct BugState {

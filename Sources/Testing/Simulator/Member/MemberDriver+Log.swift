@@ -1,7 +1,7 @@
-import MemberCore
-import Primitives
-import RaftCore
-import WriteAheadLog
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletWriteAheadLog
 
 /// Runs `LogTurn`, as `LogOwner` does in production. On a member with peers the log has turns of its own; without
 /// peers the replica's turn writes it.

@@ -1,8 +1,8 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import WriteAheadLog
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletWriteAheadLog
 
 /// Runs `ReplicaTurn`, as `ReplicaThread` does in production.
 extension MemberDriver {

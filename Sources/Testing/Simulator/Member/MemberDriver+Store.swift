@@ -1,6 +1,6 @@
-import MVCC
-import MemberCore
-import Primitives
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
 
 /// Runs `StoreTurn` and the maintenance of the store, as `BackendThread` and `MaintenanceThread` do in production.
 extension MemberDriver {

@@ -1,10 +1,10 @@
-import Leasing
-package import MVCC
-package import MemberCore
-package import Primitives
-package import RaftCore
-package import StateMachine
-package import WriteAheadLog
+import MartletLeasing
+package import MartletMVCC
+package import MartletMemberCore
+package import MartletPrimitives
+package import MartletRaftCore
+package import MartletStateMachine
+package import MartletWriteAheadLog
 
 /// The owners inside a member, each of which takes turns.
 package enum MemberTurn: Int, CaseIterable, Sendable {

@@ -1,8 +1,8 @@
-package import IOInterfaces
-package import MVCC
-package import MemberCore
-package import Primitives
-package import StateMachine
+package import MartletIOInterfaces
+package import MartletMVCC
+package import MartletMemberCore
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// The flags of a simulated member that `StartPlan` looks at.
 package struct MemberFlags: Sendable {

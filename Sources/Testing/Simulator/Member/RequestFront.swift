@@ -1,6 +1,6 @@
-import MVCC
-import MemberCore
-import Primitives
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
 
 /// The event loop of one process, with the requests that wait for an answer, like `LoopRequests` in production. It ends
 /// with the process.

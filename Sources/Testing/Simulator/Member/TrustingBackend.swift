@@ -1,6 +1,6 @@
-import Fakes
-import MVCC
-import Primitives
+import MartletFakes
+import MartletMVCC
+import MartletPrimitives
 
 /// The records that are served with a flipped bit.
 final class FlippedRecords: @unchecked Sendable {

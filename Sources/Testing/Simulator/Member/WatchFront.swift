@@ -1,7 +1,7 @@
-import MVCC
-import Primitives
-import Watch
-import Wire
+import MartletMVCC
+import MartletPrimitives
+import MartletWatch
+import MartletWire
 
 /// A decoded response of a watch stream.
 struct WatchDelivery {

@@ -1,7 +1,7 @@
-import Auth
-package import Primitives
-import StateMachine
-import Wire
+import MartletAuth
+package import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 
 /// A change of users and roles.
 package enum AccessChange: Hashable, Sendable {

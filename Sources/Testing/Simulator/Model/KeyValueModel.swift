@@ -1,5 +1,5 @@
-package import Primitives
-package import StateMachine
+package import MartletPrimitives
+package import MartletStateMachine
 
 /// A change of one key, with the record that it replaced.
 package struct Change: Hashable, Sendable {

@@ -2,8 +2,8 @@
 // so that the server's codecs do not check themselves. It covers all requests that change something; `Request` has
 // those that the simulator's model understands.
 
-package import Primitives
-import Wire
+package import MartletPrimitives
+import MartletWire
 
 /// A protobuf message that is being encoded.
 package struct PlainMessage {

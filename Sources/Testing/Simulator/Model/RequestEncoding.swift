@@ -1,7 +1,7 @@
-import Auth
-package import Primitives
-package import StateMachine
-import Wire
+import MartletAuth
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletWire
 
 extension KeyOperation {
     /// The same operation within a transaction.

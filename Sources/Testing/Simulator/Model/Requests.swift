@@ -1,8 +1,8 @@
 // The requests of clients and their answers, as values. The codecs that clients use decode the answers.
 
-package import Primitives
-package import StateMachine
-import Wire
+package import MartletPrimitives
+package import MartletStateMachine
+import MartletWire
 
 /// A record as clients see it. A deletion has neither value nor version.
 package struct Record: Hashable, Sendable {

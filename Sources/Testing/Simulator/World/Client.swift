@@ -1,5 +1,5 @@
-import Primitives
-import StateMachine
+import MartletPrimitives
+import MartletStateMachine
 
 /// A client with one request at a time. It waits for the answer or for a timeout, pauses, and sends the next request.
 struct Client {

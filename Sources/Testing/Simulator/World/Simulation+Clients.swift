@@ -1,11 +1,11 @@
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// The requests of clients and their answers.
 extension Simulation {

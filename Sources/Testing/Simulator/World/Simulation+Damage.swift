@@ -1,13 +1,13 @@
-import Auth
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletAuth
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// Flipped bits on disks, lost logs, and a state machine that differs from the others. Either the members repair
 /// themselves, any number at a time, or the operator replaces them one at a time.

@@ -1,7 +1,7 @@
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
 import Synchronization
 
 /// A phase of some runs. The leader of the idle cluster fails, and the members must stop following it within a time limit.

@@ -1,10 +1,10 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// A request that only the leader can answer, on its way to the leader and back. See `LeaderCall`.
 struct ForwardedCall {

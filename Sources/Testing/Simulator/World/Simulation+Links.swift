@@ -1,5 +1,5 @@
-import MemberCore
-import Primitives
+import MartletMemberCore
+import MartletPrimitives
 
 /// The connections between members. As in `Peers`, each direction has its own connection, which carries nothing before
 /// it is open.

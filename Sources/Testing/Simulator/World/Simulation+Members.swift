@@ -1,9 +1,9 @@
-import Fakes
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletFakes
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
 
 /// The processes of members: their starts and ends, their turns, and their output.
 extension Simulation {

@@ -1,10 +1,10 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// A membership change that the operator has requested and that has no answer yet.
 struct PendingChange {

@@ -1,10 +1,10 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
 
 /// The last phase of some runs: an ordinary mishap befalls the cluster that the run has left, and the members must start
 /// without losing more than the operator has given up.

@@ -1,9 +1,9 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The faults and changes that the simulation causes.
 extension Simulation {

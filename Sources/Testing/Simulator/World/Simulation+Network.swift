@@ -1,10 +1,10 @@
-import Fakes
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Snapshots
-import StateMachine
+import MartletFakes
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSnapshots
+import MartletStateMachine
 import Synchronization
 
 /// A snapshot on its way from one member's disk to another's.

@@ -1,9 +1,9 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The phases after the faults. First a majority must work, then all members must become equal, both within a time
 /// limit.

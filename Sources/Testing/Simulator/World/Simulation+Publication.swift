@@ -1,9 +1,9 @@
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// The state of a process that does not serve clients yet.
 struct Startup {

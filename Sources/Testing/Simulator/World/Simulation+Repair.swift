@@ -1,12 +1,12 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import Snapshots
-import StateMachine
-import WriteAheadLog
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletSnapshots
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// Members that repair their stores and recover lost logs, as `StoreRepair` and `LogRecovery` do in production.
 extension Simulation {

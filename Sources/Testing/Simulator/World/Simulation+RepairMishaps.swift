@@ -1,11 +1,11 @@
-import Fakes
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletFakes
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// The mishaps in which a repair or a recovery meets a second fault. Both need at least three voters.
 extension Simulation {

@@ -1,11 +1,11 @@
-import Auth
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletAuth
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// The requests of clients at the members that received them. `MemberCore` makes the decisions, as in production; this
 /// code carries them out.

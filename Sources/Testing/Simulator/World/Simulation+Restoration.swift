@@ -1,9 +1,9 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// The last phase of some runs. All members stop, and a majority of their disks is copied. The cluster goes on, stops again,
 /// and the majority starts from the copies. The other members still have what was written in between: they must not serve

@@ -1,7 +1,7 @@
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// A phase of some runs, and the checker "progress". A sync takes longer than an election timeout, on all disks or on a
 /// majority. The cluster must go on writing, replace a leader that is killed, and come back after all members restart.

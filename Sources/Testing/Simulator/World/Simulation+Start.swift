@@ -1,9 +1,9 @@
-import Fakes
-import IOInterfaces
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletFakes
+import MartletIOInterfaces
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 import Synchronization
 
 /// Carries out the steps of `StartPlan`, as `StartSteps` does in production. Peers answer at once or not at all.

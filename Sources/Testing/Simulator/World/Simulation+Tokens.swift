@@ -1,10 +1,10 @@
-import IOInterfaces
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWriteAheadLog
 import Synchronization
-import WriteAheadLog
 
 /// The files of a member whose cluster has join tokens.
 struct MachineKeys {

@@ -1,8 +1,8 @@
-import Auth
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletAuth
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
 
 /// Requests have users, and the clients change users and roles while they work.
 extension Simulation {

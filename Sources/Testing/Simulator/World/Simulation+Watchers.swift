@@ -1,7 +1,7 @@
-import MVCC
-import MemberCore
-import Primitives
-import Watch
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletWatch
 
 /// A watch client. It watches a range until the run ends, on one stream after the other.
 struct Watcher {

@@ -1,10 +1,10 @@
-import Leasing
-import MVCC
-import MemberCore
-import Primitives
-import RaftCore
-import StateMachine
-import WriteAheadLog
+import MartletLeasing
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
+import MartletStateMachine
+import MartletWriteAheadLog
 
 /// One run. Simulator.swift describes how it works.
 package final class Simulation {

@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
-import Transport
-import Wire
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 
 /// Cases of the cluster area that need several members.
 enum ClusterCases {

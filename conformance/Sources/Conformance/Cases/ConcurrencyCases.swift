@@ -1,8 +1,8 @@
-import EtcdAPI
 import FoundationEssentials
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTransport
 import NIOCore
-import Primitives
-import Transport
 
 /// Cases with many clients at once. Source: https://etcd.io/docs/v3.6/learning/api_guarantees/: strict serializability.
 enum ConcurrencyCases {

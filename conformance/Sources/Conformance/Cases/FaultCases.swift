@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
 import Glibc
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import NIOCore
-import Transport
-import Wire
 
 /// Cases that kill, suspend or restart the server. Each needs its own process. Most of them are bugs that etcd once had
 /// (docs/internals/kubernetes-contract.md, section 10).

@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import Transport
-import Wire
 
 /// Guarantees of etcd that matter to Kubernetes, checked more strictly than an API server can: with requests that it
 /// does not send, or by fields that it does not read. `cases/guarantees` and `FaultCases` have more of them.

@@ -1,7 +1,7 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
-import Transport
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
 
 /// Cases of the http area that cannot be written as data.
 enum HTTPCases {

@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import SwiftProtobuf
-import Transport
-import Wire
 
 /// Cases of the kv and range areas that cannot be written as data.
 enum KVCases {

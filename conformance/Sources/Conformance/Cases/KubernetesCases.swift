@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import Transport
-import Wire
 
 /// The requests of a Kubernetes API server, under load. `cases/kubernetes` has the same requests without load. A case
 /// here sends only what an API server sends, and demands only what it reads; others belong to `GuaranteeCases`. Source:

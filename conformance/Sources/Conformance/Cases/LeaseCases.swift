@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import NIOCore
 import SwiftProtobuf
-import Transport
-import Wire
 
 /// Cases of the lease area that cannot be written as data.
 enum LeaseCases {

@@ -1,14 +1,14 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
-import IOInterfaces
+import MartletClient
+import MartletEtcdAPI
+import MartletIOInterfaces
+import MartletPrimitives
+import MartletServerProcesses
+import MartletSystemIO
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import ServerProcesses
 import SwiftProtobuf
-import SystemIO
-import Transport
-import Wire
 
 /// Cases of the maintenance area that cannot be written as data.
 enum MaintenanceCases {

@@ -1,6 +1,6 @@
-import EtcdAPI
 import FoundationEssentials
-import Transport
+import MartletEtcdAPI
+import MartletTransport
 
 /// Cases of the revisions area that cannot be written as data.
 enum RevisionCases {

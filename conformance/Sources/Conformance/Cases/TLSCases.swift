@@ -1,12 +1,12 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
-import IOInterfaces
+import MartletClient
+import MartletEtcdAPI
+import MartletIOInterfaces
+import MartletServerProcesses
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
-import ServerProcesses
-import SystemIO
-import Transport
-import TransportSecurity
 
 /// TLS cases. They use the `openssl` command, so that the server's TLS code does not check itself. Source:
 /// https://etcd.io/docs/v3.6/op-guide/security/.

@@ -1,11 +1,11 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import NIOCore
 import NIOPosix
 import SwiftProtobuf
-import Transport
-import Wire
 
 /// Cases of gRPC over HTTP/2: deadlines, cancelled calls, and invalid input. Source:
 /// https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md.

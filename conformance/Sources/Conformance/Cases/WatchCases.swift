@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 import NIOCore
 import SwiftProtobuf
-import Transport
-import Wire
 
 /// Cases for the seven guarantees of watches, with many events or slow readers. Source:
 /// https://etcd.io/docs/v3.6/learning/api_guarantees/, "Watch APIs".

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// Compares a response with the expectation of a case.
 ///

@@ -1,9 +1,9 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+package import MartletTransport
+import MartletWire
 import SwiftProtobuf
-package import Transport
-import Wire
 
 /// A method of the API, with its name in case files: `KV/Range`.
 package struct Method: Sendable {
@@ -30,7 +30,7 @@ package struct Method: Sendable {
     }
 
     private init<Request: Message, Response: Message>(
-        _ method: Wire.RPCMethod, _ request: Request.Type, _ response: Response.Type
+        _ method: MartletWire.RPCMethod, _ request: Request.Type, _ response: Response.Type
     ) {
         let description = method.description
         let service = "\(description.service)".split(separator: ".").last ?? ""

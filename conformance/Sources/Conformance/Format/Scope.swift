@@ -1,4 +1,4 @@
-import Client
+import MartletClient
 
 /// The variables of a running case, and the expressions that begin with `$` in case files.
 ///

@@ -1,6 +1,6 @@
 import FoundationEssentials
-import Primitives
-import YAML
+import MartletPrimitives
+import MartletYAML
 
 /// A tree of values from a case file or a response.
 package indirect enum Value: Sendable, Equatable {

@@ -1,8 +1,8 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
-import Transport
-import Wire
+import MartletClient
+import MartletEtcdAPI
+import MartletTransport
+import MartletWire
 
 /// Writes in the forms of Kubernetes' API server, which never sends Put or DeleteRange. Each write is a transaction on
 /// the mod revision of one key. Source: docs/internals/kubernetes-contract.md, section 2.

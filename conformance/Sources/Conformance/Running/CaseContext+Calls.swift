@@ -1,10 +1,10 @@
-import Client
-package import EtcdAPI
 package import FoundationEssentials
+import MartletClient
+package import MartletEtcdAPI
+package import MartletTransport
+import MartletWire
 package import NIOCore
 package import SwiftProtobuf
-package import Transport
-import Wire
 
 /// The end of the range of all keys that begin with `prefix`.
 package func prefixEnd(_ prefix: String) -> [UInt8] { KeyRange.prefixEnd(Array(prefix.utf8)) }

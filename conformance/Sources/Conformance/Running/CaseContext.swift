@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+package import MartletTransport
+import MartletWire
 import NIOCore
 import Synchronization
-package import Transport
-import Wire
 
 /// The environment of a running case: the server, the case's key prefix, and the resources to remove at its end.
 ///

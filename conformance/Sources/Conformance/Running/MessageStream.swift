@@ -1,5 +1,5 @@
+package import MartletTransport
 import Synchronization
-package import Transport
 
 /// A streaming call whose responses are read in the background, so that a case can wait for a response, or for silence,
 /// with a time limit. Any task may use it.

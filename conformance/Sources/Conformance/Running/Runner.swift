@@ -1,10 +1,10 @@
-import Client
-import EtcdAPI
 import FoundationEssentials
+import MartletClient
+import MartletEtcdAPI
+import MartletServerProcesses
+import MartletTransport
+import MartletWire
 import NIOCore
-import ServerProcesses
-import Transport
-import Wire
 
 /// The options of a run.
 package struct RunOptions: Sendable {

@@ -1,11 +1,11 @@
-import Client
 import FoundationEssentials
 import Glibc
-import IOInterfaces
-import ServerProcesses
+import MartletClient
+import MartletIOInterfaces
+import MartletServerProcesses
+import MartletSystemIO
+package import MartletTransportSecurity
 import Synchronization
-import SystemIO
-package import TransportSecurity
 
 /// Starts private servers with a command that the user gave. Any task may use it.
 package final class ServerLauncher: Sendable {

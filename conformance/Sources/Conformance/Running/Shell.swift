@@ -1,5 +1,5 @@
 import FoundationEssentials
-package import ServerProcesses
+package import MartletServerProcesses
 
 /// Runs other programs, for checks that must not use the project's own code.
 extension Shell {

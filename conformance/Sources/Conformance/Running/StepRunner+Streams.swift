@@ -1,5 +1,5 @@
-import Client
-import Transport
+import MartletClient
+import MartletTransport
 
 // Steps on streams.
 extension StepRunner {

@@ -1,7 +1,7 @@
-import EtcdAPI
+import MartletEtcdAPI
+import MartletTransport
 import NIOCore
 import SwiftProtobuf
-import Transport
 
 /// Runs the steps of a case in order. Owner: one task.
 final class StepRunner {

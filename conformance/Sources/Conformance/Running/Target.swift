@@ -1,10 +1,10 @@
-package import Client
+package import MartletClient
+package import MartletTransport
+package import MartletTransportSecurity
 package import NIOCore
 import NIOPosix
 package import SwiftProtobuf
 import Synchronization
-package import Transport
-package import TransportSecurity
 
 /// The tested server or cluster. It has one connection to each endpoint, which is opened when it is needed and after it
 /// was lost. Any task may use it.

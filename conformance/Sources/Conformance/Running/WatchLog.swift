@@ -1,5 +1,5 @@
-import EtcdAPI
 import FoundationEssentials
+import MartletEtcdAPI
 
 /// Checks the responses of a watch with `prev_kv` one by one against the documented guarantees. Source:
 /// https://etcd.io/docs/v3.6/learning/api_guarantees/ (ordered, unique, reliable, atomic, bookmarkable).

@@ -1,9 +1,9 @@
-import EtcdAPI
 import FoundationEssentials
+import MartletEtcdAPI
+import MartletPrimitives
+import MartletTransport
 import NIOCore
-import Primitives
 import Synchronization
-import Transport
 
 /// Clients that put, delete and change several keys at once. Records the acknowledged writes.
 final class WriteLoad: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import MartletPrimitives
 
 /// The service's settings after a command, and the steps that write them.
 struct MemberSettings {

@@ -1,6 +1,6 @@
 import Logging
-import Primitives
-import RaftCore
+import MartletPrimitives
+import MartletRaftCore
 
 /// Logs changes of this member's role and of the leader, with etcd's messages, because alerts search for them.
 ///

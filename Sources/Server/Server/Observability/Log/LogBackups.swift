@@ -1,7 +1,7 @@
-import CZlib
+import CMartletZlib
 import Glibc
-import IOInterfaces
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// The rotated files of a log. They have etcd's names: `etcd.log` becomes `etcd-2026-01-31T23-59-59.999.log`, and a
 /// compressed backup ends in `.gz`. The order of the names is the order of their times.

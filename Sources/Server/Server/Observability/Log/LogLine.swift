@@ -1,6 +1,6 @@
 package import Logging
-import Peers
-import Primitives
+import MartletPeers
+import MartletPrimitives
 
 /// One record of the log, written in etcd's formats.
 package struct LogLine {

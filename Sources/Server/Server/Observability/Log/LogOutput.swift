@@ -1,7 +1,7 @@
 import Glibc
-import IOInterfaces
 import Logging
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// A formatted line of the log, with its newline.
 struct LogRecord: Sendable {

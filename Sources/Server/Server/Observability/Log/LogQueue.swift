@@ -1,5 +1,5 @@
-import IOInterfaces
 package import Logging
+import MartletIOInterfaces
 import Synchronization
 
 /// The bounded queue of log lines for the thread that writes them. When an output blocks, such as a full pipe, lines

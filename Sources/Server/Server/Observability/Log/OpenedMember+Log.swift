@@ -1,10 +1,10 @@
 import Logging
-import MVCC
-import MemberCore
-import Primitives
-import StateMachine
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 import Synchronization
-import Transport
 
 extension OpenedMember {
     /// Logs what the start has found in the data directory.

@@ -1,8 +1,8 @@
 import Logging
+import MartletTransport
+import MartletTransportSecurity
 import NIOCore
 import Synchronization
-import Transport
-import TransportSecurity
 
 /// Logs rejected connections of clients with the reason, in etcd's format.
 ///

@@ -1,7 +1,7 @@
 import Logging
-import MemberCore
-import Primitives
-import RaftCore
+import MartletMemberCore
+import MartletPrimitives
+import MartletRaftCore
 
 extension Logger {
     /// Logs a decision of `ReplicaTurn`.

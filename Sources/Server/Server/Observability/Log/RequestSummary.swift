@@ -1,6 +1,6 @@
-import MemberCore
-import Primitives
-import Wire
+import MartletMemberCore
+import MartletPrimitives
+import MartletWire
 
 /// Describes requests for the log. A description has keys, but never a value or a password.
 enum RequestSummary {

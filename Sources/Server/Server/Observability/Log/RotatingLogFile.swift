@@ -1,7 +1,7 @@
 import Glibc
-import IOInterfaces
 import Logging
-import SystemIO
+import MartletIOInterfaces
+import MartletSystemIO
 
 /// A log file that is rotated before it exceeds its size limit. No line is split between two files.
 ///

@@ -1,5 +1,5 @@
 import Logging
-import Transport
+import MartletTransport
 
 extension ServerConfiguration {
     /// The fields of the log's first line: versions, the main settings, and the settings that have no effect.

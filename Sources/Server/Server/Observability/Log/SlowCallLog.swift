@@ -1,8 +1,8 @@
 import Logging
+import MartletTransport
+import MartletWire
 import NIOCore
 import Synchronization
-import Transport
-import Wire
 
 /// Logs unary calls that took longer than `--warning-unary-request-duration`, with etcd's message. Any event loop.
 final class SlowCallLog: Sendable {
@@ -13,7 +13,8 @@ final class SlowCallLog: Sendable {
 
     func note(_ call: SlowCall) {
         // Lock and Campaign block until the holder releases, so they are never logged as slow.
-        guard let method = Wire.RPCMethod(rawValue: call.methodIndex), method != .lock, method != .electionCampaign,
+        guard let method = MartletWire.RPCMethod(rawValue: call.methodIndex), method != .lock,
+            method != .electionCampaign,
             let omitted = throttle.withLock({ $0.admit("\(call.client?.ipAddress ?? "") \(call.methodIndex)") })
         else { return }
         let nanoseconds = UInt64(call.duration.nanoseconds)

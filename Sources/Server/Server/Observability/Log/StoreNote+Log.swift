@@ -1,5 +1,5 @@
 import Logging
-import MemberCore
+import MartletMemberCore
 
 extension Logger {
     /// Logs a decision of `StoreTurn`.

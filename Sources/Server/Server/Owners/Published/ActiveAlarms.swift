@@ -1,5 +1,5 @@
-import Primitives
-package import StateMachine
+import MartletPrimitives
+package import MartletStateMachine
 import Synchronization
 
 /// The alarms that clients see: those of the cluster, and this member's full disk. A full disk may keep the alarm out

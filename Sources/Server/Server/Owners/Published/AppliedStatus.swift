@@ -1,5 +1,5 @@
-package import MemberCore
-import Primitives
+package import MartletMemberCore
+import MartletPrimitives
 package import Synchronization
 
 /// The state after the last applied entry, for other threads. Written by the apply thread, and before its start by the

@@ -1,4 +1,4 @@
-import StateMachine
+import MartletStateMachine
 import Synchronization
 
 /// The version that the cluster reports for itself and for its storage. Any thread.

@@ -1,5 +1,5 @@
-import MemberCore
-package import Primitives
+import MartletMemberCore
+package import MartletPrimitives
 package import Synchronization
 
 /// The Raft state that other threads may read. Only the replica thread writes it.

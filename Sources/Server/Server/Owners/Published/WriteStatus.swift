@@ -1,4 +1,4 @@
-package import MemberCore
+package import MartletMemberCore
 package import Synchronization
 
 /// Figures about client writes that found no room in the log or the store. The event loops update them.

@@ -1,9 +1,9 @@
-import Auth
+import MartletAuth
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
-import Transport
-import Wire
 
 /// `etcdserverpb.Auth`. Changes go through the log, and need the role `root` once authentication is enabled. Queries
 /// are answered from this member's state. Owner: the event loop.
@@ -29,7 +29,7 @@ final class AuthService {
     // MARK: Changes
 
     /// Proposes the client's request unchanged. Requests with a password use `hashAndPropose`.
-    func change(_ call: RPCCall, _ method: Wire.RPCMethod, _ message: UnsafeRawBufferPointer) {
+    func change(_ call: RPCCall, _ method: MartletWire.RPCMethod, _ message: UnsafeRawBufferPointer) {
         typealias Field = InternalRaftRequest.FieldNumber
         let fieldNumber: UInt32 =
             switch method {

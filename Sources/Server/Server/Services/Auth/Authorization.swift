@@ -1,13 +1,13 @@
-import Auth
-import IOInterfaces
-import MemberCore
-import Primitives
-import StateMachine
+import MartletAuth
+import MartletIOInterfaces
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletTransportSecurity
+import MartletWire
 import Synchronization
-import SystemIO
-import Transport
-import TransportSecurity
-import Wire
 
 /// The user of a call that the server makes by itself (`LocalCall.principal`).
 enum Principal {
@@ -125,7 +125,9 @@ final class Authorization {
     // MARK: Permissions
 
     /// Checks the permissions that do not depend on keys. Called while authentication is enabled.
-    func admit(_ call: RPCCall, to method: Wire.RPCMethod, _ message: UnsafeRawBufferPointer) throws(RequestError) {
+    func admit(_ call: RPCCall, to method: MartletWire.RPCMethod, _ message: UnsafeRawBufferPointer)
+        throws(RequestError)
+    {
         switch method {
         case .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment, .hash, .hashKV, .snapshot,
             .moveLeader, .downgrade:

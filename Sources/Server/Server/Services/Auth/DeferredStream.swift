@@ -1,6 +1,6 @@
-import Primitives
-import StateMachine
-import Transport
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
 
 /// Holds a stream's messages until this member has a leader, or has applied the entry that created the stream's token.
 /// Owner: the event loop.

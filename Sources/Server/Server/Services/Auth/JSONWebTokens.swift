@@ -1,6 +1,6 @@
-import Auth
-import Primitives
-import TransportSecurity
+import MartletAuth
+import MartletPrimitives
+import MartletTransportSecurity
 
 /// Makes and reads tokens of kind `jwt`. They hold a user's name, the auth revision, and an expiry time. Source: RFC
 /// 7519; the claims are etcd's.

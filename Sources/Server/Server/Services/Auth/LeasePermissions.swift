@@ -1,8 +1,8 @@
-import Leasing
-import Primitives
-import StateMachine
-import Transport
-import Wire
+import MartletLeasing
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 
 /// Checks what users may do with leases. They need the permissions for the keys that are attached to a lease. Grants
 /// need only a user, and revocations are checked when they are applied. Source: etcd's checks. Owner: the event loop.

@@ -1,5 +1,5 @@
-import CPlatform
-import Primitives
+import CMartletPlatform
+import MartletPrimitives
 
 /// Hashes and checks passwords with bcrypt. One hash takes tens of milliseconds: see `PasswordQueue`.
 struct PasswordHasher: Sendable {

@@ -1,7 +1,7 @@
+import MartletStateMachine
+import MartletTransport
 import NIOCore
 import NIOPosix
-import StateMachine
-import Transport
 
 /// Runs password hashes and token signatures on background threads, in the order of their calls.
 ///

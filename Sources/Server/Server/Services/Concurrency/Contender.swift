@@ -1,6 +1,6 @@
-import Primitives
-import Transport
-import Wire
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 
 /// A client's key in the queue for a lock or an election. All keys of a queue share a prefix. The oldest key holds the
 /// lock or leads, and the others wait.

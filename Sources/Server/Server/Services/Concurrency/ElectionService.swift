@@ -1,7 +1,7 @@
-import Primitives
-import StateMachine
-import Transport
-import Wire
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 
 /// `v3electionpb.Election`, built on the server's other services. Owner: the event loop.
 struct ElectionService {

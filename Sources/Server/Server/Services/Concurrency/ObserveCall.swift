@@ -1,8 +1,8 @@
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
-import Transport
-import Wire
 
 /// One `Election.Observe` stream. Sends the current leader and its value, then each new value and each new leader.
 ///

@@ -1,7 +1,7 @@
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import Transport
-import Wire
 
 /// Calls the services of this event loop with a client's credentials, so that the client's permissions apply.
 ///
@@ -34,7 +34,7 @@ final class ServiceClient {
     ///
     /// - Parameter action: gets the response later on the same loop, even if the client has gone.
     func unary(
-        _ method: Wire.RPCMethod, _ request: some WireEncodable,
+        _ method: MartletWire.RPCMethod, _ request: some WireEncodable,
         then action: @escaping (Result<Bytes, RPCStatus>) -> Void
     ) {
         let answer = WholeAnswer(action)
@@ -45,7 +45,7 @@ final class ServiceClient {
     /// Makes a call with these messages.
     ///
     /// - Parameter answerReady: see `LocalCall`.
-    func open(_ method: Wire.RPCMethod, _ messages: [Bytes], answerReady: @escaping () -> Void) -> LocalCall {
+    func open(_ method: MartletWire.RPCMethod, _ messages: [Bytes], answerReady: @escaping () -> Void) -> LocalCall {
         guard let method = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) }) else {
             invariantFailed("a service of this server is not known to it")
         }

@@ -1,8 +1,8 @@
 import DequeModule
+import MartletPrimitives
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import Transport
-import Wire
 
 /// The locks and elections for which clients of one event loop wait. Owner: the event loop.
 final class WaitingLines {

@@ -1,9 +1,9 @@
-import IOInterfaces
+import MartletIOInterfaces
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
 import NIOCore
-import StateMachine
 import Synchronization
-import SystemIO
-import Transport
 
 /// Calls of clients that ask for an error when the leader is lost. Source: docs/internals/etcd-behaviour.md, section 1.
 ///

@@ -1,6 +1,6 @@
+import MartletPrimitives
+import MartletStateMachine
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
 
 /// Calls that wait until a certain member leads. Owner: the event loop.

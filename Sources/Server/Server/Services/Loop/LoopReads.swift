@@ -1,8 +1,8 @@
 import DequeModule
-import MVCC
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
 
 /// The store's reads of one event loop. The loop's own `reader` serves short reads from memory. All others run in a

@@ -1,14 +1,14 @@
-import Auth
-import Console
 import Logging
-import MVCC
-import MemberCore
+import MartletAuth
+import MartletConsole
+import MartletMVCC
+import MartletMemberCore
+import MartletPrimitives
+import MartletStateMachine
+import MartletTransport
+import MartletWire
 import NIOCore
-import Primitives
-import StateMachine
 import Synchronization
-import Transport
-import Wire
 
 /// Sends requests of one event loop to the replica and the state machine, and receives their answers. `PendingRequests`
 /// makes the decisions.

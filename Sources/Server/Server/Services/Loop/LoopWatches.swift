@@ -1,11 +1,11 @@
-import IOInterfaces
-import MVCC
-import Primitives
-import StateMachine
+import MartletIOInterfaces
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletSystemIO
+import MartletTransport
+import MartletWatch
 import Synchronization
-import SystemIO
-import Transport
-import Watch
 
 /// The watch hub of one event loop and its open streams. Owner: the event loop.
 final class LoopWatches {

@@ -1,7 +1,7 @@
-import MVCC
+import MartletMVCC
+import MartletStateMachine
+import MartletTransport
 import NIOCore
-import StateMachine
-import Transport
 
 /// An answer whose rows are read while the client takes it.
 protocol PinnedAnswer: AnyObject {

@@ -1,5 +1,5 @@
-import MVCC
-import MemberCore
+import MartletMVCC
+import MartletMemberCore
 import NIOCore
 import Synchronization
 

@@ -1,8 +1,8 @@
-import MVCC
-import Primitives
-import StateMachine
+import MartletMVCC
+import MartletPrimitives
+import MartletStateMachine
+import MartletWire
 import Synchronization
-import Wire
 
 /// Makes the headers of answers. Any thread.
 struct ResponseHeaders: Sendable {

@@ -1,7 +1,7 @@
-import MVCC
-import Primitives
+import MartletMVCC
+import MartletPrimitives
+import MartletTransport
 import Synchronization
-import Transport
 
 /// Physical compactions, which are answered when the compacted revisions are removed. Owner: the event loop.
 final class SweepWaiters {
