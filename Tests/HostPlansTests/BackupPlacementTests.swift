@@ -11,7 +11,7 @@ import Testing
             .split(whereSeparator: \.isWhitespace).joined(separator: " ")
     }
 
-    private func setup(_ location: String?, on host: HostFindings) throws -> HostPlan {
+    private func setup(_ location: String?, on host: HostFacts) throws -> HostPlan {
         var request = SetupRequest()
         request.backupLocation = location
         return try .setup(request, on: host)
@@ -19,7 +19,7 @@ import Testing
 
     @Test("the record keeps the mount point until the location changes")
     func mountPoint() {
-        var folder = FolderFindings()
+        var folder = DirectoryFacts()
         folder.mountPoint = "/mnt/nas"
         var host = ModelHost.single.changed { $0.found.folders[Self.nas] = folder }.after {
             try setup(Self.nas, on: $0)

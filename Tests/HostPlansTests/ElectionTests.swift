@@ -18,7 +18,7 @@ import Testing
                     host.found.files[.k3sDropIn] = HostFile.k3sDropIn.fixedText
                     host.found.k3s.version = version
                     host.found.store?.others = versions.indices.filter { $0 != index }.map {
-                        StoreFindings.Member(id: UInt64($0), name: "s\($0)", peerURL: "https://10.0.1.\($0):2380")
+                        StoreFacts.Member(id: UInt64($0), name: "s\($0)", peerURL: "https://10.0.1.\($0):2380")
                     }
                 }
             }
@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    private func grown(_ host: ModelHost = .single, _ choice: String? = nil) -> HostFindings {
+    private func grown(_ host: ModelHost = .single, _ choice: String? = nil) -> HostFacts {
         host.after { try HostPlan.invite(replacing: nil, address: nil, seconds: 60, electionTimers: choice, on: $0) }
             .found
     }

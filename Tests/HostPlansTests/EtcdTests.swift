@@ -6,8 +6,8 @@ import Testing
 @Suite struct EtcdTests {
     typealias End = PlanTableTests.End
 
-    static let second = StoreFindings.Member(id: 2, name: "pi2-0a1b2c3d", peerURL: "https://10.0.0.2:2380")
-    static let third = StoreFindings.Member(id: 3, name: "pi-3-4e5f6a7b", peerURL: "https://10.0.0.3:2380")
+    static let second = StoreFacts.Member(id: 2, name: "pi2-0a1b2c3d", peerURL: "https://10.0.0.2:2380")
+    static let third = StoreFacts.Member(id: 3, name: "pi-3-4e5f6a7b", peerURL: "https://10.0.0.3:2380")
     static let oneOfThree = ModelHost.onEtcd.changed { $0.found.k3s.etcd?.others = [second, third] }
     static let shrunk = ModelHost.onEtcd.changed { $0.found.k3s.cluster?.etcdOrigin = .shrunk }
     static let left = oneOfThree.after { try .leave(on: $0) }
@@ -24,9 +24,9 @@ import Testing
         End(served: served, k3sFiles: files, peerURL: nil, recipients: nil)
     }
 
-    static func three(_ change: (inout EtcdFindings) -> Void) -> ModelHost {
+    static func three(_ change: (inout EtcdFacts) -> Void) -> ModelHost {
         oneOfThree.changed { host in
-            var etcd = host.found.k3s.etcd ?? EtcdFindings()
+            var etcd = host.found.k3s.etcd ?? EtcdFacts()
             change(&etcd)
             host.found.k3s.etcd = etcd
         }

@@ -60,9 +60,9 @@ import Testing
     }
 
     @Test func aClusterIsShownByItsAgeAndSize() {
-        let cluster = ClusterFindings(uid: "3f2a9c1b-0000", createdSeconds: 100, keyCount: 612)
+        let cluster = ClusterFacts(uid: "3f2a9c1b-0000", createdSeconds: 100, keyCount: 612)
         #expect(cluster.title(now: 100 + 41 * 86400) == "the cluster 3f2a9c1b (41 days old, 612 keys)")
         #expect(cluster.title(now: 5) == "the cluster 3f2a9c1b (612 keys)")
-        #expect(ClusterFindings(keyCount: 1).title(now: 5) == "data without a Kubernetes cluster (1 key)")
+        #expect(ClusterFacts(keyCount: 1).title(now: 5) == "data without a Kubernetes cluster (1 key)")
     }
 }

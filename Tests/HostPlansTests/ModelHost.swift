@@ -5,10 +5,10 @@ import Testing
 /// A host on which steps act as they do on a real one. It knows which cluster's data are where.
 struct ModelHost: Sendable {
     static let key = RecoveryFile.Key(secret: "AGE-SECRET-KEY-1FIRST", recipient: "age1first")
-    static let partner = StoreFindings.Member(id: 2, name: "pi2", peerURL: "https://10.0.0.2:2380")
-    static let third = StoreFindings.Member(id: 3, name: "pi3", peerURL: "https://10.0.0.3:2380")
+    static let partner = StoreFacts.Member(id: 2, name: "pi2", peerURL: "https://10.0.0.2:2380")
+    static let third = StoreFacts.Member(id: 3, name: "pi3", peerURL: "https://10.0.0.3:2380")
 
-    var found = HostFindings()
+    var found = HostFacts()
     /// The names of the data in the store, in SQLite, and in the folders that were set aside.
     var stored: String?
     var sqlite: String?
@@ -42,7 +42,7 @@ struct ModelHost: Sendable {
     /// After `setup` on a k3s with SQLite.
     static var single: ModelHost { onSQLite.after { try HostPlan.setup(SetupRequest(), on: $0) } }
 
-    static func member(beside others: [StoreFindings.Member]) -> ModelHost {
+    static func member(beside others: [StoreFacts.Member]) -> ModelHost {
         single.after { try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: $0) }.changed {
             $0.found.store?.others = others
             $0.found.answering = Set(others.map(\.peerURL))
@@ -74,8 +74,8 @@ struct ModelHost: Sendable {
     }
 
     /// The name of some data stands for their cluster's UID.
-    static func cluster(_ data: String?) -> ClusterFindings? {
-        data.map { $0 == "empty" ? ClusterFindings() : ClusterFindings(uid: $0, createdSeconds: 0, keyCount: 612) }
+    static func cluster(_ data: String?) -> ClusterFacts? {
+        data.map { $0 == "empty" ? ClusterFacts() : ClusterFacts(uid: $0, createdSeconds: 0, keyCount: 612) }
     }
 
     /// The data that k3s would serve if it started now.
@@ -93,7 +93,7 @@ struct ModelHost: Sendable {
     }
 
     /// The host after a plan that must not be refused.
-    func after(_ plan: (HostFindings) throws -> HostPlan) -> ModelHost {
+    func after(_ plan: (HostFacts) throws -> HostPlan) -> ModelHost {
         var host = self
         do { try host.run(try plan(found).steps) } catch { preconditionFailure("\(error)") }
         host.done = []
@@ -124,7 +124,7 @@ struct ModelHost: Sendable {
     private mutating func giveEtcd(_ data: String?) {
         aside += [etcd].compactMap { $0 }
         etcd = data
-        found.k3s.etcd = data.map { _ in EtcdFindings() }
+        found.k3s.etcd = data.map { _ in EtcdFacts() }
         found.k3s.etcd?.ownID = 1
         found.k3s.etcd?.hasQuorum = true
         found.k3s.cluster = Self.cluster(data)
@@ -133,8 +133,8 @@ struct ModelHost: Sendable {
 
     /// Gives k3s a hand-made setting.
     mutating func set(_ name: String, _ value: String, in origin: String = HostPath.k3sSettings) {
-        var setting = K3sFindings.Setting(origin: origin, name: name, value: value)
-        if origin == K3sFindings.unitOrigin { setting.source = .flag }
+        var setting = K3sFacts.Setting(origin: origin, name: name, value: value)
+        if origin == K3sFacts.unitOrigin { setting.source = .flag }
         setting.appends = setting.source == .flag
         found.k3s.settings.append(setting)
     }
@@ -144,7 +144,7 @@ struct ModelHost: Sendable {
         found.installed.remove(.k3s)
         found.enabled.remove(.k3s)
         found.running.remove(.k3s)
-        found.k3s = K3sFindings()
+        found.k3s = K3sFacts()
         sqlite = nil
         etcd = nil
     }
@@ -175,7 +175,7 @@ struct ModelHost: Sendable {
             installed[path] = installed[path] ?? content
             found.note(file: path, installed[path])
         case .placeStore(let folder):
-            found.disks = DiskFindings()
+            found.disks = DiskFacts()
             found.disks.storeTarget = folder
         case .blockSQLite:
             aside += [sqlite.take()].compactMap { $0 }
@@ -253,7 +253,7 @@ struct ModelHost: Sendable {
                     values.isEmpty ? [String(line.dropFirst(4))] : values
                 continue
             }
-            var setting = K3sFindings.Setting(
+            var setting = K3sFacts.Setting(
                 origin: origin, name: String(line.prefix { $0 != ":" && $0 != "+" }), values: values)
             setting.isOwn = true
             setting.appends = values.isEmpty
@@ -270,26 +270,26 @@ struct ModelHost: Sendable {
     private mutating func replaceStore(by data: String?) {
         aside += [stored].compactMap { $0 }
         stored = data
-        found.store = data.map { _ in StoreFindings() }
+        found.store = data.map { _ in StoreFacts() }
         found.store?.cluster = Self.cluster(data)
     }
 
     private mutating func startMember(_ flag: Step.OneTimeFlag?) {
-        var store = found.store ?? StoreFindings()
+        var store = found.store ?? StoreFacts()
         if case .join = flag {
             stored = stored ?? "cluster theirs"
             store.others = [Self.partner]
         }
         if flag == .forceNewCluster { store.others = [] }
         stored = stored ?? "empty"
-        var contents = store.contents ?? StoreFindings.Contents()
+        var contents = store.contents ?? StoreFacts.Contents()
         contents.keyCount = stored == "empty" ? 0 : 612
         contents.hasK3sData = stored != "empty" && stored != "kubeadm"
         store.contents = contents
         let origin = store.cluster?.etcdOrigin
         store.cluster = Self.cluster(stored)
         store.cluster?.etcdOrigin = origin
-        store.own = StoreFindings.Member(id: 1, name: found.hostName, peerURL: found.settings[Settings.peerURL] ?? "")
+        store.own = StoreFacts.Member(id: 1, name: found.hostName, peerURL: found.settings[Settings.peerURL] ?? "")
         store.isEnrolled = store.isEnrolled || flag != nil
         store.hasQuorum = true
         found.store = store

@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test func restoreShowsItsPlanAndTheSilentMembersFirst() throws {
-        var backup = BackupFindings()
+        var backup = BackupFacts()
         backup.location = HostPath.localBackups
         let one = Self.member.changed { $0.found.answering = [ModelHost.partner.peerURL] }
         let refusal = #expect(throws: Refusal.self) {

@@ -8,7 +8,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         case setup(@Sendable (inout SetupRequest) -> Void = { _ in })
         case invite(replacing: String? = nil)
         case join
-        case restore(@Sendable (inout BackupFindings) -> Void = { _ in })
+        case restore(@Sendable (inout BackupFacts) -> Void = { _ in })
         case leave
         case leaveTo(K3sDatastore)
     }
@@ -23,7 +23,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         self.command = command
     }
 
-    func plan(on found: HostFindings) throws(Refusal) -> HostPlan {
+    func plan(on found: HostFacts) throws(Refusal) -> HostPlan {
         switch command {
         case .setup(let change):
             var request = SetupRequest()
@@ -34,9 +34,9 @@ struct Situation: Sendable, CustomTestStringConvertible {
         case .restore(let change):
             var request = RestoreRequest()
             request.key = ModelHost.recoveryFile
-            var backup = BackupFindings()
+            var backup = BackupFacts()
             backup.location = "/mnt/nas/martlet"
-            backup.cluster = ClusterFindings(uid: "backup")
+            backup.cluster = ClusterFacts(uid: "backup")
             backup.hasK3sData = true
             backup.k3sToken = "theirs"
             backup.newestSeconds = found.now
@@ -148,7 +148,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
             End(served: "cluster own", token: "own", k3sFiles: [.k3sTLS, .k3sElections], peerURL: shared)
         ),
         (
-            Situation("a list in the unit", k3s(K3sFindings.unitOrigin, "kube-apiserver-arg", "v=2"), .setup()),
+            Situation("a list in the unit", k3s(K3sFacts.unitOrigin, "kube-apiserver-arg", "v=2"), .setup()),
             End(served: "cluster own", token: "own")
         ),
         (
@@ -185,8 +185,8 @@ struct Situation: Sendable, CustomTestStringConvertible {
                 "setup without k3s, under another API server",
                 .bare.changed {
                     $0.stored = "kubeadm"
-                    $0.found.store = StoreFindings()
-                    $0.found.store?.contents = StoreFindings.Contents()
+                    $0.found.store = StoreFacts()
+                    $0.found.store?.contents = StoreFacts.Contents()
                     $0.found.store?.contents?.hasKubernetesData = true
                 }, .setup()),
             End(token: "", k3sFiles: [], asks: false)
@@ -338,12 +338,12 @@ struct Situation: Sendable, CustomTestStringConvertible {
     }
 
     @Test func theSettingsThatAllServersNeedTravelWithTheRecoveryFile() throws {
-        let first = Self.k3s(K3sFindings.unitOrigin, "secrets-encryption", "true")
+        let first = Self.k3s(K3sFacts.unitOrigin, "secrets-encryption", "true")
             .after { try .setup(SetupRequest(), on: $0) }
         #expect(first.found.files[.k3sShared] == nil)
         var request = RestoreRequest()
         request.key = first.found.recoveryFile(.recovery)
-        var backup = BackupFindings()
+        var backup = BackupFacts()
         backup.location = "/mnt/nas/martlet"
         var new = ModelHost.bare.after { try .restore(request, from: backup, on: $0) }
         let text = try #require(new.found.files[.k3sShared])
@@ -433,7 +433,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
             Situation(
                 "the share is not mounted",
                 invited.changed {
-                    var folder = FolderFindings()
+                    var folder = DirectoryFacts()
                     folder.isOnStoreDisk = true
                     $0.found.folders["/mnt/nas/martlet"] = folder
                 }, .join), "not mounted"

@@ -78,7 +78,7 @@ import Testing
 
     @Test func inviteAndRestoreKeepTheirAddress() throws {
         let start = ModelHost.single.changed { $0.found.addresses.append("192.168.7.1") }
-        var (request, backup) = (RestoreRequest(), BackupFindings())
+        var (request, backup) = (RestoreRequest(), BackupFacts())
         (request.address, backup.location) = ("192.168.7.1", HostPath.localBackups)
         let invite = try HostPlan.invite(replacing: nil, address: request.address, seconds: 60, on: start.found)
         let restore = try HostPlan.restore(request, from: backup, on: start.found)

@@ -28,9 +28,9 @@ import Testing
         var request = RestoreRequest()
         request.key = ModelHost.recoveryFile
         request.keepsK3sSettings = keeping
-        var backup = BackupFindings()
+        var backup = BackupFacts()
         backup.location = "/mnt/nas/martlet"
-        backup.cluster = ClusterFindings(uid: "backup")
+        backup.cluster = ClusterFacts(uid: "backup")
         backup.hasK3sData = true
         backup.k3sToken = "theirs"
         backup.server = Self.record
@@ -103,7 +103,7 @@ import Testing
             ("secrets-encryption", "off"), ("kube-apiserver-arg", "--event-ttl=2h"), ("node-ip", "10.0.0.1"),
         ])
     func agreement(_ name: String, _ value: String) throws {
-        let host = ModelHost.onSQLite.changed { $0.set(name, value, in: K3sFindings.unitOrigin) }
+        let host = ModelHost.onSQLite.changed { $0.set(name, value, in: K3sFacts.unitOrigin) }
         let k3s = try run(try restore(on: host), on: host).found.k3s
         #expect(
             k3s.list("service-cidr") == ["10.96.0.0/16"] && k3s.list("disable").sorted() == ["servicelb", "traefik"])
@@ -128,7 +128,7 @@ import Testing
 
     @Test func theSameServerKeepsItsSettingsAndHearsOfItsManifests() throws {
         let host = ModelHost.single.changed {
-            $0.found.store?.cluster = ClusterFindings(uid: "backup")
+            $0.found.store?.cluster = ClusterFacts(uid: "backup")
             $0.set("disable", "coredns")
             $0.found.k3s.manifests = ["app.yaml", "later.yaml"]
             $0.found.note(file: Self.manifests + "/app.yaml", Array("changed".utf8))

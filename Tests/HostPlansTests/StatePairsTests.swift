@@ -77,7 +77,7 @@ import Testing
         var request = RestoreRequest()
         request.key = ModelHost.recoveryFile
         request.key?.k3sToken = ""
-        var backup = BackupFindings()
+        var backup = BackupFacts()
         (backup.location, backup.hasK3sData) = ("/mnt/nas/martlet", true)
         let refusal = #expect(throws: Refusal.self) {
             try HostPlan.restore(request, from: backup, on: ModelHost.onSQLite.found)

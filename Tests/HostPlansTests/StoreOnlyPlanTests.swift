@@ -4,13 +4,13 @@ import Testing
 
 /// The commands in a cluster of two servers and a store-only member.
 @Suite struct StoreOnlyPlanTests {
-    private static let server: StoreFindings.Member = {
+    private static let server: StoreFacts.Member = {
         var member = ModelHost.partner
         member.release = "0.7.0"
         return member
     }()
-    private static let nas: StoreFindings.Member = {
-        var member = StoreFindings.Member(id: 9, name: "nas", peerURL: "https://10.0.0.9:12380")
+    private static let nas: StoreFacts.Member = {
+        var member = StoreFacts.Member(id: 9, name: "nas", peerURL: "https://10.0.0.9:12380")
         (member.isStoreOnly, member.isContainer) = (true, true)
         return member
     }()
@@ -22,7 +22,7 @@ import Testing
     }()
     private static let joined = PlanTableTests.invited.after { try HostPlan.join(invitation, SetupRequest(), on: $0) }
 
-    private func invite(beside others: [StoreFindings.Member], replacing name: String? = nil) throws -> HostPlan {
+    private func invite(beside others: [StoreFacts.Member], replacing name: String? = nil) throws -> HostPlan {
         try .invite(
             replacing: name, address: nil, seconds: 60, isStoreOnly: name == nil,
             on: ModelHost.member(beside: others).found)
@@ -65,14 +65,14 @@ import Testing
         let host = Self.joined.found
         #expect(throws: Refusal.self) { try HostPlan.setup(backups, on: host) }
         #expect(throws: Refusal.self) { try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: host) }
-        #expect(throws: Refusal.self) { try HostPlan.restore(RestoreRequest(), from: BackupFindings(), on: host) }
+        #expect(throws: Refusal.self) { try HostPlan.restore(RestoreRequest(), from: BackupFacts(), on: host) }
     }
 
     @Test(
         "a command that was killed after any step reaches the same end when it is repeated", arguments: [false, true])
     func interruptions(leaves: Bool) throws {
         let start = leaves ? Self.joined : PlanTableTests.invited
-        func plan(_ host: HostFindings) throws -> HostPlan {
+        func plan(_ host: HostFacts) throws -> HostPlan {
             try leaves ? .leave(on: host) : .join(Self.invitation, SetupRequest(), on: host)
         }
         let end = start.after(plan).found
@@ -109,7 +109,7 @@ import Testing
     }
 
     @Test func restoreSaysHowToStopAContainer() {
-        var backup = BackupFindings()
+        var backup = BackupFacts()
         backup.location = HostPath.localBackups
         let refusal = #expect(throws: Refusal.self) {
             try HostPlan.restore(

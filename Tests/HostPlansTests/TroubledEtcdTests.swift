@@ -17,12 +17,12 @@ import Testing
 
     @Test func aRefusalNamesAWayThatNeedsNoDeadMachine() {
         let alone = EtcdTests.three { $0.hasQuorum = false }.changed {
-            $0.set("data-dir", "/mnt/ssd/k3s", in: K3sFindings.unitOrigin)
+            $0.set("data-dir", "/mnt/ssd/k3s", in: K3sFacts.unitOrigin)
             $0.set("server", "https://10.0.0.2:6443")
         }
         #expect(refusal(alone).contains("k3s server --cluster-reset --data-dir=/mnt/ssd/k3s;"))
         let agentless = EtcdTests.three { $0.hasQuorum = false }.changed {
-            $0.set("disable-agent", "true", in: K3sFindings.unitOrigin)
+            $0.set("disable-agent", "true", in: K3sFacts.unitOrigin)
         }
         #expect(refusal(agentless).contains("--cluster-reset --data-dir=/var/lib/rancher/k3s --disable-agent=true;"))
         #expect(refusal(alone).contains("remove `server` from \(HostPath.k3sSettings)"))

@@ -11,7 +11,7 @@ import Testing
 @Suite struct HostLookTests {
     private let root = FakeRoot()
 
-    private func k3s() throws -> K3sFindings { try HostLook.files(root: root.path).k3s }
+    private func k3s() throws -> K3sFacts { try HostLook.files(root: root.path).k3s }
 
     @Test func aFlagOverridesAFileAndAFileAVariable() throws {
         try root.install()
@@ -96,7 +96,7 @@ import Testing
     }
 
     @Test func theDoctorReportsBackupsThatNoKeyOfTheHostOpens() {
-        var host = HostFindings()
+        var host = HostFacts()
         host.keys[.identity] = [RecoveryFile.Key(secret: "secret", recipient: "age1own")]
         host.files[.settings] = "ETCD_BACKUP_RECIPIENT=age1other,age1own\n"
         #expect(HostVisit.editedBackups(of: host) == nil)
@@ -130,7 +130,7 @@ import Testing
     }
 
     @Test func aMetricsPortThatFailsIsAFinding() {
-        var host = HostFindings()
+        var host = HostFacts()
         host.addresses = ["fd00::1"]
         host.files[.metricsSocket] = "[Socket]\nListenStream=127.0.0.1:2381\nListenStream=[fd00::1]:2381\n"
         #expect(HostVisit.metricsPort(of: host, isListening: true) == nil)

@@ -13,16 +13,16 @@ import Testing
         return Membership(clusterID: 0, memberID: MemberID(1), members: members)
     }
 
-    private static func cause(_ change: (inout AuthorityFindings) -> Void) -> StartRefusal.Cause? {
-        var findings = AuthorityFindings()
+    private static func cause(_ change: (inout AuthorityFacts) -> Void) -> StartRefusal.Cause? {
+        var findings = AuthorityFacts()
         findings.name = "m1"
         change(&findings)
         return if case .refuse(let refusal) = StartPlan.next(findings) { refusal.cause } else { nil }
     }
 
-    private static var allFindings: [AuthorityFindings] {
-        var all = [AuthorityFindings()]
-        func vary<Value>(_ path: WritableKeyPath<AuthorityFindings, Value>, _ values: [Value]) {
+    private static var allFindings: [AuthorityFacts] {
+        var all = [AuthorityFacts()]
+        func vary<Value>(_ path: WritableKeyPath<AuthorityFacts, Value>, _ values: [Value]) {
             all = all.flatMap { findings in
                 values.map { value in
                     var varied = findings
@@ -31,14 +31,14 @@ import Testing
                 }
             }
         }
-        vary(\.token, AuthorityFindings.Token.allCases)
-        vary(\.content, AuthorityFindings.Content.allCases)
-        vary(\.peers, AuthorityFindings.Peers.allCases)
-        vary(\.administratorFolder, AuthorityFindings.AdministratorFolder.allCases)
+        vary(\.token, AuthorityFacts.Token.allCases)
+        vary(\.content, AuthorityFacts.Content.allCases)
+        vary(\.peers, AuthorityFacts.Peers.allCases)
+        vary(\.administratorFolder, AuthorityFacts.AdministratorFolder.allCases)
         vary(\.keyFault, [nil, "damaged"])
         vary(\.answer, [.notAsked, .admitted, .refused("no"), .unanswered("silence")])
         vary(\.certificates, [.unchecked, .usable, .lost(file: "peer.crt")])
-        for path in [\AuthorityFindings.hasCertificate, \.hasAuthorityKey, \.isAddressCertified] {
+        for path in [\AuthorityFacts.hasCertificate, \.hasAuthorityKey, \.isAddressCertified] {
             vary(path, [false, true])
         }
         return all
@@ -73,7 +73,7 @@ import Testing
     }
 
     @Test func aLostFolderIsNotTakenForAnotherMembersDisk() {
-        func cause(_ token: AuthorityFindings.Token, members: UInt64, name: String = "m1") -> StartRefusal.Cause? {
+        func cause(_ token: AuthorityFacts.Token, members: UInt64, name: String = "m1") -> StartRefusal.Cause? {
             Self.cause { ($0.token, $0.content, $0.stored, $0.name) = (token, .martlet, Self.cluster(members), name) }
         }
         #expect(cause(.given, members: 2) == .lostKey && cause(.absent, members: 2) == .lostKey)

@@ -11,9 +11,9 @@ import Testing
         return Membership(clusterID: id, memberID: MemberID(1), founding: 7, members: members)
     }
 
-    private static func findings(_ change: (inout StartFindings, inout StartFindings.Disk) -> Void) -> StartFindings {
-        var findings = StartFindings()
-        var disk = StartFindings.Disk()
+    private static func findings(_ change: (inout StartFacts, inout StartFacts.Disk) -> Void) -> StartFacts {
+        var findings = StartFacts()
+        var disk = StartFacts.Disk()
         findings.layout = .ours
         findings.flags.name = "m1"
         findings.flags.expectsCallers = true
@@ -22,45 +22,45 @@ import Testing
         return findings
     }
 
-    private static func step(_ change: (inout StartFindings, inout StartFindings.Disk) -> Void) -> StartStep {
+    private static func step(_ change: (inout StartFacts, inout StartFacts.Disk) -> Void) -> StartStep {
         StartPlan.next(findings(change))
     }
 
     private static func cause(
-        _ change: (inout StartFindings, inout StartFindings.Disk) -> Void
+        _ change: (inout StartFacts, inout StartFacts.Disk) -> Void
     ) -> StartRefusal.Cause? {
         if case .refuse(let refusal) = step(change) { refusal.cause } else { nil }
     }
 
     // MARK: All combinations
 
-    private typealias Change = (inout StartFindings) -> Void
+    private typealias Change = (inout StartFacts) -> Void
 
-    private static let met: StartFindings.EarlierLife = {
+    private static let met: StartFacts.EarlierLife = {
         var other = cluster(3, id: 2)
         other.hasLeader = true
         return .met(other)
     }()
 
-    private static func peers(_ change: @escaping (inout StartFindings.Peers) -> Void) -> Change {
+    private static func peers(_ change: @escaping (inout StartFacts.Peers) -> Void) -> Change {
         { change(&$0.peers) }
     }
 
-    private static func forcedAndLeftAlone(_ findings: inout StartFindings) {
+    private static func forcedAndLeftAlone(_ findings: inout StartFacts) {
         findings.disk?.markers.insert(.forced)
         findings.disk?.mayOthersHaveStarted = false
     }
 
     /// Each list is one finding, with a change for each of its values.
     private static var dimensions: [[Change]] {
-        let stores: [StartFindings.Store] = [.empty, .sound, .lost("store"), .unusable("store")]
-        let logs: [StartFindings.Log] = [.missing, .waiting, .untouched, .sound, .lost("log"), .unusable("log")]
-        let lives: [StartFindings.EarlierLife] = [
+        let stores: [StartFacts.Store] = [.empty, .sound, .lost("store"), .unusable("store")]
+        let logs: [StartFacts.Log] = [.missing, .waiting, .untouched, .sound, .lost("log"), .unusable("log")]
+        let lives: [StartFacts.EarlierLife] = [
             .none, .storeDiffers, .logLost("log"), met, .superseded, .nobodyHasData,
         ]
         let (founders, alone, pair) = (cluster(3, served: false), cluster(1), cluster(2))
-        let named = StartFindings.Answers([founders, cluster(3)])
-        let other = StartFindings.Answers([cluster(3, id: 2)])
+        let named = StartFacts.Answers([founders, cluster(3)])
+        let other = StartFacts.Answers([cluster(3, id: 2)])
         func markers(_ values: [StartMarker]) -> [Change] {
             [{ _ in }] + values.map { marker in { $0.disk?.markers.insert(marker) } }
         }
@@ -80,7 +80,7 @@ import Testing
             markers([.forced]) + [forcedAndLeftAlone],
             [{ _ in }, { $0.flags.repairs = false }, { $0.disk?.allowsRepair = false }],
             [{ _ in }, { $0.flags.joins = true }],
-            StartFindings.Force.allCases.map { force in { $0.flags.force = force } },
+            StartFacts.Force.allCases.map { force in { $0.flags.force = force } },
             lives.map { life in { $0.earlierLife = life } },
             [
                 { _ in }, peers { $0.proposed = founders }, peers { $0.proposed = alone },
@@ -89,12 +89,12 @@ import Testing
                 peers { ($0.proposed, $0.callers) = (alone, other) },
                 peers { ($0.proposed, $0.callers) = (alone, .init(trouble: "a stranger")) },
             ],
-            StartFindings.Reply.allCases.map { reply in peers { $0.ownAddress = reply } },
+            StartFacts.Reply.allCases.map { reply in peers { $0.ownAddress = reply } },
         ]
     }
 
     /// Returns whether the step keeps the promises of the start.
-    private static func isSafe(_ step: StartStep, _ findings: StartFindings, _ disk: StartFindings.Disk) -> Bool {
+    private static func isSafe(_ step: StartStep, _ findings: StartFacts, _ disk: StartFacts.Disk) -> Bool {
         let (flags, peers) = (findings.flags, findings.peers)
         if disk.store == .unusable("store") || disk.log == .unusable("log") {
             return if case .refuse = step { true } else { false }
@@ -143,7 +143,7 @@ import Testing
         let dimensions = Self.dimensions
         var unsafe: [String] = []
         var (count, founded, served) = (0, 0, 0)
-        func visit(_ findings: StartFindings, _ depth: Int) {
+        func visit(_ findings: StartFacts, _ depth: Int) {
             guard depth == dimensions.count else {
                 for change in dimensions[depth] {
                     var next = findings
@@ -166,7 +166,7 @@ import Testing
     // MARK: Single rows
 
     @Test func theLayoutAndAReceivedSnapshotComeBeforeTheLook() {
-        var findings = StartFindings()
+        var findings = StartFacts()
         findings.earlierLife = .snapshotReceived
         #expect(StartPlan.next(findings) == .settleLayout)
         findings.layout = .etcd
@@ -216,7 +216,7 @@ import Testing
     }
 
     @Test func anOutgrownMemberServesOnlyAfterAForce() {
-        func step(_ life: StartFindings.EarlierLife, _ markers: Set<StartMarker>, _ force: StartFindings.Force)
+        func step(_ life: StartFacts.EarlierLife, _ markers: Set<StartMarker>, _ force: StartFacts.Force)
             -> StartStep
         {
             Self.step { findings, disk in
@@ -255,7 +255,7 @@ import Testing
     }
 
     @Test func aJoinerWhosePeersAreGoneListensForCallers() {
-        func step(callers: StartFindings.Answers?) -> StartStep {
+        func step(callers: StartFacts.Answers?) -> StartStep {
             Self.step { findings, _ in
                 (findings.flags.joins, findings.peers.proposed, findings.peers.callers) = (
                     true, Self.cluster(2), callers

@@ -26,7 +26,7 @@ package struct BackupTurn: Sendable {
     var changes = ChangeLane()
     var snapshots = SnapshotLane()
     var lag: LagWatch
-    var findings = LocationFindings()
+    var findings = LocationFacts()
     /// What the present step has gathered besides its action.
     var effects = BackupEffects()
     /// The term in which this member makes the continuous backups.

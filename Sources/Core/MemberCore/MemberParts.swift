@@ -104,7 +104,7 @@ package struct MemberParts {
         package var lossOfLog: String?
         /// The members that a joining member knows until its first snapshot.
         package var firstMembers: [ClusterMember] = []
-        /// See `StartFindings.origin`.
+        /// See `StartFacts.origin`.
         package var origin: Origin?
     }
 }

@@ -184,7 +184,7 @@ package struct ClusterVisit {
         sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
         let leases = try? await sampler.seed.leaseLeases().leases.count
         if leases == nil { sight.notChecked.append("leases (no answer)") }
-        let listed: [StoreFindings.Member] = (try? await sampler.seed.memberList(isLinearizable: false).findings) ?? []
+        let listed: [StoreFacts.Member] = (try? await sampler.seed.memberList(isLinearizable: false).findings) ?? []
         for sample in samples {
             let name = sample.member.name
             var member = ObservedMember(id: sample.member.id.hex(), name: name, isLearner: sample.member.isLearner)

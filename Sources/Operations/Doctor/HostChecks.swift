@@ -13,7 +13,7 @@ struct HostChecks {
     let cluster: ClusterReport
     /// Nil unless the examined endpoints lead to this host's service.
     let host: OwnHost?
-    let k3s: K3sFindings?
+    let k3s: K3sFacts?
 
     private var severity: Finding.Severity { host?.record == nil ? .note : .warning }
 

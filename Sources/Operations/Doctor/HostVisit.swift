@@ -23,7 +23,7 @@ package struct HostVisit {
             return verdict.findings.insert(unfinished, at: 0)
         }
         guard own.record != nil else { return }
-        let host: HostFindings? = try? HostLook.files(root: own.root)
+        let host: HostFacts? = try? HostLook.files(root: own.root)
         if let finding = host.flatMap(Self.editedBackups) { verdict.add([finding]) }
         if let finding = host.flatMap({ Self.lostAddress(of: $0, isServing: verdict.coverage.isWhole) }) {
             // It is the cause of the others, whose remedies would lead elsewhere.
@@ -52,7 +52,7 @@ package struct HostVisit {
             remedy: "This finishes it, or says what is in the way:", command: work.command)
     }
 
-    static func lostAddress(of host: HostFindings, isServing: Bool) -> Finding? {
+    static func lostAddress(of host: HostFacts, isServing: Bool) -> Finding? {
         guard let old = host.lostAddress else { return nil }
         let new = host.addresses.first ?? ""
         let ofAll =
@@ -68,7 +68,7 @@ package struct HostVisit {
     }
 
     /// Nil while the recovery file leads to the backups that the member makes.
-    static func editedBackups(of host: HostFindings) -> Finding? {
+    static func editedBackups(of host: HostFacts) -> Finding? {
         guard host.canReadOwnBackups else {
             return Finding(
                 .warning, .backupEdited, "The member's settings encrypt the backups for a key that this host lacks.",
@@ -87,7 +87,7 @@ package struct HostVisit {
             remedy: "This tries the new location, and writes a new recovery file:", command: "martletctl setup")
     }
 
-    static func metricsPort(of host: HostFindings, isListening: Bool) -> Finding? {
+    static func metricsPort(of host: HostFacts, isListening: Bool) -> Finding? {
         let why = "k3s has etcd-expose-metrics, so a monitor may scrape that port. The store itself is not affected."
         if let old = MetricsPort.addresses(on: host).first(where: { !host.addresses.contains($0) }) {
             return Finding(

@@ -8,7 +8,7 @@ import MartletHostPlans
 struct ServerVisit {
     static let rules: [Rule] = [.recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .serverRecordIncomplete]
 
-    let host: HostFindings
+    let host: HostFacts
     /// The authentic records of the present members.
     var records: [ServerRecord] = []
     /// False if the store has data of k3s that no saved token opens.

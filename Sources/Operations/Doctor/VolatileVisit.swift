@@ -17,7 +17,7 @@ struct VolatileVisit {
     let global: any ClientOptions
     /// Nil unless the examined endpoints lead to this host's service.
     let host: OwnHost?
-    let k3s: K3sFindings?
+    let k3s: K3sFacts?
 
     /// Adds its finding to the verdict. Reads two keys unless there is a sign of a volatile store.
     func run(_ verdict: inout Verdict) async throws {

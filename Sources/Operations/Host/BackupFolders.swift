@@ -21,8 +21,8 @@ package enum BackupFolders {
         "Temporary Items", "aquota.",
     ]
 
-    package static func findings(_ path: String) -> FolderFindings {
-        var folder = FolderFindings()
+    package static func findings(_ path: String) -> DirectoryFacts {
+        var folder = DirectoryFacts()
         let nearest = status(of: path) == nil ? parentDirectory(of: path) : path
         folder.problem = problemOfMount(at: path)
         guard folder.problem == nil else { return folder }

@@ -13,8 +13,8 @@ enum DiskLook {
         "/home", "/root", "/usr", "/etc", "/boot", "/run", "/tmp", "/var/tmp", "/var/lib/rancher",
     ]
 
-    static func findings(_ layout: HostLayout) -> DiskFindings {
-        var disks = DiskFindings()
+    static func findings(_ layout: HostLayout) -> DiskFacts {
+        var disks = DiskFacts()
         if let link = try? FileManager.default.destinationOfSymbolicLink(atPath: HostPath.data) {
             disks.isStoreTargetMissing = !HostFiles.exists(HostPath.data)
             disks.storeTarget = disks.isStoreTargetMissing ? link : HostFiles.resolved(HostPath.data)

@@ -27,15 +27,15 @@ package enum EtcdLook {
         return try await StoreAccess.withClient(endpoints, seconds: seconds, keys: keys, body)
     }
 
-    static func add(to host: inout HostFindings) async {
+    static func add(to host: inout HostFacts) async {
         let layout = host.layout
-        var etcd = EtcdFindings()
+        var etcd = EtcdFacts()
         if host.running.contains(.k3s), HostNetwork.listens("127.0.0.1", port: 2379),
             let list = try? await withClient(
                 [ownEndpoint], of: layout, { try await $0.memberList(isLinearizable: false) })
         {
             etcd.ownID = list.header.memberID
-            etcd.list(list.members.map(StoreFindings.Member.init))
+            etcd.list(list.members.map(StoreFacts.Member.init))
         } else {
             do { host.k3s.cluster = try readFiles(layout, into: &etcd) } catch { etcd.problem = "\(error)" }
         }
@@ -68,25 +68,25 @@ package enum EtcdLook {
     }
 
     /// The files of a copied disk name the original's member, which a removal would take out of the cluster.
-    private static func whereabouts(of etcd: EtcdFindings, _ layout: HostLayout) async -> EtcdFindings.Whereabouts {
+    private static func whereabouts(of etcd: EtcdFacts, _ layout: HostLayout) async -> EtcdFacts.Whereabouts {
         guard !etcd.others.isEmpty, let address = etcd.ownAddress, !HostNetwork.leadsHere(address) else { return .here }
         guard HostNetwork.listens(address, port: 2379) else { return .unknown }
         let status = try? await withClient([MemberURL.make(address, port: 2379)], of: layout) { try await $0.status() }
         return status?.header.memberID == etcd.ownID ? .elsewhere : .unknown
     }
 
-    private static func readFiles(_ layout: HostLayout, into etcd: inout EtcdFindings) throws -> ClusterFindings? {
+    private static func readFiles(_ layout: HostLayout, into etcd: inout EtcdFacts) throws -> ClusterFacts? {
         guard let stopped = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("it does not answer") }
         etcd.ownID = stopped.ownID.rawValue
-        etcd.list(stopped.members.map(StoreFindings.Member.init))
+        etcd.list(stopped.members.map(StoreFacts.Member.init))
         let scratch = parentDirectory(of: HostFiles.resolved(layout.etcd))
         guard let copy = try? stopped.copy(in: scratch) else { return nil }
-        etcd.list(copy.members.map(StoreFindings.Member.init))
+        etcd.list(copy.members.map(StoreFacts.Member.init))
         return try? copy.snapshot.withStore(in: scratch) { try $0.cluster() }
     }
 
-    private static func ask(_ client: EtcdClient, _ etcd: inout EtcdFindings) async throws -> ClusterFindings {
-        etcd.list(try await client.memberList().members.map(StoreFindings.Member.init))
+    private static func ask(_ client: EtcdClient, _ etcd: inout EtcdFacts) async throws -> ClusterFacts {
+        etcd.list(try await client.memberList().members.map(StoreFacts.Member.init))
         etcd.hasQuorum = true
         let alarms = try await client.alarm(Etcdserverpb_AlarmRequest()).alarms
         etcd.alarms = Set(alarms.map { "\($0.alarm)".uppercased() }).sorted()
@@ -97,7 +97,7 @@ package enum EtcdLook {
             // k3s notes its flags and the settings of its files there.
             let text = node.annotations["k3s.io/node-args"] ?? ""
             let words = (try? JSONValue(parsing: Array(text.utf8)))?.array?.compactMap(\.string) ?? []
-            var k3s = K3sFindings()
+            var k3s = K3sFacts()
             k3s.settings = K3sLook.flagSettings(words[...])
             etcd.partialServers += k3s.partialRoles.map { (node.name, $0.name) }
         }
@@ -105,8 +105,8 @@ package enum EtcdLook {
     }
 }
 
-extension EtcdFindings {
-    fileprivate mutating func list(_ members: [StoreFindings.Member]) {
+extension EtcdFacts {
+    fileprivate mutating func list(_ members: [StoreFacts.Member]) {
         isRemoved = !members.contains { $0.id == ownID }
         ownAddress = members.first { $0.id == ownID }.flatMap { MemberURL.host(of: $0.peerURL) }
         others = members.filter { $0.id != ownID }

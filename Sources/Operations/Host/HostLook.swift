@@ -18,7 +18,7 @@ package enum HostLook {
     ///   - readsStoppedStore: False for a command that may meet a damaged store, and does not keep its data.
     package static func findings(
         folders: [String?] = [], key: RecoveryFile? = nil, readsStoppedStore: Bool = false
-    ) async throws -> HostFindings {
+    ) async throws -> HostFacts {
         var host = try files()
         let saved = SetupRequest(savedOn: host)
         let key = key ?? saved.key
@@ -74,8 +74,8 @@ package enum HostLook {
     /// The findings that need neither systemd nor the member.
     ///
     /// - Parameter root: stands before every path; empty except in tests.
-    package static func files(root: String = "") throws -> HostFindings {
-        var host = HostFindings()
+    package static func files(root: String = "") throws -> HostFacts {
+        var host = HostFacts()
         host.fullHostName = HostNetwork.fullHostName
         host.hostName = HostNetwork.hostName
         host.addresses = HostNetwork.addresses
@@ -99,24 +99,24 @@ package enum HostLook {
     }
 
     /// The findings on which a restore's refusals depend, as far as they need neither systemd nor the member.
-    package static func filesAndDisks(root: String = "") throws -> HostFindings {
+    package static func filesAndDisks(root: String = "") throws -> HostFacts {
         var host = try files(root: root)
         if root.isEmpty { host.disks = DiskLook.findings(host.layout) }
         return host
     }
 
     /// The findings that the state needs, as far as this user can read them. It starts no process.
-    static func outline(root: String) -> HostFindings {
-        var host = HostFindings()
-        host.k3s = (try? K3sLook.findings(root: root)) ?? K3sFindings()
+    static func outline(root: String) -> HostFacts {
+        var host = HostFacts()
+        host.k3s = (try? K3sLook.findings(root: root)) ?? K3sFacts()
         for file in HostFile.allCases { host.files[file] = try? HostFiles.read(root + host.layout.path(file)) }
         // A directory that this user cannot enter counts as a store.
-        if access(root + HostPath.data + "/member", F_OK) == 0 || errno != ENOENT { host.store = StoreFindings() }
+        if access(root + HostPath.data + "/member", F_OK) == 0 || errno != ENOENT { host.store = StoreFacts() }
         return host
     }
 
     /// Notes which of a record's files this host has.
-    package static func addFiles(of record: ServerRecord?, to host: inout HostFindings) throws {
+    package static func addFiles(of record: ServerRecord?, to host: inout HostFacts) throws {
         let layout = host.layout
         for path in (record?.files ?? []).map({ $0.path(on: layout) }) {
             // What cannot be read is still there, and so is not overwritten.
@@ -140,7 +140,7 @@ package enum HostLook {
         RecoveryFile.Key(secret: identity.text, recipient: try identity.recipientText())
     }
 
-    private static func addService(_ service: ServiceSettings, to host: inout HostFindings) throws {
+    private static func addService(_ service: ServiceSettings, to host: inout HostFacts) throws {
         if let path = service.unreadable { _ = try HostFiles.read(path) }
         host.unitSettings = service.environment
         host.extraArguments = service.command.dropFirst().filter { $0 != "--default-data-dir=" + HostPath.data }
@@ -155,7 +155,7 @@ package enum HostLook {
         }
     }
 
-    private static func addK3s(to host: inout HostFindings, serves: Bool) throws {
+    private static func addK3s(to host: inout HostFacts, serves: Bool) throws {
         if let program = host.k3s.program {
             host.k3s.version = String(try K3sLook.release(of: program).dropFirst().prefix { $0.isNumber || $0 == "." })
         }
@@ -165,7 +165,7 @@ package enum HostLook {
         // k3s may write the file meanwhile.
         for _ in 0..<3 where host.k3s.cluster == nil {
             host.k3s.cluster = KineFile.peek(at: host.layout.sqlite, key: HostKey.systemNamespace).map {
-                ClusterFindings(namespace: $0.value, keyCount: Int64($0.keyCount))
+                ClusterFacts(namespace: $0.value, keyCount: Int64($0.keyCount))
             }
         }
         guard serves, !host.isK3sAttached else { return }

@@ -19,10 +19,10 @@ package enum K3sLook {
     /// The findings that need no process.
     ///
     /// - Parameter root: stands before every path; empty for this host.
-    static func findings(root: String) throws -> K3sFindings {
+    static func findings(root: String) throws -> K3sFacts {
         let unit = ServiceSettings(Unit.k3s.rawValue, root: root)
         if let path = unit.unreadable { _ = try HostFiles.read(path) }
-        var k3s = K3sFindings()
+        var k3s = K3sFacts()
         let command = command(of: unit)
         if unit.hasUnit, !command.contains("agent") { k3s.program = command.first ?? "k3s" }
         let (variables, flags) = (variableSettings(of: unit), flagSettings(command.dropFirst()))
@@ -43,7 +43,7 @@ package enum K3sLook {
         let token = try HostFiles.read(layout.k3sServer + "/token").map(HostRecord.secret(ofK3sToken:))
         k3s.token = token?.isEmpty == false ? token : nil
         k3s.isSQLiteBlocked = KineBlock.isBlock(layout.sqlite)
-        k3s.etcd = HostFiles.exists(layout.etcd + "/member/wal") ? EtcdFindings() : nil
+        k3s.etcd = HostFiles.exists(layout.etcd + "/member/wal") ? EtcdFacts() : nil
         k3s.hasSQLite = HostFiles.exists(layout.sqlite) && !k3s.isSQLiteBlocked && k3s.etcd == nil
         k3s.isEtcdBlocked = EtcdBlock.exists(on: layout)
         k3s.hadEtcd = HostFiles.exists(layout.etcdSnapshot)
@@ -63,13 +63,13 @@ package enum K3sLook {
         return own.isEmpty ? words : Array(own)
     }
 
-    private static func variableSettings(of unit: ServiceSettings) -> [K3sFindings.Setting] {
-        let sources = [(file: K3sFindings.unitOrigin, settings: unit.environment)] + unit.files
+    private static func variableSettings(of unit: ServiceSettings) -> [K3sFacts.Setting] {
+        let sources = [(file: K3sFacts.unitOrigin, settings: unit.environment)] + unit.files
         return sources.flatMap { origin, settings in
             variables.compactMap { variable in
                 guard let value = settings[variable] else { return nil }
                 let plain = variable.dropFirst(4).lowercased().split(separator: "_").joined(separator: "-")
-                var setting = K3sFindings.Setting(
+                var setting = K3sFacts.Setting(
                     origin: origin, name: renamedVariables[variable] ?? plain, value: value)
                 setting.source = .variable
                 setting.isOwn = origin == HostPath.k3sTokenLink
@@ -78,8 +78,8 @@ package enum K3sLook {
         }
     }
 
-    static func flagSettings(_ words: ArraySlice<String>) -> [K3sFindings.Setting] {
-        var settings: [K3sFindings.Setting] = []
+    static func flagSettings(_ words: ArraySlice<String>) -> [K3sFacts.Setting] {
+        var settings: [K3sFacts.Setting] = []
         var rest = words
         while let word = rest.popFirst() {
             guard word.hasPrefix("-") else { continue }
@@ -88,7 +88,7 @@ package enum K3sLook {
             // A server takes no other words than flags, so a flag that one follows has it as its value.
             let hasNext = rest.first.map { !$0.hasPrefix("-") || name.hasSuffix("-arg") } ?? false
             let value = parts.count == 2 ? String(parts[1]) : hasNext ? rest.removeFirst() : "true"
-            var setting = K3sFindings.Setting(origin: K3sFindings.unitOrigin, name: name, value: value)
+            var setting = K3sFacts.Setting(origin: K3sFacts.unitOrigin, name: name, value: value)
             setting.source = .flag
             setting.appends = true
             settings.append(setting)
@@ -96,14 +96,14 @@ package enum K3sLook {
         return settings
     }
 
-    private static func fileSettings(_ main: String, root: String) throws -> [K3sFindings.Setting] {
+    private static func fileSettings(_ main: String, root: String) throws -> [K3sFacts.Setting] {
         var layout = HostLayout()
         layout.k3sSettings = main
         let own = Set(HostFile.allCases.map(layout.path))
         let more = HostFiles.names(in: root + main + ".d").filter {
             $0.lowercased().hasSuffix(".yaml") || $0.lowercased().hasSuffix(".yml")
         }
-        return try ([main] + more.map { "\(main).d/\($0)" }).flatMap { path -> [K3sFindings.Setting] in
+        return try ([main] + more.map { "\(main).d/\($0)" }).flatMap { path -> [K3sFacts.Setting] in
             let bytes = try HostFiles.bytes(root + path) ?? []
             let entries: [(name: String, value: YAMLNode)]
             do { entries = try Self.entries(in: bytes) } catch {
@@ -113,7 +113,7 @@ package enum K3sLook {
                 let appends = entry.name.hasSuffix("+")
                 let name = String(entry.name.dropLast(appends ? 1 : 0))
                 let values = (entry.value.elements ?? [entry.value]).compactMap(\.text).filter { !$0.isEmpty }
-                var setting = K3sFindings.Setting(origin: path, name: shortFlags[name] ?? name, values: values)
+                var setting = K3sFacts.Setting(origin: path, name: shortFlags[name] ?? name, values: values)
                 setting.appends = appends
                 setting.isOwn = own.contains(path)
                 return setting
@@ -142,7 +142,7 @@ package enum K3sLook {
     }
 
     /// Runs k3s' kubectl.
-    package static func kubectl(_ words: [String], of k3s: K3sFindings, seconds: Int = 20) throws
+    package static func kubectl(_ words: [String], of k3s: K3sFacts, seconds: Int = 20) throws
         -> (status: Int32, output: String)
     {
         // The server writes this file at each start, wherever `write-kubeconfig` points.
@@ -159,7 +159,7 @@ package enum K3sLook {
     }
 
     /// The UID of the cluster that k3s serves, or why it does not tell.
-    package static func servedUID(of k3s: K3sFindings, seconds: Int = 20) throws -> Result<String, CommandError> {
+    package static func servedUID(of k3s: K3sFacts, seconds: Int = 20) throws -> Result<String, CommandError> {
         let question = ["get", "namespace", "kube-system", "--output=jsonpath={.metadata.uid}"]
         let (status, output) = try kubectl(question, of: k3s, seconds: seconds)
         // Warnings come first.

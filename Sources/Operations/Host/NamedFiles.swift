@@ -26,12 +26,12 @@ struct NamedFiles {
 
     /// Those of shared settings come first, then those of registries, and then those of this machine.
     private(set) var files: [File] = []
-    private let k3s: K3sFindings
+    private let k3s: K3sFacts
     private let server: String
     private let root: String
 
     /// - Parameter root: Stands before every path; empty except in tests.
-    init(of host: HostFindings, root: String = "") {
+    init(of host: HostFacts, root: String = "") {
         (k3s, server, self.root) = (host.k3s, host.layout.k3sServer, root)
         let named = Self.paths(in: k3s.recordedSettings, from: server)
         for (role, path) in named where role == .policy { add(role, path) }
@@ -46,7 +46,7 @@ struct NamedFiles {
     }
 
     /// The entries of k3s' directories `db`, `cred` and `tls` on which a path depends, without k3s' own files.
-    static func usersPaths(of path: String, in server: String, k3s: K3sFindings, root: String = "") -> [String] {
+    static func usersPaths(of path: String, in server: String, k3s: K3sFacts, root: String = "") -> [String] {
         entries(of: path, in: server, root: root).filter { !K3sServerFiles.isOwn($0, encrypts: k3s.encryptsSecrets) }
     }
 

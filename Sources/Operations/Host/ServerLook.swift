@@ -13,7 +13,7 @@ package enum ServerLook {
     /// - Parameters:
     ///   - earlier: The record in the store, which spares a start of k3s' program.
     ///   - root: stands before every path; empty except in tests.
-    package static func record(of host: HostFindings, after earlier: ServerRecord?, root: String = "") throws
+    package static func record(of host: HostFacts, after earlier: ServerRecord?, root: String = "") throws
         -> ServerRecord
     {
         var record = ServerRecord()

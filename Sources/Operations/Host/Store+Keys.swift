@@ -21,17 +21,17 @@ extension Store {
         }
     }
 
-    package func cluster() throws -> ClusterFindings {
+    package func cluster() throws -> ClusterFacts {
         var namespace: [UInt8]?
         try forEach(prefix: HostKey.systemNamespace) { if $0 == HostKey.systemNamespace { namespace = $1 } }
         var origin: [UInt8]?
         try forEach(prefix: HostKey.etcdOrigin) { if $0 == HostKey.etcdOrigin { origin = $1 } }
         let keyCount = Int64(count(prefix: "") - count(prefix: "/martlet/"))
-        return ClusterFindings(namespace: namespace, keyCount: keyCount, origin: origin)
+        return ClusterFacts(namespace: namespace, keyCount: keyCount, origin: origin)
     }
 }
 
-extension ClusterFindings {
+extension ClusterFacts {
     /// - Parameter namespace: The stored object `kube-system`, which may be encrypted.
     init(namespace: [UInt8]?, keyCount: Int64, origin: [UInt8]? = nil) {
         let header = namespace.flatMap { ObjectHeader($0) }

@@ -19,11 +19,11 @@ package enum StoreLook {
     /// Nil if the data directory holds no member.
     package static func findings(_ layout: HostLayout, isRunning: Bool, k3sTokens: [String], keys: [RecoveryFile.Key])
         async throws
-        -> StoreFindings?
+        -> StoreFacts?
     {
         let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
         guard try directory.content() != .nothing else { return nil }
-        var store = StoreFindings()
+        var store = StoreFacts()
         store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyFolder + $0) }
         // A member that was set up by hand may have only one of the two.
         for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
@@ -34,14 +34,14 @@ package enum StoreLook {
         }
 
         let stored = StoredMembers(directory)
-        let members = (stored?.all ?? []).map(StoreFindings.Member.init)
+        let members = (stored?.all ?? []).map(StoreFacts.Member.init)
         let ownID = stored?.ownID.rawValue ?? 0
         store.list(members, ownID: ownID == 0 && members.count == 1 ? members[0].id : ownID)
         store.revision = ReplacedData(directory).revision
         // After a power cut, the store's file can be behind this one.
         let peers = (try HostFiles.read(StoreAccess.keyFolder + "peers") ?? "").split(separator: ",").map { String($0) }
         for url in peers where !members.contains(where: { $0.peerURL == url }) {
-            store.others.append(StoreFindings.Member(id: 0, name: "", peerURL: url))
+            store.others.append(StoreFacts.Member(id: 0, name: "", peerURL: url))
         }
         let endpoints = HostNetwork.answering(store.others.map(\.peerURL)).compactMap(MemberURL.client)
         if !endpoints.isEmpty, ownID != 0,
@@ -54,7 +54,7 @@ package enum StoreLook {
     }
 
     /// Asks the other servers that respond for their versions.
-    package static func addReleases(to host: inout HostFindings) async {
+    package static func addReleases(to host: inout HostFacts) async {
         for (index, other) in (host.store?.others ?? []).enumerated()
         where !other.isStoreOnly && host.answering.contains(other.peerURL) {
             let endpoints: [String] = [MemberURL.client(ofPeer: other.peerURL)].compactMap { $0 }
@@ -66,7 +66,7 @@ package enum StoreLook {
     }
 
     /// Returns whether another host answers as this member at the address that the cluster records for it.
-    static func isCopy(_ store: StoreFindings) async -> Bool {
+    static func isCopy(_ store: StoreFacts) async -> Bool {
         guard store.isEnrolled, let own = store.own, !store.others.isEmpty,
             let address = MemberURL.host(of: own.peerURL),
             !HostNetwork.leadsHere(address), HostNetwork.listens(address, port: 2379)
@@ -81,7 +81,7 @@ package enum StoreLook {
     }
 
     /// The cluster in the files of a stopped member; nil if they cannot be read.
-    static func clusterInFiles(_ layout: HostLayout) -> ClusterFindings? {
+    static func clusterInFiles(_ layout: HostLayout) -> ClusterFacts? {
         let saved = try? SavedSnapshot(
             path: DataLayout(HostPath.data).store, checksHash: false, logDirectory: layout.log)
         return try? saved?.withStore(in: parentDirectory(of: HostFiles.resolved(HostPath.data))) { try $0.cluster() }
@@ -93,9 +93,9 @@ package enum StoreLook {
     }
 
     private static func ask(
-        _ client: EtcdClient, _ known: StoreFindings, _ k3sTokens: [String], _ keys: [RecoveryFile.Key]
+        _ client: EtcdClient, _ known: StoreFacts, _ k3sTokens: [String], _ keys: [RecoveryFile.Key]
     ) async throws
-        -> StoreFindings
+        -> StoreFacts
     {
         var store = known
         let list = try await client.memberList(isLinearizable: false)
@@ -104,7 +104,7 @@ package enum StoreLook {
         store.cluster = try? await client.cluster()
         // This read needs a majority.
         guard let keyCount = try? await client.count(prefix: "") else { return store }
-        var contents = StoreFindings.Contents()
+        var contents = StoreFacts.Contents()
         contents.keyCount = try await keyCount - client.count(prefix: "/martlet/")
         contents.hasK3sData = try await client.count(prefix: "/bootstrap/") > 0
         contents.servers = try await ServerRecords.read(through: client, with: keys).compactMap(\.record)
@@ -153,11 +153,11 @@ package enum StoreAccess {
 
 extension EtcdClient {
     /// What this member has, also without a majority.
-    package func cluster() async throws -> ClusterFindings {
+    package func cluster() async throws -> ClusterFacts {
         let keyCount = try await count(prefix: "", isLocal: true) - count(prefix: "/martlet/", isLocal: true)
         let namespace = try await entry(HostKey.systemNamespace, isLocal: true)
         let origin = try await entry(HostKey.etcdOrigin, isLocal: true)
-        return ClusterFindings(
+        return ClusterFacts(
             namespace: namespace.map { Array($0.value) }, keyCount: keyCount, origin: origin.map { Array($0.value) })
     }
 
@@ -200,14 +200,14 @@ extension EtcdClient {
     }
 }
 
-extension StoreFindings {
+extension StoreFacts {
     fileprivate mutating func list(_ members: [Member], ownID: UInt64) {
         own = members.first { $0.id == ownID }
         others = members.filter { $0.id != ownID }
     }
 }
 
-extension StoreFindings.Member {
+extension StoreFacts.Member {
     package init(_ member: ClusterMember) {
         self.init(
             id: member.id.rawValue, name: member.name, peerURL: member.peerURLs.first ?? "", isLearner: member.isLearner
@@ -226,10 +226,10 @@ extension StoreFindings.Member {
 
 extension Etcdserverpb_MemberListResponse {
     /// The members with their roles.
-    package var findings: [StoreFindings.Member] {
+    package var findings: [StoreFacts.Member] {
         let roles: [MemberID: ClusterMember.Role] = MemberRoles.decode(Bytes(Array(unknownFields.data)))
         return members.map { member in
-            var found = StoreFindings.Member(member)
+            var found = StoreFacts.Member(member)
             found.take(roles[MemberID(member.id)] ?? .server)
             return found
         }

@@ -1,4 +1,4 @@
-// Plans for `martletctl setup`, `invite`, `join`, `restore` and `leave`: pure functions from `HostFindings` to steps.
+// Plans for `martletctl setup`, `invite`, `join`, `restore` and `leave`: pure functions from `HostFacts` to steps.
 //
 // Owner thread: none.
 //

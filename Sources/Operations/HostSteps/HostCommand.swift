@@ -102,7 +102,7 @@ package struct HostCommand {
         try await carryOut(plan, on: host)
     }
 
-    private static func addFindings(for backup: BackupFindings, to host: inout HostFindings) throws {
+    private static func addFindings(for backup: BackupFacts, to host: inout HostFacts) throws {
         try HostLook.addFiles(of: backup.server, to: &host)
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
             host.folders[path] = BackupFolders.findings(path)
@@ -111,7 +111,7 @@ package struct HostCommand {
 
     /// Restores into a scratch folder, and says what is there. It needs neither systemd nor root.
     package static func rehearse(_ request: RestoreRequest) async throws {
-        var host = HostFindings()
+        var host = HostFacts()
         let canRestore = geteuid() == 0 && hasSystemd
         if geteuid() == 0 { host = canRestore ? try await HostLook.findings() : try HostLook.files() }
         if request.location == nil { try host.checkNotStoreOnly() }
@@ -148,7 +148,7 @@ package struct HostCommand {
         try HostLock.take { Output.error("Waiting for another command that changes this host.") }
     }
 
-    private func carryOut(_ plan: HostPlan, on host: HostFindings) async throws {
+    private func carryOut(_ plan: HostPlan, on host: HostFacts) async throws {
         Self.show(plan.summary)
         guard !isDryRun else {
             let texts = plan.texts(on: host.layout)

@@ -21,7 +21,7 @@ package enum ServerUpkeep {
         try await record(host)
     }
 
-    static func record(_ host: HostFindings) async throws {
+    static func record(_ host: HostFacts) async throws {
         // Once k3s has the token, this file would undo a rotation. The timer may not change /etc, but k3s' unit may.
         if host.k3s.token != nil { try? HostFiles.remove(HostFile.k3sToken.rawValue) }
         try await ServerRecords.renew(on: host)

@@ -144,7 +144,7 @@ extension StepRunner {
         }
     }
 
-    private static func releaseFinalizers(of kind: String, through k3s: K3sFindings) throws {
+    private static func releaseFinalizers(of kind: String, through k3s: K3sFacts) throws {
         @discardableResult func kubectl(_ words: [String]) throws -> String {
             let (status, output) = try K3sLook.kubectl(words, of: k3s)
             guard status == 0 else { throw CommandError.failure(output) }

@@ -35,7 +35,7 @@ extension StepRunner {
         "Look for another datastore or data-dir in `systemctl cat k3s` and /etc/rancher/k3s"
 
     /// Returns the UID of its cluster.
-    private func awaitK3s(_ k3s: K3sFindings) async throws -> String {
+    private func awaitK3s(_ k3s: K3sFacts) async throws -> String {
         var problem = "it has not started"
         let restartsBefore = try UnitState(.k3s).restartCount
         let answer: String?? = try await poll(forSeconds: Self.k3sSeconds) {
@@ -57,7 +57,7 @@ extension StepRunner {
     }
 
     /// Creates an object through k3s, which must appear in the store.
-    private func checkWriteArrives(_ host: HostFindings) async throws {
+    private func checkWriteArrives(_ host: HostFacts) async throws {
         let name = "martlet-check-" + host.hostName.filter { $0.isLetter || $0.isNumber }
         let object = ["configmap", name, "--namespace=kube-system"]
         func remove() { _ = try? K3sLook.kubectl(["delete"] + object + ["--ignore-not-found"], of: host.k3s) }
@@ -79,7 +79,7 @@ extension StepRunner {
     }
 
     /// A policy or a webhook may deny the write. k3s still uses this store if it serves and cannot open SQLite.
-    private func accept(_ refusal: String, on host: HostFindings) async throws {
+    private func accept(_ refusal: String, on host: HostFacts) async throws {
         let key = "/martlet/check"
         try await StoreAccess.withClient { client in
             try await client.set(key, to: [], forSeconds: 60)

@@ -33,7 +33,7 @@ final class StepRunner {
     /// The sockets of `Step.claimRestore`.
     var heldPorts: [Int32] = []
 
-    init(on host: HostFindings) {
+    init(on host: HostFacts) {
         layout = host.layout
         backupDirectories = host.folders.keys.sorted() + [host.backupLocation].compactMap { $0 }
         wayBack = WayBack(host)

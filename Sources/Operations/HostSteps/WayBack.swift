@@ -16,7 +16,7 @@ struct WayBack {
     private var touched: Set<Unit> = []
     private var undos: [() throws -> Void] = []
 
-    init(_ host: HostFindings) {
+    init(_ host: HostFacts) {
         enabled = host.enabled
         running = host.running
     }

@@ -75,10 +75,10 @@ package struct BackupLook {
         }
     }
 
-    package static func findings(_ request: RestoreRequest, on host: HostFindings) throws -> BackupFindings {
+    package static func findings(_ request: RestoreRequest, on host: HostFacts) throws -> BackupFacts {
         let files =
             [request.key].compactMap { $0 } + [.identity, .recovery, .inheritance].compactMap(host.recoveryFile)
-        var backup = BackupFindings()
+        var backup = BackupFacts()
         backup.settings = files.reversed().reduce(Settings()) { $0.overridden(by: $1.settings) }
             .overridden(by: host.settings.shared)
         let present: String? = host.backupLocation
@@ -129,7 +129,7 @@ package struct BackupLook {
 
     /// People whose etcd is in trouble offer k3s' own snapshots, which have neither the server's settings nor its
     /// token.
-    private static func checkNoSnapshotOfK3s(at location: String, for k3s: K3sFindings) throws {
+    private static func checkNoSnapshotOfK3s(at location: String, for k3s: K3sFacts) throws {
         guard location.hasPrefix("/") else { return }
         let isFile = HostFiles.exists(location) && !HostFiles.exists(location + "/.")
         let names = isFile ? [String(location.split(separator: "/").last ?? "")] : HostFiles.names(in: location)
@@ -149,7 +149,7 @@ package struct BackupLook {
     }
 
     private static func read(
-        _ archive: BackupArchive, _ request: RestoreRequest, keys: [RecoveryFile.Key], into backup: inout BackupFindings
+        _ archive: BackupArchive, _ request: RestoreRequest, keys: [RecoveryFile.Key], into backup: inout BackupFacts
     ) throws -> SavedServer {
         var server = SavedServer()
         if let text = request.toTime, UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
@@ -161,7 +161,7 @@ package struct BackupLook {
             try saved.withStore(in: scratchParent) { store in
                 backup.revision = store.currentRevision
                 backup.members = try store.metaEntries(prefix: MetaKeys.memberPrefix).map {
-                    StoreFindings.Member(try MemberCodec.decode($0.value))
+                    StoreFacts.Member(try MemberCodec.decode($0.value))
                 }
                 let counts = counted.map { (name: $0.1, count: store.count(prefix: "/registry/\($0.0)/")) }
                 let parts = counts.filter { $0.count > 0 }.map { "\($0.name): \($0.count)" }

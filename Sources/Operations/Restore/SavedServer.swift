@@ -28,7 +28,7 @@ struct SavedServer {
 
     /// A record can lag behind a rotation. So the token and the Secrets' keys may come from later records, from the
     /// recovery files, and from this host.
-    func describe(in backup: inout BackupFindings, later: [ServerRecord], files: [RecoveryFile], on host: HostFindings)
+    func describe(in backup: inout BackupFacts, later: [ServerRecord], files: [RecoveryFile], on host: HostFacts)
     {
         backup.hasK3sData = !bootstrapKeys.isEmpty
         let tokens = files.flatMap(\.k3sTokens) + host.k3sTokens + (records + later).flatMap(\.tokens)

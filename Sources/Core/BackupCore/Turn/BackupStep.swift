@@ -36,7 +36,7 @@ package enum BackupNotice: Sendable {
 }
 
 /// What a member has noticed about its backups.
-package struct LocationFindings: Sendable {
+package struct LocationFacts: Sendable {
     package var others: [BackupSurvey.Other] = []
     /// True if one of `others` may be the data that this member has lost.
     package var mayHaveLostData = false
@@ -52,7 +52,7 @@ package struct LocationFindings: Sendable {
 
 /// What a member publishes. It stays true while a lane hangs, because it has times and no ages.
 package struct BackupStatus: Sendable {
-    package var findings = LocationFindings()
+    package var findings = LocationFacts()
     /// 0 unless this member makes the snapshots.
     package var intervalSeconds = 0
     /// 0 unless this member sends the changes.

@@ -9,7 +9,7 @@ import MartletWriteAheadLog
 extension Opening {
     /// - Parameter name: this member's, according to its flags.
     /// - Throws: if the store cannot be used.
-    func inspect(into disk: inout StartFindings.Disk, name: String) throws(StartError) {
+    func inspect(into disk: inout StartFacts.Disk, name: String) throws(StartError) {
         guard let cluster = store.meta(MetaKeys.cluster) else {
             guard applied.index == .zero else {
                 throw StartError("\(backend.path) holds data but no cluster identity: it is not a store of Martlet")
@@ -21,7 +21,7 @@ extension Opening {
         }
         disk.store = .sound
         do throws(WALError) { disk.log = try inspectLog(of: clusterID, owner: &disk.logOwner) } catch {
-            disk.log = StartFindings.Log(error)
+            disk.log = StartFacts.Log(error)
         }
         let table: MemberTable = try finalTable()
         let named: [ClusterMember] = table.members.filter { $0.name == name }
@@ -35,7 +35,7 @@ extension Opening {
 
     /// For a store that does not open.
     static func inspectLogAlone(
-        _ options: MemberOptions, _ fileSystem: any FileSystem, into disk: inout StartFindings.Disk
+        _ options: MemberOptions, _ fileSystem: any FileSystem, into disk: inout StartFacts.Disk
     ) {
         // Nothing will be repaired, so even a torn tail stays.
         guard case .lost = disk.store else { return }
@@ -43,11 +43,11 @@ extension Opening {
             guard try WriteAheadLog.exists(in: options.logDirectory, fileSystem) else { return }
             disk.logOwner = try RepairRules(logDirectory: options.logDirectory, fileSystem).metadata
             disk.log = .sound
-        } catch { disk.log = StartFindings.Log(error) }
+        } catch { disk.log = StartFacts.Log(error) }
     }
 
-    private func inspectEmpty(into disk: inout StartFindings.Disk) {
-        let lost = StartFindings.Store.lost("\(logDirectory) holds a log but \(backend.path) is empty")
+    private func inspectEmpty(into disk: inout StartFacts.Disk) {
+        let lost = StartFacts.Store.lost("\(logDirectory) holds a log but \(backend.path) is empty")
         do throws(WALError) {
             guard let origin = try WriteAheadLog.origin(in: logDirectory, fileSystem) else { return }
             disk.logOwner = origin.metadata
@@ -59,10 +59,10 @@ extension Opening {
                 && file.hardState.term == Founding.position.term
             if isUntouched { disk.store = .empty }
             disk.log = origin.start == .zero ? .waiting : isUntouched ? .untouched : .sound
-        } catch { disk.log = StartFindings.Log(error) }
+        } catch { disk.log = StartFacts.Log(error) }
     }
 
-    private func inspectLog(of clusterID: UInt64, owner: inout WALMetadata?) throws(WALError) -> StartFindings.Log {
+    private func inspectLog(of clusterID: UInt64, owner: inout WALMetadata?) throws(WALError) -> StartFacts.Log {
         guard let origin = try WriteAheadLog.origin(in: logDirectory, fileSystem) else {
             return .lost("\(logDirectory) holds no log although \(backend.path) belongs to a member")
         }
@@ -145,6 +145,6 @@ extension Opening {
     }
 }
 
-extension StartFindings.Log {
+extension StartFacts.Log {
     fileprivate init(_ error: WALError) { self = RepairRules.isLoss(error) ? .lost("\(error)") : .unusable("\(error)") }
 }

@@ -13,7 +13,7 @@ package final class MemberStart {
     /// No start needs half as many steps, unless a step does not have its effect.
     package static let stepsMax = 48
 
-    package var findings = StartFindings()
+    package var findings = StartFacts()
     private let options: MemberOptions
     private let fileSystem: any FileSystem
     private var steps = 0
@@ -22,7 +22,7 @@ package final class MemberStart {
     private var recovery = MemberParts.Recovery()
 
     package init(
-        _ options: MemberOptions, flags: StartFindings.Flags, after earlierLife: StartFindings.EarlierLife,
+        _ options: MemberOptions, flags: StartFacts.Flags, after earlierLife: StartFacts.EarlierLife,
         fileSystem: any FileSystem
     ) {
         self.options = options
@@ -50,7 +50,7 @@ package final class MemberStart {
     package func look(
         at backend: Result<any Backend, StartError>, verifiesAll: Bool, noted: Membership?, allowsRepair: Bool
     ) throws(StartError) {
-        var disk = StartFindings.Disk()
+        var disk = StartFacts.Disk()
         disk.markers = try orStop { () throws(IOError) in try markers.all() }
         disk.noted = noted
         let note: String = options.logDirectory + "/" + DataLayout.repairNoteName
@@ -133,7 +133,7 @@ package final class MemberStart {
     }
 
     private func join(_ cluster: Membership, recovers: Bool, _ random: inout PRNG) throws(StartError) {
-        let log: StartFindings.Log? = findings.disk?.log
+        let log: StartFacts.Log? = findings.disk?.log
         if log == .untouched {
             try opened.closeLog()
             try orStop { () throws(IOError) in try lostLog.setAside(wasEmpty: true) }

@@ -19,7 +19,7 @@ package struct Standing: Sendable, Equatable {
     package var isBeside = false
     /// True if it leads without peers, and has applied its whole log. A member knows that only of itself.
     package var isAlone = false
-    /// See `StartFindings.origin`. A member knows that only of itself.
+    /// See `StartFacts.origin`. A member knows that only of itself.
     package var origin: Origin?
 
     package init(_ cluster: Membership) { self.cluster = cluster }

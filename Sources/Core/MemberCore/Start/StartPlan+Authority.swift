@@ -3,7 +3,7 @@ import MartletStateMachine
 /// The first steps in a cluster with join tokens. They precede all others, because no peer can be asked without a key and
 /// certificates.
 extension StartPlan {
-    package static func next(_ findings: AuthorityFindings) -> AuthorityStep {
+    package static func next(_ findings: AuthorityFacts) -> AuthorityStep {
         func refuse(_ cause: StartRefusal.Cause) -> AuthorityStep {
             .refuse(StartRefusal(cause, member: findings.stored?.own))
         }
@@ -34,7 +34,7 @@ extension StartPlan {
     }
 
     /// Keeps a new CA or a join from hiding data, or from replacing files that are in use.
-    private static func obstacleToEnrolment(_ findings: AuthorityFindings) -> StartRefusal.Cause? {
+    private static func obstacleToEnrolment(_ findings: AuthorityFacts) -> StartRefusal.Cause? {
         let joins: Bool = findings.token != .absent
         if let stored = findings.stored, let own = stored.own, !own.key.isEmpty {
             let isOwn: Bool = !own.isStarted || own.name == findings.name

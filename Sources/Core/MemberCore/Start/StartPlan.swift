@@ -12,10 +12,10 @@ import MartletWriteAheadLog
 
 /// See the head of this file.
 package struct StartPlan {
-    private let findings: StartFindings
-    private let disk: StartFindings.Disk
+    private let findings: StartFacts
+    private let disk: StartFacts.Disk
 
-    package static func next(_ findings: StartFindings) -> StartStep {
+    package static func next(_ findings: StartFacts) -> StartStep {
         switch findings.layout {
         case .unsettled: return .settleLayout
         case .etcd: return .convert
@@ -41,8 +41,8 @@ package struct StartPlan {
         }
     }
 
-    private var flags: StartFindings.Flags { findings.flags }
-    private var peers: StartFindings.Peers { findings.peers }
+    private var flags: StartFacts.Flags { findings.flags }
+    private var peers: StartFacts.Peers { findings.peers }
     private var known: Membership? { findings.known }
     private var hasOthers: Bool { known?.others.isEmpty == false }
     private var knowsOfLoss: Bool { !disk.markers.isDisjoint(with: [.recovering, .lossAccepted]) }

@@ -1,7 +1,7 @@
 import MartletPrimitives
 
 /// Hand-made settings that the commands cannot work with.
-extension HostFindings {
+extension HostFacts {
     private static let foreignSettings = [
         "ETCD_CONFIG_FILE", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_AUTO_TLS",
         "ETCD_PEER_CERT_FILE", "ETCD_PEER_KEY_FILE", "ETCD_PEER_TRUSTED_CA_FILE", "ETCD_PEER_AUTO_TLS",

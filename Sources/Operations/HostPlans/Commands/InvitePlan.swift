@@ -7,7 +7,7 @@ extension HostPlan {
     ///   - electionTimers: See `SetupRequest`.
     package static func invite(
         replacing replaced: String?, address: String?, seconds: Int64, electionTimers: String? = nil,
-        isStoreOnly: Bool = false, on host: HostFindings
+        isStoreOnly: Bool = false, on host: HostFacts
     ) throws(Refusal) -> HostPlan {
         let state = host.state
         guard !host.isStoreOnly else { throw Refusal("this host is a store-only member: run this command on a server") }
@@ -19,7 +19,7 @@ extension HostPlan {
             throw Refusal("this host is not set up, or not to the end: run `\(command)` first")
         }
         try host.checkNoCopy()
-        var lost: [StoreFindings.Member] = []
+        var lost: [StoreFacts.Member] = []
         for name in replaced.map({ $0.split(separator: ",", omittingEmptySubsequences: false) }) ?? [] {
             if let old = try predecessor(String(name), in: store, on: host) { lost.append(old) }
         }
@@ -47,7 +47,7 @@ extension HostPlan {
             forcing = [.mark(.changing), .startMember(.forceNewCluster)]
             after.store?.others = []
             after.store?.hasQuorum = true
-            after.store?.contents = StoreFindings.Contents()
+            after.store?.contents = StoreFacts.Contents()
             after.store?.contents?.hasK3sData = true
         } else if lost.count > 1 {
             throw Refusal("the cluster has its majority: replace one member at a time")
@@ -86,8 +86,8 @@ extension HostPlan {
 
     /// Nil if an interrupted `invite` has removed the member already.
     private static func predecessor(
-        _ name: String, in store: StoreFindings, on host: HostFindings
-    ) throws(Refusal) -> StoreFindings.Member? {
+        _ name: String, in store: StoreFacts, on host: HostFacts
+    ) throws(Refusal) -> StoreFacts.Member? {
         if let old = store.others.first(where: { $0.title == name || $0.id == UInt64(name, radix: 16) }) { return old }
         if store.own?.name == name { throw Refusal("\(name) is this host: run the command on a member that stays") }
         // After a power cut, the store's file may not have the name of a new member yet.

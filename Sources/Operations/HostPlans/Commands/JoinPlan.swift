@@ -2,7 +2,7 @@
 extension HostPlan {
     /// - Parameter request: Only its name, its address and `keepsK3sSettings` count.
     package static func join(
-        _ invitation: Invitation, _ request: SetupRequest, on host: HostFindings
+        _ invitation: Invitation, _ request: SetupRequest, on host: HostFacts
     ) throws(Refusal) -> HostPlan {
         if invitation.isStoreOnly { return try joinStoreOnly(invitation, request, on: host) }
         try host.checkHandMadeSettings(asStoreOnly: false)
@@ -26,7 +26,7 @@ extension HostPlan {
 
     /// - Parameter isResumed: True if the old data is set aside already, and the members may have admitted this host.
     private static func enrol(
-        _ invitation: Invitation, _ request: SetupRequest, isResumed: Bool, on host: HostFindings
+        _ invitation: Invitation, _ request: SetupRequest, isResumed: Bool, on host: HostFacts
     ) throws(Refusal) -> HostPlan {
         var plan = HostPlan()
         var request = request
@@ -95,7 +95,7 @@ extension HostPlan {
         return plan
     }
 
-    static func check(_ invitation: Invitation, for member: MemberSettings, on host: HostFindings)
+    static func check(_ invitation: Invitation, for member: MemberSettings, on host: HostFacts)
         throws(Refusal)
     {
         if invitation.peerURLs.contains(where: host.isOwn) {
@@ -128,17 +128,17 @@ extension HostPlan {
 
 /// What a code lets a host expect of its cluster.
 extension Invitation {
-    fileprivate var expectedStore: StoreFindings {
-        var store = StoreFindings()
-        store.others = zip(names, peerURLs).map { StoreFindings.Member(id: 0, name: $0, peerURL: $1) }
+    fileprivate var expectedStore: StoreFacts {
+        var store = StoreFacts()
+        store.others = zip(names, peerURLs).map { StoreFacts.Member(id: 0, name: $0, peerURL: $1) }
         (store.hasQuorum, store.isEnrolled, store.cluster) = (true, true, cluster)
-        store.contents = StoreFindings.Contents()
+        store.contents = StoreFacts.Contents()
         store.contents?.hasK3sData = tokenHint != nil
         return store
     }
 
     /// The code has no secret, so placeholders stand for the key, the token and a bucket.
-    fileprivate func expectedSecrets(on host: HostFindings) -> RecoveryFile {
+    fileprivate func expectedSecrets(on host: HostFacts) -> RecoveryFile {
         var file = RecoveryFile()
         let recipient = Settings.recipients(in: settings[Settings.recipients]).first ?? host.freshKey.recipient
         file.keys = [RecoveryFile.Key(secret: host.freshKey.secret, recipient: recipient)]
@@ -149,14 +149,14 @@ extension Invitation {
         return file
     }
 
-    fileprivate func electionPlan(on host: HostFindings) -> ElectionPlan {
+    fileprivate func electionPlan(on host: HostFacts) -> ElectionPlan {
         var record: ServerRecord = server ?? ServerRecord()
         record.elections = elections
         return ElectionPlan(elections.choice, beside: [record.name], records: [record], inviter: elections, on: host)
     }
 
     /// Throws if the user's own timers could give a component two leaders.
-    fileprivate func checkElections(on host: HostFindings) throws(Refusal) {
+    fileprivate func checkElections(on host: HostFacts) throws(Refusal) {
         guard elections.choice != nil, !electionPlan(on: host).rivals.isEmpty else { return }
         throw Refusal(
             "this host has its own leader-elect timers. Beside the cluster's, and with k3s before 1.27, they could give "

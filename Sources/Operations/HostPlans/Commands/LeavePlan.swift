@@ -11,7 +11,7 @@ extension HostPlan {
     }
 
     /// - Parameter choice: Where the last member puts the data; nil for where it came from.
-    package static func leave(to choice: K3sDatastore? = nil, on host: HostFindings) throws(Refusal) -> HostPlan {
+    package static func leave(to choice: K3sDatastore? = nil, on host: HostFacts) throws(Refusal) -> HostPlan {
         if host.isStoreOnly { return try leaveAsStoreOnly(on: host) }
         if let plan = try leaveAfterStoreOnly(to: choice, on: host) { return plan }
         let state = host.state
@@ -30,7 +30,7 @@ extension HostPlan {
         return plan
     }
 
-    private mutating func giveUpData(in state: HostState, to choice: K3sDatastore?, on host: HostFindings)
+    private mutating func giveUpData(in state: HostState, to choice: K3sDatastore?, on host: HostFacts)
         throws(Refusal) -> Remainder
     {
         var own = Remainder.nothing
@@ -64,12 +64,12 @@ extension HostPlan {
         }
     }
 
-    private mutating func discardStore(on host: HostFindings) {
+    private mutating func discardStore(on host: HostFacts) {
         question = "Go on?"
         tell("store", "stop it, and set \(host.titleOfStore) aside")
     }
 
-    private mutating func clearCopy(on host: HostFindings) {
+    private mutating func clearCopy(on host: HostFacts) {
         let original = host.store?.own?.title ?? "a member"
         tell("store", "this card is a copy of \(original), which stays a member. Set the copy's data aside")
         if host.hasServerOnStore { tell("k3s", "stop and disable it") }
@@ -78,7 +78,7 @@ extension HostPlan {
         if !host.hasK3sOwnData { steps.append(.setAsideK3s(keeping: host.k3s.usersFiles)) }
     }
 
-    private mutating func leaveOthers(on host: HostFindings) throws(Refusal) {
+    private mutating func leaveOthers(on host: HostFacts) throws(Refusal) {
         guard let store = host.store else { invariantFailed("a member has a store") }
         // While the original is silent, a copy cannot be told from a host that has moved.
         if let own = store.own, let address = host.lostAddress, !host.isOwn(own.peerURL) {
@@ -106,7 +106,7 @@ extension HostPlan {
         if !host.hasK3sOwnData { steps.append(.setAsideK3s(keeping: host.k3s.usersFiles)) }
     }
 
-    private mutating func describeServer(leaving voters: [StoreFindings.Member], on host: HostFindings) {
+    private mutating func describeServer(leaving voters: [StoreFacts.Member], on host: HostFacts) {
         let drain = "k3s kubectl drain \(host.nodeName) --ignore-daemonsets --delete-emptydir-data"
         tell("k3s", "stop and disable it. Its pods keep running, and Kubernetes may start them elsewhere too")
         guard host.mayReturnToEtcd else { return tell("", "Drain this node first: \(drain)") }
@@ -118,7 +118,7 @@ extension HostPlan {
     }
 
     /// Returns the datastore that gets the data.
-    private mutating func giveDataBack(in state: HostState, to given: K3sDatastore?, on host: HostFindings)
+    private mutating func giveDataBack(in state: HostState, to given: K3sDatastore?, on host: HostFacts)
         throws(Refusal) -> K3sDatastore
     {
         guard host.store != nil else {
@@ -148,7 +148,7 @@ extension HostPlan {
     }
 
     /// The steps that finish every `leave`.
-    private mutating func removeStore(leaving remainder: Remainder, on host: HostFindings) {
+    private mutating func removeStore(leaving remainder: Remainder, on host: HostFacts) {
         let hasCluster = if case .cluster = remainder { true } else { false }
         // After a reboot, k3s may run its etcd with Martlet's settings.
         if hasCluster, host.k3s.etcd != nil, host.isK3sAttached, host.running.contains(.k3s) {
@@ -173,7 +173,7 @@ extension HostPlan {
         steps += [.report(Line("store", "stopped and disabled. The backups and their key stay")), .mark(nil)]
     }
 
-    private static func outcomeForK3s(_ remainder: Remainder, on host: HostFindings) -> [Step] {
+    private static func outcomeForK3s(_ remainder: Remainder, on host: HostFacts) -> [Step] {
         switch remainder {
         case .cluster(let uid, let datastore) where host.isK3sWanted:
             let others = "On each server that has left before, one after another: systemctl enable --now k3s"
@@ -204,7 +204,7 @@ extension HostPlan {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// True if the cluster came from k3s' etcd. Once the store is set aside, only k3s' settings tell.
     fileprivate var mayReturnToEtcd: Bool { store?.cluster.map { $0.etcdOrigin != nil } ?? k3s.asksForEtcd }
 

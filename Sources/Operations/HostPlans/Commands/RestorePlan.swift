@@ -61,7 +61,7 @@ extension HostPlan {
     private static let staleSeconds: Int64 = 120
 
     package static func restore(
-        _ request: RestoreRequest, from backup: BackupFindings, on host: HostFindings
+        _ request: RestoreRequest, from backup: BackupFacts, on host: HostFacts
     ) throws(Refusal) -> HostPlan {
         try host.checkNotStoreOnly()
         try host.checkHandMadeSettings()
@@ -127,7 +127,7 @@ extension HostPlan {
         plan.steps += placing
         plan.steps += [.restore(order), .mark(.restored)]
         plan.save(rest, on: host)
-        var restored = StoreFindings()
+        var restored = StoreFacts()
         restored.cluster = backup.cluster
         var after = host
         // Trouble with the next backups must not keep a restored cluster down.
@@ -143,7 +143,7 @@ extension HostPlan {
     }
 
     /// Throws if other members run. The refusal has the plan, so that the user sees it before stopping them.
-    private mutating func describe(_ others: [StoreFindings.Member], _ request: RestoreRequest, on host: HostFindings)
+    private mutating func describe(_ others: [StoreFacts.Member], _ request: RestoreRequest, on host: HostFacts)
         throws(Refusal)
     {
         let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
@@ -196,7 +196,7 @@ extension HostPlan {
     }
 
     /// What Kubernetes does not mend by itself.
-    private static func adviceOnNodes(of backup: BackupFindings, isNewServer: Bool, on host: HostFindings) -> [String] {
+    private static func adviceOnNodes(of backup: BackupFacts, isNewServer: Bool, on host: HostFacts) -> [String] {
         var lines = backup.serverNodes.filter { $0 != host.nodeName && (isNewServer || backup.members.count > 1) }.map {
             "If the machine \($0) is gone, its pods move only after: k3s kubectl delete node \($0)"
         }
@@ -212,7 +212,7 @@ extension HostPlan {
 
     /// The secrets and settings of the restored host. Those that it has already go first.
     private static func inheritance(
-        _ request: RestoreRequest, _ backup: BackupFindings, on host: HostFindings
+        _ request: RestoreRequest, _ backup: BackupFacts, on host: HostFacts
     ) -> RecoveryFile {
         var file = request.key ?? RecoveryFile()
         let given = file.settings[Settings.recipients] ?? file.keys.first?.recipient
@@ -244,7 +244,7 @@ extension HostPlan {
         return file
     }
 
-    private mutating func describeLoss(_ request: RestoreRequest, _ backup: BackupFindings, on host: HostFindings) {
+    private mutating func describeLoss(_ request: RestoreRequest, _ backup: BackupFacts, on host: HostFacts) {
         let revision = host.store?.revision
         if let revision, revision > backup.revision {
             tell("given up", "all writes after that moment, up to revision \(revision). The present data are set aside")
@@ -278,10 +278,10 @@ extension HostPlan {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// Throws what `restore` would throw for a backup of the data that this host has now.
     package func checkRestore() throws(Refusal) {
-        var backup = BackupFindings()
+        var backup = BackupFacts()
         backup.location = backupLocation ?? HostPath.localBackups
         backup.hasK3sData = k3s.token != nil
         backup.k3sToken = k3s.token
@@ -289,14 +289,14 @@ extension HostFindings {
     }
 
     /// The members that a restore on this host leaves behind, according to the backup and the store.
-    package func otherMembers(besides backup: BackupFindings) -> [StoreFindings.Member] {
+    package func otherMembers(besides backup: BackupFacts) -> [StoreFacts.Member] {
         let original = store?.isCopy == true ? [store?.own].compactMap { $0 } : []
         let listed = backup.members + (store?.others ?? [])
         return listed.filter { !isOwn($0.peerURL) && $0.id != store?.own?.id } + original
     }
 
     /// False if this host's k3s has served the backup's cluster, and so has its settings.
-    fileprivate func isNewServer(of backup: BackupFindings) -> Bool {
+    fileprivate func isNewServer(of backup: BackupFacts) -> Bool {
         let hasOtherCluster = store?.cluster?.uid.map { $0 != backup.cluster.uid } ?? false
         return record == nil || !isK3sAttached || k3s.token == nil || hasOtherCluster
     }

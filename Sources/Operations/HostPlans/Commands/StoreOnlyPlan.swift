@@ -11,10 +11,10 @@ extension HostPlan {
     // MARK: On a server
 
     /// A cluster has at most one store-only member, so the new one replaces the present one.
-    static func inviteStoreOnly(to store: StoreFindings, seconds: Int64, on host: HostFindings) throws(Refusal)
+    static func inviteStoreOnly(to store: StoreFacts, seconds: Int64, on host: HostFacts) throws(Refusal)
         -> HostPlan
     {
-        let servers: [StoreFindings.Member] = store.otherServers.filter { !$0.isLearner }
+        let servers: [StoreFacts.Member] = store.otherServers.filter { !$0.isLearner }
         guard !servers.isEmpty else {
             throw Refusal(
                 "a store-only member needs two servers. Beside one, the cluster would stop if either machine failed. "
@@ -35,7 +35,7 @@ extension HostPlan {
         }
         var plan = HostPlan()
         plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and makes no backups")
-        let old: StoreFindings.Member? = store.others.first(where: \.isStoreOnly)
+        let old: StoreFacts.Member? = store.others.first(where: \.isStoreOnly)
         if let old { plan.tell("store", "it replaces \(old.title), which stays a member until the code is used") }
         plan.summary += priceOfStoreOnly
         plan.steps = [.inviteStoreOnly(replacing: old?.id, seconds: seconds)]
@@ -44,11 +44,11 @@ extension HostPlan {
 
     /// The plan of `leave` if fewer than two servers stay beside a store-only member; nil otherwise. That member is
     /// removed first, so an interruption leaves a cluster of servers.
-    static func leaveAfterStoreOnly(to choice: K3sDatastore?, on host: HostFindings) throws(Refusal) -> HostPlan? {
+    static func leaveAfterStoreOnly(to choice: K3sDatastore?, on host: HostFacts) throws(Refusal) -> HostPlan? {
         guard let store = host.store, !store.isCopy, store.own?.isLearner == false, store.hasQuorum,
             let third = store.others.first(where: \.isStoreOnly), store.otherServers.count(where: { !$0.isLearner }) < 2
         else { return nil }
-        var after: HostFindings = host
+        var after: HostFacts = host
         after.store?.others = store.otherServers
         var plan: HostPlan = try leave(to: choice, on: after)
         let endpoints: [String] = ([store.own].compactMap { $0 } + store.otherServers).compactMap {
@@ -65,7 +65,7 @@ extension HostPlan {
 
     // MARK: On its own host
 
-    static func joinStoreOnly(_ invitation: Invitation, _ request: SetupRequest, on host: HostFindings)
+    static func joinStoreOnly(_ invitation: Invitation, _ request: SetupRequest, on host: HostFacts)
         throws(Refusal) -> HostPlan
     {
         let state: HostState = host.state
@@ -89,7 +89,7 @@ extension HostPlan {
         let isResumed: Bool = state.progress == .joining(invitation: invitation.id)
         if !isResumed {
             // The member that this code replaces may still run here.
-            var successor: HostFindings = host
+            var successor: HostFacts = host
             if host.isStoreOnly { successor.store = nil }
             try check(invitation, for: member, on: successor)
             plan.steps.append(.tryJoin(token: invitation.token, name: member.name, peerURL: member.peerURL))
@@ -112,12 +112,12 @@ extension HostPlan {
         return plan
     }
 
-    static func setupStoreOnly(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
+    static func setupStoreOnly(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan {
         let state: HostState = host.state
         guard state.progress.leavesDataAlone else {
             throw state.progress.isJoining
                 ? Refusal("a join was interrupted: repeat `martletctl join`, with a new code if need be")
-                : HostFindings.refusalOfInterruptedLeave
+                : HostFacts.refusalOfInterruptedLeave
         }
         guard request.backupLocation == nil, request.key == nil, request.electionTimers == nil,
             request.startsAfresh == nil
@@ -154,11 +154,11 @@ extension HostPlan {
         .checkClosed, .report(Line("store", "store-only; closed to other users; starts at boot")),
     ]
 
-    static func leaveAsStoreOnly(on host: HostFindings) throws(Refusal) -> HostPlan {
+    static func leaveAsStoreOnly(on host: HostFacts) throws(Refusal) -> HostPlan {
         try host.checkHandMadeSettings()
         var plan = HostPlan()
-        let servers: [StoreFindings.Member] = host.store?.others.filter { !$0.isLearner } ?? []
-        let up: [StoreFindings.Member] = servers.filter { host.answering.contains($0.peerURL) }
+        let servers: [StoreFacts.Member] = host.store?.others.filter { !$0.isLearner } ?? []
+        let up: [StoreFacts.Member] = servers.filter { host.answering.contains($0.peerURL) }
         if host.state.progress != .left, let store = host.store, let own = store.own, !store.isCopy {
             plan.question = "Go on?"
             if store.hasQuorum {
@@ -185,7 +185,7 @@ extension HostPlan {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// `restore` asks this before it looks for backups, of which such a host has none.
     package func checkNotStoreOnly() throws(Refusal) {
         guard isStoreOnly else { return }
@@ -201,7 +201,7 @@ extension HostFindings {
     }
 }
 
-extension StoreFindings.Member {
+extension StoreFacts.Member {
     /// The command that keeps this member from running, on its machine.
     var commandToStop: String {
         isContainer ? "docker stop martlet" : "systemctl disable --now \(isStoreOnly ? "" : "k3s ")martlet"

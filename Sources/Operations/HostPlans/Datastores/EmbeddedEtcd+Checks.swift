@@ -1,7 +1,7 @@
 import MartletPrimitives
 
 /// The checks of a move from embedded etcd.
-extension HostFindings {
+extension HostFacts {
     /// The import needs a temporary copy of the store, the store, and a first backup.
     private static let importFactor: UInt64 = 3
     private static let logBytes: UInt64 = 64 << 20
@@ -54,7 +54,7 @@ extension HostFindings {
 
     static let refusalOfInterruptedLeave = Refusal("`martletctl leave` was interrupted: repeat it first")
 
-    func checkEtcdIsKnown(_ etcd: EtcdFindings) throws(Refusal) {
+    func checkEtcdIsKnown(_ etcd: EtcdFacts) throws(Refusal) {
         guard let problem = etcd.problem else { return }
         let remedy = running.contains(.k3s) ? "Wait until k3s has started, or stop it" : "Start k3s"
         throw Refusal(
@@ -63,7 +63,7 @@ extension HostFindings {
     }
 
     /// What could stop the move halfway.
-    func obstacles(in etcd: EtcdFindings) -> [String] {
+    func obstacles(in etcd: EtcdFacts) -> [String] {
         if etcd.whereabouts == .unknown {
             return [
                 "etcd knows this server at \(etcd.ownAddress ?? ""), which is not this host's address. If this disk "
@@ -82,7 +82,7 @@ extension HostFindings {
                 + "directions"
         }
         // A full etcd can still be read and lose members, and the store has a quota of its own.
-        found += etcd.alarms.filter { $0 != EtcdFindings.fullAlarm }.map {
+        found += etcd.alarms.filter { $0 != EtcdFacts.fullAlarm }.map {
             "etcd has the alarm \($0). Fix its cause and restart k3s, or see \(HostPath.etcdTrouble)"
         }
         found += [etcd.obstacleOfMount].compactMap { $0 }
@@ -93,7 +93,7 @@ extension HostFindings {
             }
     }
 
-    private func wayToMajority(without others: [StoreFindings.Member]) -> String {
+    private func wayToMajority(without others: [StoreFacts.Member]) -> String {
         let server = k3s.handMade("server").map { ", remove `server` from \($0.origin)" } ?? ""
         return
             "k3s' etcd has no majority: start k3s on all servers. If "
@@ -122,7 +122,7 @@ extension HostFindings {
     var provenAddress: String? { k3s.etcd?.ownAddress.flatMap { addresses.contains($0) ? $0 : nil } }
 }
 
-extension EtcdFindings {
+extension EtcdFacts {
     fileprivate var obstacleOfMount: String? {
         innerMount.map {
             "a disk is mounted at \($0), so etcd's data cannot be set aside at once. Stop k3s, and move the data so "

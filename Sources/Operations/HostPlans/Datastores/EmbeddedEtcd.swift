@@ -13,7 +13,7 @@ extension SetupPlanner {
         let version = host.k3s.versionPrefix
         plan.tell("k3s", "\(version)on embedded etcd: stop it, import its data, and set them aside. Pods keep running")
         plan.tell("k3s", "its own snapshots end, also those to S3. Its settings for etcd may stay, and have no effect")
-        if host.k3s.etcd?.alarms.contains(EtcdFindings.fullAlarm) == true {
+        if host.k3s.etcd?.alarms.contains(EtcdFacts.fullAlarm) == true {
             plan.tell("etcd", "is full. The store takes writes again if the data fits into its own quota")
         }
         var steps: [Step] = [.mark(.importingEtcd(isShared: goal.member.address != nil))]
@@ -37,7 +37,7 @@ extension HostPlan {
     // MARK: A server leaves etcd
 
     /// - Parameter leaving: The member that an interrupted command was removing.
-    static func leaveEtcd(resuming leaving: UInt64?, on host: HostFindings) throws(Refusal) -> HostPlan {
+    static func leaveEtcd(resuming leaving: UInt64?, on host: HostFacts) throws(Refusal) -> HostPlan {
         var plan = HostPlan()
         if let etcd = host.k3s.etcd {
             if !etcd.isRemoved { try host.checkEtcdIsKnown(etcd) }
@@ -69,12 +69,12 @@ extension HostPlan {
         return plan
     }
 
-    private mutating func removeFromEtcd(_ etcd: EtcdFindings, isResumed: Bool, on host: HostFindings) throws(Refusal) {
+    private mutating func removeFromEtcd(_ etcd: EtcdFacts, isResumed: Bool, on host: HostFacts) throws(Refusal) {
         // After a reboot, the other of two members needs this one for the majority that removes it.
         let needsStart = isResumed && !etcd.hasQuorum && etcd.whereabouts == .here
         if !needsStart {
-            let room = HostFindings.lackOfRoom(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
-            try HostFindings.check(host.obstacles(in: etcd) + room)
+            let room = HostFacts.lackOfRoom(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
+            try HostFacts.check(host.obstacles(in: etcd) + room)
         }
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")
         let saving = isResumed ? "" : "save a snapshot, "
@@ -97,7 +97,7 @@ extension HostPlan {
     }
 
     /// The only member has the cluster, also if it had begun to leave before the others did.
-    private static func stay(isResumed: Bool, on host: HostFindings) -> HostPlan {
+    private static func stay(isResumed: Bool, on host: HostFacts) -> HostPlan {
         var plan = HostPlan()
         if isResumed {
             plan.steps = [.remove(.k3sNoRestart), .enable(.k3s), .start(.k3s)]
@@ -110,7 +110,7 @@ extension HostPlan {
 
     // MARK: The last member returns the data
 
-    mutating func giveDataToEtcd(on host: HostFindings) throws(Refusal) {
+    mutating func giveDataToEtcd(on host: HostFacts) throws(Refusal) {
         guard let address = host.etcdAddress else {
             throw Refusal("k3s' etcd needs a network address: connect this host, or give --to sqlite")
         }
@@ -122,9 +122,9 @@ extension HostPlan {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// The commands with which this server, once it has no data, joins the embedded etcd of another.
-    func wayIntoEtcd(through member: StoreFindings.Member?) -> String {
+    func wayIntoEtcd(through member: StoreFacts.Member?) -> String {
         let start = "systemctl enable --now k3s"
         guard !k3s.joinsEtcd else { return start }
         let url = MemberURL.make(member.flatMap { MemberURL.host(of: $0.peerURL) } ?? "ADDRESS", port: 6443)

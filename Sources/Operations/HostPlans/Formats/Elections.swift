@@ -85,12 +85,12 @@ package struct Elections: Equatable, Sendable {
     package var endangersOldServers: Bool { timers.contains { $0.hold > Timers.kubernetes.lease } }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// The timers in this server's files.
     package var elections: Elections { Elections(record?.electionTimers, arguments: k3s.list) }
 }
 
-extension K3sFindings {
+extension K3sFacts {
     /// False if the user has set a timer of the component, or has a list that hides the commands' arguments.
     func takesElectionTimers(_ component: String) -> Bool {
         let lists: [Setting] = settings.filter { $0.name == component && !$0.isOwn }

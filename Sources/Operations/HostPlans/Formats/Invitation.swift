@@ -29,7 +29,7 @@ package struct Invitation: Equatable, Sendable {
     /// The shared settings. Empty with a bucket, whose settings may be secret.
     package var settings = Settings()
     /// Nil in a code of 0.5.0.
-    package var cluster: ClusterFindings?
+    package var cluster: ClusterFacts?
     /// The outline of the inviting server's record; nil if k3s has not run yet.
     package var server: ServerRecord?
     /// See `hint(of:)`; nil while the store has no data of k3s.
@@ -62,7 +62,7 @@ package struct Invitation: Equatable, Sendable {
         tokenHint = fields["t"]
         server = fields["r"].map { ServerRecord(text: String($0.map { $0 == "," ? " " : $0 == ";" ? "\n" : $0 })) }
         cluster = fields["k"].flatMap { Int64($0) }.map {
-            ClusterFindings(uid: fields["u"], createdSeconds: fields["c"].flatMap { Int64($0) }, keyCount: $0)
+            ClusterFacts(uid: fields["u"], createdSeconds: fields["c"].flatMap { Int64($0) }, keyCount: $0)
         }
     }
 
@@ -109,7 +109,7 @@ package struct PendingJoin {
     }
 
     /// Nil unless the host is in a join whose arguments it knows.
-    package init?(on host: HostFindings) {
+    package init?(on host: HostFacts) {
         let fields = Settings(text: host.files[.invitation] ?? "")
         guard host.state.progress.isJoining, let code = fields["CODE"] else { return nil }
         self.code = code

@@ -52,7 +52,7 @@ package struct RecoveryFile: Equatable, Sendable {
             case "earlier-k3s-token:": earlierK3sTokens.append(value)
             case "k3s-setting:":
                 let name = String(value.prefix { $0 != "=" })
-                if K3sFindings.sharedNames.contains(name) {
+                if K3sFacts.sharedNames.contains(name) {
                     k3sSettings[name] = String(value.dropFirst(name.count + 1))
                 }
             case "notify:": notifyURL = value

@@ -13,7 +13,7 @@ extension SetupRequest {
     }
 
     /// Empty unless a command on this host has yet to use them.
-    package init(savedOn host: HostFindings) {
+    package init(savedOn host: HostFacts) {
         self.init()
         let state = host.state
         guard let text = host.files[.request], !state.progress.isSettled || state.holder == .formerEtcdPeers else {
@@ -68,7 +68,7 @@ extension SetupRequest {
 extension HostPlan {
     /// Saves the flags before the first mark, in place of an earlier command's, and removes them once they are in
     /// effect.
-    mutating func save(_ request: SetupRequest, on host: HostFindings) {
+    mutating func save(_ request: SetupRequest, on host: HostFacts) {
         let ends: [Step] = [.mark(nil), .mark(.trying)]
         var exists = host.files[.request] != nil
         if let first = steps.firstIndex(where: \.isMark), !ends.contains(steps[first]) {

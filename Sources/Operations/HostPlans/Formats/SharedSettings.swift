@@ -41,7 +41,7 @@ package struct SharedSettings: Equatable, Sendable {
             if name == "disable" {
                 for component in parts { entries["disable=" + component] = "true" }
             } else if Self.switches.contains(name) {
-                entries[name] = "\(K3sFindings.Setting(origin: "", name: name, values: elements).isOn)"
+                entries[name] = "\(K3sFacts.Setting(origin: "", name: name, values: elements).isOn)"
             } else if Self.values[name] != nil, !parts.isEmpty {
                 entries[name] = name == Self.agentToken ? elements[0].trimmed : parts.joined(separator: ",")
             } else if Self.arguments.contains(name) {
@@ -116,7 +116,7 @@ package struct SharedSettings: Equatable, Sendable {
     }
 }
 
-extension K3sFindings {
+extension K3sFacts {
     private static let repeatable = [
         "cluster-cidr", "service-cidr", "cluster-dns", "node-ip", "node-external-ip", "node-label", "node-taint",
         "tls-san",

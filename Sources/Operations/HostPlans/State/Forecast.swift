@@ -11,7 +11,7 @@ extension HostPlan {
     ///   - store: The store that the steps so far will leave.
     ///   - secrets: The content that `HostFile.inheritance` will have.
     mutating func goOnAsSetup(
-        _ request: SetupRequest, with store: StoreFindings, secrets: RecoveryFile, on host: HostFindings
+        _ request: SetupRequest, with store: StoreFacts, secrets: RecoveryFile, on host: HostFacts
     ) throws(Refusal) {
         var expected = host
         for step in steps { expected.expect(step) }
@@ -22,7 +22,7 @@ extension HostPlan {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// Notes a step's effect on files and units.
     fileprivate mutating func expect(_ step: Step) {
         switch step {
@@ -35,7 +35,7 @@ extension HostFindings {
                 for name in names { handMade[index].settings[name] = nil }
             }
         case .placeStore(let directory):
-            disks = DiskFindings()
+            disks = DiskFacts()
             disks.storeTarget = directory
         case .enable(let unit): enabled.insert(unit)
         case .disable(let unit):

@@ -73,7 +73,7 @@ package struct HostState: Equatable, Sendable {
     /// True while the data of an etcd is imported whose other servers are about to join.
     let awaitsServers: Bool
 
-    init(_ host: HostFindings) {
+    init(_ host: HostFacts) {
         let mark = host.files[.unfinished].map { Unfinished(text: $0) }
         holder = Self.holder(of: host)
         membership = host.store.map { $0.isCopy ? .copy : $0.others.isEmpty ? .alone : .amongOthers } ?? .noMember
@@ -82,7 +82,7 @@ package struct HostState: Equatable, Sendable {
         awaitsServers = mark == .importingEtcd(isShared: true)
     }
 
-    private static func holder(of host: HostFindings) -> Holder {
+    private static func holder(of host: HostFacts) -> Holder {
         let (k3s, isSetUp) = (host.k3s, host.files[.record] != nil)
         guard host.store == nil else {
             // k3s prefers its etcd to any setting.
@@ -100,7 +100,7 @@ package struct HostState: Equatable, Sendable {
         return host.k3sOwnDatastore.map { .k3s($0) } ?? .nobody
     }
 
-    private static func progress(_ mark: Unfinished?, k3s: K3sFindings) -> Progress {
+    private static func progress(_ mark: Unfinished?, k3s: K3sFacts) -> Progress {
         switch mark {
         case nil: .idle
         case .trying: .untried
@@ -148,6 +148,6 @@ extension HostState.Progress {
     var isJoining: Bool { if case .joining = self { true } else { false } }
 }
 
-extension HostFindings {
+extension HostFacts {
     package var state: HostState { HostState(self) }
 }

@@ -36,7 +36,7 @@ struct CertificateRenewal: Sendable {
     }
 
     /// Makes the files that the member can make, and returns whether it can serve with those that it has then.
-    func prepare() throws -> AuthorityFindings.Certificates {
+    func prepare() throws -> AuthorityFacts.Certificates {
         check()
         // With its present certificates the member can serve, and fetch a sound key of the CA.
         guard let file = pki.firstUnusableCertificate(key: try KeyFile.publicKey(pki.key)) else { return .usable }

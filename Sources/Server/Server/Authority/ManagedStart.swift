@@ -16,7 +16,7 @@ struct ManagedStart {
     private let logger: Logger
     private let renewal: CertificateRenewal
     private var pki: MemberPKI
-    private var findings = AuthorityFindings()
+    private var findings = AuthorityFacts()
 
     /// Returns the settings with which the member starts. The caller holds the lock of the data directory.
     static func prepare(_ given: ServerConfiguration, logger: Logger) async throws -> ServerConfiguration {
@@ -75,13 +75,13 @@ struct ManagedStart {
         findings.stored = stored.map { Membership(clusterID: 0, memberID: $0.ownID, members: $0.all) }
     }
 
-    private var administratorFolder: AuthorityFindings.AdministratorFolder {
+    private var administratorFolder: AuthorityFacts.AdministratorFolder {
         let paths: [String] = [pki.administratorRoot, pki.administratorKey, pki.administratorCertificate]
         guard paths.contains(where: MemberPKI.exists) else { return .empty }
         return (try? PeerCertificate(file: pki.administratorRoot))?.commonName == MemberPKI.rootName ? .own : .foreign
     }
 
-    private var token: AuthorityFindings.Token {
+    private var token: AuthorityFacts.Token {
         get throws {
             guard let token = given.joinToken else { return .absent }
             // A damaged root proves nothing about the token.

@@ -118,7 +118,7 @@ struct MemberPKI: Sendable {
     /// does not found a cluster.
     var peers: String { String(decoding: (try? SecretFile.read(peersFile)) ?? [], as: UTF8.self) }
 
-    var peersState: AuthorityFindings.Peers {
+    var peersState: AuthorityFacts.Peers {
         guard Self.exists(peersFile) else { return .none }
         guard let bytes = try? SecretFile.read(peersFile) else { return .unreadable }
         if bytes.isEmpty { return .none }

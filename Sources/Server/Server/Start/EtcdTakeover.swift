@@ -19,7 +19,7 @@ enum EtcdTakeover {
 
     /// Completes interrupted work, and moves the files of an earlier version. Returns whose files the directory has then.
     /// The caller holds its lock.
-    static func settle(_ configuration: ServerConfiguration, logger: Logger) throws -> StartFindings.Layout {
+    static func settle(_ configuration: ServerConfiguration, logger: Logger) throws -> StartFacts.Layout {
         for step in try configuration.directory.settle() { logger.warning("\(step)") }
         try refuseDefaultOfEtcd(configuration)
         return try configuration.directory.content() == .etcd ? .etcd : .ours

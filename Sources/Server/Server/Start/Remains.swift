@@ -16,7 +16,7 @@ package struct Remains {
     let flags: CheckedFlags
     let ports: ClientPorts
     /// Why the member has stopped.
-    var life = StartFindings.EarlierLife.none
+    var life = StartFacts.EarlierLife.none
     /// Describe the snapshot that it has received, for the log.
     var snapshotFields: Logger.Metadata = [:]
     /// The store closes when its last reader has gone.

@@ -34,8 +34,8 @@ extension ServerConfiguration {
         return options
     }
 
-    var startFlags: StartFindings.Flags {
-        var flags = StartFindings.Flags()
+    var startFlags: StartFacts.Flags {
+        var flags = StartFacts.Flags()
         flags.name = name
         flags.joins = initialClusterState == .existing
         flags.force = forceNewCluster ? .given : .absent
@@ -48,7 +48,7 @@ extension ServerConfiguration {
         return flags
     }
 
-    /// See `StartFindings.Flags.clusterID`.
+    /// See `StartFacts.Flags.clusterID`.
     private var proposedClusterID: UInt64? {
         guard initialClusterState == .new, pki == nil, discovery.token.isEmpty, discovery.domain.isEmpty,
             let cluster = try? InitialCluster(parsing: effectiveInitialCluster)

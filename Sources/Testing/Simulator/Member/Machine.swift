@@ -36,7 +36,7 @@ final class Machine {
     /// What production keeps in the file `repair.note`.
     var note: Membership?
     /// Why the member starts again in the same process.
-    var earlierLife = StartFindings.EarlierLife.none
+    var earlierLife = StartFacts.EarlierLife.none
     /// What production keeps in `member/pki`; nil unless the cluster has join tokens.
     var keys: MachineKeys?
     var clock: MachineClock

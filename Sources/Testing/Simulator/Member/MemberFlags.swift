@@ -33,8 +33,8 @@ package struct MemberFlags: Sendable {
         }
     }
 
-    var findings: StartFindings.Flags {
-        var flags = StartFindings.Flags()
+    var findings: StartFacts.Flags {
+        var flags = StartFacts.Flags()
         flags.name = joiningName ?? proposed.own?.name ?? ""
         if case .joining = cluster { flags.joins = true }
         flags.force = forceNewCluster ? .given : .absent
@@ -54,8 +54,8 @@ extension MemberParts {
         let start = MemberStart(options, flags: flags.findings, after: .none, fileSystem: fileSystem)
         start.findings.layout = .ours
         start.findings.peers.proposed = flags.proposed
-        start.findings.peers.named = StartFindings.Answers(flags.findings.joins ? [flags.proposed] : [])
-        start.findings.peers.callers = StartFindings.Answers()
+        start.findings.peers.named = StartFacts.Answers(flags.findings.joins ? [flags.proposed] : [])
+        start.findings.peers.callers = StartFacts.Answers()
         start.findings.peers.ownAddress = .silent
         while true {
             switch start.next() {

@@ -20,7 +20,7 @@ extension Simulation {
         try machine.fileSystem.createDirectory(Machine.dataDirectory)
         if options.bug == .forceAgain { try machine.markers.clear(.forced) }
         if let outcome = prepareKeys(of: machine) { return outcome }
-        var flags: StartFindings.Flags = machine.flags.findings
+        var flags: StartFacts.Flags = machine.flags.findings
         // The list that a joining member was given has no name for it yet.
         flags.name = machine.flags.joiningName ?? Self.member(machine.index).name
         flags.key = machine.keys?.key
@@ -74,7 +74,7 @@ extension Simulation {
         }
     }
 
-    private func ask(_ question: StartQuestion, for machine: Machine, _ peers: inout StartFindings.Peers) {
+    private func ask(_ question: StartQuestion, for machine: Machine, _ peers: inout StartFacts.Peers) {
         let reachable: [Machine] = reachable(from: machine)
         switch question {
         case .namedPeers:
@@ -83,10 +83,10 @@ extension Simulation {
                 machine.flags.findings.joins || proposed.members.contains { $0.id == other.id }
             }
             peers.proposed = proposed
-            peers.named = StartFindings.Answers(named.compactMap { $0.membership(of: machine.id) })
+            peers.named = StartFacts.Answers(named.compactMap { $0.membership(of: machine.id) })
         case .callers:
             let callers: [Membership] = reachable.compactMap { $0.membership(of: machine.id) }.filter { $0.own != nil }
-            peers.callers = StartFindings.Answers(options.bug == .foundUnasked ? [] : callers)
+            peers.callers = StartFacts.Answers(options.bug == .foundUnasked ? [] : callers)
         case .ownAddress:
             let isTaken: Bool = machines[machine.index] !== machine && machines[machine.index].isUp
             peers.ownAddress = isTaken && options.bug != .trustClone ? .answered : .silent
@@ -136,7 +136,7 @@ extension Machine {
     }
 
     /// A store that differs opens without an error, so only the earlier life of the process knows of it.
-    fileprivate var reasonToStart: StartFindings.EarlierLife {
+    fileprivate var reasonToStart: StartFacts.EarlierLife {
         needsRepair && (wrongSince != nil || !isRecordFlipped) ? .storeDiffers : earlierLife
     }
 }

@@ -24,7 +24,7 @@ struct MachineKeys {
 extension Simulation {
     /// Returns nil if the start goes on.
     func prepareKeys(of machine: Machine) -> StartOutcome? {
-        var findings = AuthorityFindings()
+        var findings = AuthorityFacts()
         while let keys = machine.keys {
             look(at: machine, keys, into: &findings)
             switch StartPlan.next(findings) {
@@ -43,7 +43,7 @@ extension Simulation {
         return nil
     }
 
-    private func look(at machine: Machine, _ keys: MachineKeys, into findings: inout AuthorityFindings) {
+    private func look(at machine: Machine, _ keys: MachineKeys, into findings: inout AuthorityFacts) {
         findings.name = machine.flags.findings.name
         findings.forces = machine.flags.forceNewCluster
         findings.token = machine.flags.token == nil ? .absent : .given
@@ -60,7 +60,7 @@ extension Simulation {
     }
 
     /// The leader adds the member that the token names, unless that ID has existed.
-    private func showToken(of machine: Machine, key: [UInt8]) -> AuthorityFindings.Answer {
+    private func showToken(of machine: Machine, key: [UInt8]) -> AuthorityFacts.Answer {
         guard let id = machine.flags.token,
             let leader = reachable(from: machine).first(where: { $0.driver?.core.replica.isReadyLeader == true }),
             let table = leader.driver?.core.stateMachine.published.withLock({ $0.table })

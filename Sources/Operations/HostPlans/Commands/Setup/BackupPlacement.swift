@@ -1,5 +1,5 @@
 /// What the plans record and say about the place of the backups.
-extension HostFindings {
+extension HostFacts {
     /// True if backups there die with the store's disk.
     func isOnCard(_ location: String) -> Bool {
         location == HostPath.localBackups || folders[location]?.isOnStoreDisk == true
@@ -20,14 +20,14 @@ extension HostPlan {
             + "it led"
     }
 
-    mutating func tellOfSplitBackups(in location: String, on host: HostFindings) {
+    mutating func tellOfSplitBackups(in location: String, on host: HostFacts) {
         guard location == HostPath.localBackups || host.folders[location]?.isOfThisHost == true else { return }
         let remedy = "For a whole backup, run on every host: martletctl setup --backup-to SHARE"
         tell("backups", "\(Self.textOfSplitBackups(in: location)). \(remedy)")
     }
 
     /// - Parameter file: What the restored host inherits.
-    mutating func tellOfNextBackups(_ file: RecoveryFile, on host: HostFindings) {
+    mutating func tellOfNextBackups(_ file: RecoveryFile, on host: HostFacts) {
         guard let location = file.settings[Settings.location] else { return }
         if location != host.record?.backupLocation {
             let card = host.isOnCard(location) ? ", and die with this host's disk" : ""

@@ -14,7 +14,7 @@ package struct ElectionPlan {
     package let choice: Elections.Choice?
     /// The timers of the components that the user has left to the commands.
     private var stage: Elections.Timers = .kubernetes
-    private let host: HostFindings
+    private let host: HostFacts
     private let peers: [Peer]
     private let respectsHolder: Bool
 
@@ -24,7 +24,7 @@ package struct ElectionPlan {
     ///   - inviter: The timers of the server that has invited this one.
     package init(
         _ choice: Elections.Choice?, beside servers: [String], records: [ServerRecord]?, inviter: Elections? = nil,
-        on host: HostFindings
+        on host: HostFacts
     ) {
         let versions: [String] = [host.k3s.version] + (records ?? []).map(\.release)
         // A k3s that is not installed yet gets the cluster's version.

@@ -14,7 +14,7 @@ struct HostGoal {
     let request: SetupRequest
     /// The flags of this command alone. The others were tried when they were given.
     let given: SetupRequest
-    let host: HostFindings
+    let host: HostFacts
     let state: HostState
     let situation: HostSituation
     var member: MemberSettings
@@ -28,7 +28,7 @@ struct HostGoal {
     /// The files of the inherited settings that this host lacks.
     let newAttachments: [String: String]
 
-    init(_ given: SetupRequest, on host: HostFindings) throws(Refusal) {
+    init(_ given: SetupRequest, on host: HostFacts) throws(Refusal) {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try Self.checkURLs(of: given)
@@ -62,7 +62,7 @@ struct HostGoal {
         if !situation.isInherited, !request.keepsK3sSettings { try transfer?.check() }
         let k3sSettings = Self.sharedSettings(request, inherited, transfer, situation, on: host)
         let all = host.k3s.handMadeShared.entries.merging(k3sSettings.entries) { $1 }
-        recovery.k3sSettings = all.filter { K3sFindings.sharedNames.contains($0.key) }
+        recovery.k3sSettings = all.filter { K3sFacts.sharedNames.contains($0.key) }
         if let path = all[SharedSettings.encryptionFile] { recovery.attachments[path] = host.attachments[path] }
         elections = try Self.elections(request, inherited, situation, isShared: member.address != nil, on: host)
         self.transfer = transfer
@@ -96,7 +96,7 @@ struct HostGoal {
     /// A single server that grows gets patient timers. Any other keeps its choice, or takes that of its cluster.
     private static func elections(
         _ request: SetupRequest, _ inherited: RecoveryFile?, _ situation: HostSituation, isShared: Bool,
-        on host: HostFindings
+        on host: HostFacts
     ) throws(Refusal) -> ElectionPlan {
         let given: Elections.Choice? = request.electionTimers.flatMap { Elections.Choice(rawValue: $0) }
         guard given != nil || request.electionTimers == nil else {
@@ -113,7 +113,7 @@ struct HostGoal {
         return ElectionPlan(given ?? choice, beside: servers, records: records, inviter: inviter, on: host)
     }
 
-    private static func hasOtherAPIServer(_ situation: HostSituation, on host: HostFindings) -> Bool {
+    private static func hasOtherAPIServer(_ situation: HostSituation, on host: HostFacts) -> Bool {
         guard situation.keepsStore, !host.installed.contains(.k3s), !host.isK3sAttached else { return false }
         guard let contents = host.store?.contents else { return host.record != nil && situation == .settled }
         return contents.hasKubernetesData && !contents.hasK3sData
@@ -222,7 +222,7 @@ struct HostGoal {
     }
 
     /// The record that this host is to follow; nil if it has its settings already.
-    private static func transfer(_ inherited: RecoveryFile?, _ situation: HostSituation, on host: HostFindings)
+    private static func transfer(_ inherited: RecoveryFile?, _ situation: HostSituation, on host: HostFacts)
         -> ServerTransfer?
     {
         // A k3s that was reinstalled has lost its settings and files.
@@ -235,7 +235,7 @@ struct HostGoal {
 
     private static func sharedSettings(
         _ request: SetupRequest, _ inherited: RecoveryFile?, _ transfer: ServerTransfer?, _ situation: HostSituation,
-        on host: HostFindings
+        on host: HostFacts
     ) -> SharedSettings {
         let isNew = situation == .empty || situation == .joined
         var wanted = transfer?.record.shared ?? (isNew ? SharedSettings() : host.k3s.inheritedShared)

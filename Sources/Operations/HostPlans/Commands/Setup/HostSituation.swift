@@ -18,11 +18,11 @@ enum HostSituation: Equatable {
     case restored
 
     /// Throws if a cluster would be given up without the user's word, or if data are missing.
-    init(_ request: SetupRequest, on host: HostFindings) throws(Refusal) {
+    init(_ request: SetupRequest, on host: HostFacts) throws(Refusal) {
         let state = host.state
         let ofK3s: HostSituation = host.k3sOwnDatastore.map(Self.importing) ?? .empty
         switch state.progress {
-        case .leavingEtcd, .returnedToEtcd: throw HostFindings.refusalOfInterruptedLeave
+        case .leavingEtcd, .returnedToEtcd: throw HostFacts.refusalOfInterruptedLeave
         case .joining where request.startsAfresh == true: self = ofK3s
         case _ where request.startsAfresh == true && host.canStartAfresh:
             guard state.membership != .amongOthers else {
@@ -38,7 +38,7 @@ enum HostSituation: Equatable {
             throw Refusal(
                 "a join was interrupted: repeat `martletctl join`, with a new code if need be, or give --afresh")
         case .joining: self = .interrupted
-        case .left: throw HostFindings.refusalOfInterruptedLeave
+        case .left: throw HostFacts.refusalOfInterruptedLeave
         case .adopting where host.store != nil: self = host.hasK3sOwnData ? .reinstalled : .interrupted
         case .idle, .untried: self = try Self.choose(request, keeping: .settled, on: host)
         case .changing, .adopting, .founding, .importAbandoned, .importedEtcd, .restoring, .leaving:
@@ -59,7 +59,7 @@ enum HostSituation: Equatable {
     ///
     /// - Parameter kept: The situation if the store's data stays, and k3s has no other.
     private static func choose(
-        _ request: SetupRequest, keeping kept: HostSituation, on host: HostFindings
+        _ request: SetupRequest, keeping kept: HostSituation, on host: HostFacts
     ) throws(Refusal) -> HostSituation {
         let state = host.state
         switch state.holder {
@@ -90,7 +90,7 @@ enum HostSituation: Equatable {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// A k3s that runs on the store has not been reinstalled. So a repeated --afresh gives nothing up.
     fileprivate var canStartAfresh: Bool { state.holder != .store || !isK3sAttached }
 

@@ -12,14 +12,14 @@ struct MemberSettings {
     /// The content of `HostFile.settings`.
     private(set) var own: Settings
     let metrics: MetricsPort?
-    private let host: HostFindings
+    private let host: HostFacts
     /// The folder to which `HostPath.data` is a link, or will be.
     private var storeTarget: String?
     /// The names that no hand-made file may set any longer.
     private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name, Settings.storeOnly]
 
     /// - Parameter isShared: True if other hosts must reach the member, also if they could not so far.
-    init(_ request: SetupRequest, isShared: Bool, isStoreOnly: Bool = false, on host: HostFindings) throws(Refusal) {
+    init(_ request: SetupRequest, isShared: Bool, isStoreOnly: Bool = false, on host: HostFacts) throws(Refusal) {
         self.host = host
         storeTarget = host.disks.storeTarget
         name = request.name ?? host.settings[Settings.name] ?? host.hostName
@@ -117,7 +117,7 @@ struct MemberSettings {
             + (writing.isEmpty ? [] : host.stopping([.metricsSocket]) + writing)
     }
 
-    private static func address(_ given: String?, isShared: Bool, on host: HostFindings) throws(Refusal) -> String? {
+    private static func address(_ given: String?, isShared: Bool, on host: HostFacts) throws(Refusal) -> String? {
         if let given {
             if MemberURL.isLoopback(given) {
                 guard isShared else { return nil }
@@ -142,7 +142,7 @@ struct MemberSettings {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// The step that gives a file this content; none if it has that.
     func writing(_ file: HostFile, _ text: String) -> [Step] { files[file] == text ? [] : [.write(file, text)] }
 

@@ -13,7 +13,7 @@ package struct MetricsPort {
     private let address: String?
 
     /// Nil unless k3s' etcd has exposed its metrics, or would. The user's own metrics URLs win.
-    init?(on host: HostFindings) {
+    init?(on host: HostFacts) {
         let k3s = host.k3s
         let hadPort = k3s.etcd != nil || k3s.hadEtcd || k3s.asksForEtcd || host.files[.metricsSocket] != nil
         let hasOwnURLs =
@@ -24,7 +24,7 @@ package struct MetricsPort {
     }
 
     /// The addresses besides loopback at which this host's unit listens.
-    package static func addresses(on host: HostFindings) -> [String] {
+    package static func addresses(on host: HostFacts) -> [String] {
         Settings.assignments(in: host.files[.metricsSocket] ?? "").filter { $0.name == "ListenStream" }
             .compactMap { MemberURL.host(of: "http://" + $0.value) }.filter { !MemberURL.isLoopback($0) }
     }

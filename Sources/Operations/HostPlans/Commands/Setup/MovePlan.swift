@@ -2,7 +2,7 @@
 /// and address this is.
 extension HostPlan {
     /// Nil unless the member has to find the others before anything else can be done.
-    static func move(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan? {
+    static func move(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan? {
         guard host.record != nil, let store = host.store, store.isEnrolled, !store.others.isEmpty,
             host.state.progress.leavesDataAlone, request.startsAfresh != true
         else {
@@ -48,7 +48,7 @@ extension HostPlan {
     }
 
     /// The value of `--moved-members` for entries of the form NAME=ADDRESS.
-    private static func movedMembers(_ entries: [String], among others: [StoreFindings.Member]) throws(Refusal)
+    private static func movedMembers(_ entries: [String], among others: [StoreFacts.Member]) throws(Refusal)
         -> String
     {
         var parts: [String] = []
@@ -70,7 +70,7 @@ extension HostPlan {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// The address in the member's settings, if this host does not have it: it has moved, or its card is a copy.
     package var lostAddress: String? {
         guard let address = settings[Settings.peerURL].flatMap(MemberURL.host), MemberURL.isNumeric(address),

@@ -3,7 +3,7 @@ struct ServerTransfer {
     private static let folders = "/etc/martlet/servers/"
 
     let record: ServerRecord
-    let host: HostFindings
+    let host: HostFacts
     /// False for a server beside others. It would apply their manifests too, and prune what its own copies lack.
     let takesManifests: Bool
 
@@ -122,7 +122,7 @@ struct ServerTransfer {
     }
 }
 
-extension HostFindings {
+extension HostFacts {
     /// Notes the content of a file that a record names.
     package mutating func note(file path: String, _ content: [UInt8]?) {
         checksums[path] = content.map(ServerRecord.File.checksum)

@@ -39,7 +39,7 @@ struct Secrets {
 
     /// - Parameter inherited: What `join`, `restore` or `--key` has brought.
     init(
-        _ request: SetupRequest, inherited: RecoveryFile?, situation: HostSituation, on host: HostFindings
+        _ request: SetupRequest, inherited: RecoveryFile?, situation: HostSituation, on host: HostFacts
     ) throws(Refusal) {
         let known = [inherited, host.recoveryFile(.identity), host.recoveryFile(.recovery)].compactMap { $0 }
         let keys = known.flatMap(\.keys).distinct
@@ -66,7 +66,7 @@ struct Secrets {
     }
 
     /// Empty if the store's data have a token that nobody here knows.
-    private static func token(inherited: RecoveryFile?, situation: HostSituation, on host: HostFindings) -> String {
+    private static func token(inherited: RecoveryFile?, situation: HostSituation, on host: HostFacts) -> String {
         let handMade = host.k3s.handMadeSecret
         let recorded = host.record?.k3sToken
         let candidates: [String?]

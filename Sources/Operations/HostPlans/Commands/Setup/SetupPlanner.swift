@@ -1,12 +1,12 @@
 extension HostPlan {
     /// The plan of `setup`. On a host that has all that is asked for, it only checks.
-    package static func setup(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
+    package static func setup(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan {
         var plan = try setupWithoutSaving(request, on: host)
         plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
         return plan
     }
 
-    static func setupWithoutSaving(_ request: SetupRequest, on host: HostFindings) throws(Refusal) -> HostPlan {
+    static func setupWithoutSaving(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan {
         try host.checkNoCopy()
         if let plan = try move(request, on: host) { return plan }
         if host.isStoreOnly { return try setupStoreOnly(request, on: host) }
@@ -30,10 +30,10 @@ struct SetupPlanner {
     }
 
     var goal: HostGoal
-    let host: HostFindings
+    let host: HostFacts
     var plan = HostPlan()
     /// The data that k3s gets; nil if it cannot be read before the member runs.
-    var cluster: ClusterFindings?
+    var cluster: ClusterFacts?
     private(set) var k3sDirectory = K3sDirectory.kept
     private(set) var restartsMember = true
     private(set) var restartsK3s = true

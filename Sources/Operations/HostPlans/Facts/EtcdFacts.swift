@@ -1,7 +1,7 @@
 import MartletPrimitives
 
 /// The embedded etcd of this host's k3s.
-package struct EtcdFindings: Sendable {
+package struct EtcdFacts: Sendable {
     /// Whether the member that the files describe is this host's.
     package enum Whereabouts: Sendable {
         case here
@@ -19,7 +19,7 @@ package struct EtcdFindings: Sendable {
     /// The address at which the other members reach this one; nil if it is unknown.
     package var ownAddress: String?
     package var whereabouts = Whereabouts.here
-    package var others: [StoreFindings.Member] = []
+    package var others: [StoreFacts.Member] = []
     /// True if the cluster has removed this member.
     package var isRemoved = false
     /// The other members that do not serve.
@@ -58,14 +58,14 @@ package enum EtcdOrigin: String, Sendable {
     case imported
 }
 
-extension StoreFindings.Member {
+extension StoreFacts.Member {
     /// k3s names a member of its etcd after the Node, and appends a dash and eight digits.
     var nodeName: String { name.dropLast(8).hasSuffix("-") ? String(name.dropLast(9)) : title }
 
     package var clientURL: String { MemberURL.make(MemberURL.host(of: peerURL) ?? "", port: 2379) }
 }
 
-extension K3sFindings {
+extension K3sFacts {
     /// True if k3s, without data and without a datastore's endpoint, would make or join an embedded etcd.
     var asksForEtcd: Bool { foundsEtcd || joinsEtcd }
     package var foundsEtcd: Bool { handMade("cluster-init")?.isOn == true }

@@ -1,7 +1,7 @@
 import MartletPrimitives
 
 /// All that a plan knows about a host.
-package struct HostFindings: Sendable {
+package struct HostFacts: Sendable {
     /// As the kernel has it.
     package var fullHostName = ""
     /// Its first part, in lower case.
@@ -27,13 +27,13 @@ package struct HostFindings: Sendable {
     /// The units that run or are starting.
     package var running: Set<Unit> = []
     /// Nil if the data directory holds no member.
-    package var store: StoreFindings?
-    package var k3s = K3sFindings()
+    package var store: StoreFacts?
+    package var k3s = K3sFacts()
     /// The checksums of those files that a record of a server names, and that exist here.
     var checksums: [String: String] = [:]
-    package var disks = DiskFindings()
+    package var disks = DiskFacts()
     /// The backup folders that the command may choose, by their paths.
-    package var folders: [String: FolderFindings] = [:]
+    package var folders: [String: DirectoryFacts] = [:]
     /// The peer URLs of other members at which something listens.
     package var answering: Set<String> = []
     /// Those of Martlet's ports that another program holds.
@@ -147,7 +147,7 @@ package struct HostFindings: Sendable {
     }
 }
 
-package struct StoreFindings: Sendable {
+package struct StoreFacts: Sendable {
     /// A member of the cluster.
     package struct Member: Equatable, Sendable {
         package var id: UInt64
@@ -196,7 +196,7 @@ package struct StoreFindings: Sendable {
     package var contents: Contents?
     package var revision: Int64?
     /// Nil if the data cannot be read now.
-    package var cluster: ClusterFindings?
+    package var cluster: ClusterFacts?
     /// True if the member has certificates of a cluster with join tokens.
     package var isEnrolled = false
     /// True if another host answers as this member at its recorded address.
@@ -206,7 +206,7 @@ package struct StoreFindings: Sendable {
 }
 
 /// Names the Kubernetes cluster in some data.
-package struct ClusterFindings: Equatable, Sendable {
+package struct ClusterFacts: Equatable, Sendable {
     /// That of the namespace `kube-system`; nil for data without it.
     package var uid: String?
     /// The creation of that namespace, in seconds since 1970.
@@ -237,7 +237,7 @@ package struct ClusterFindings: Equatable, Sendable {
 }
 
 /// The disks of the store and of k3s.
-package struct DiskFindings: Sendable {
+package struct DiskFacts: Sendable {
     /// The folder to which `HostPath.data` is a link.
     package var storeTarget: String?
     package var isStoreTargetMissing = false
@@ -249,7 +249,7 @@ package struct DiskFindings: Sendable {
     package init() {}
 }
 
-package struct FolderFindings: Sendable {
+package struct DirectoryFacts: Sendable {
     /// Why the service cannot use the folder, with the remedy.
     package var problem: String?
     package var isOnStoreDisk = false

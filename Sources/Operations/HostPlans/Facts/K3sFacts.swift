@@ -1,7 +1,7 @@
 import MartletPrimitives
 
 /// The k3s of a host: its settings as k3s combines them, and what its folder holds.
-package struct K3sFindings: Sendable {
+package struct K3sFacts: Sendable {
     /// One setting of k3s.
     package struct Setting: Equatable, Sendable {
         /// A later source overrides an earlier one.
@@ -55,11 +55,11 @@ package struct K3sFindings: Sendable {
     /// False beside an embedded etcd, which k3s prefers.
     package var hasSQLite = false
     /// What SQLite or the embedded etcd has; nil if it cannot be read now.
-    package var cluster: ClusterFindings?
+    package var cluster: ClusterFacts?
     /// True if a file in the place of SQLite keeps k3s from starting without Martlet.
     package var isSQLiteBlocked = false
     /// Nil unless k3s has the data of an embedded etcd. It then runs that etcd, whatever its settings say.
-    package var etcd: EtcdFindings?
+    package var etcd: EtcdFacts?
     /// True if a folder in the place of a file keeps k3s from founding an etcd.
     package var isEtcdBlocked = false
     /// True if `leave` has taken this server out of an etcd.

@@ -44,7 +44,7 @@ package struct Membership: Sendable, Equatable {
 }
 
 /// All that `StartPlan` knows. The start adds to it step by step.
-package struct StartFindings: Sendable, Equatable {
+package struct StartFacts: Sendable, Equatable {
     package enum Layout: Sendable, CaseIterable {
         /// An interrupted conversion, or the paths of an earlier release, may be left.
         case unsettled

@@ -1,5 +1,5 @@
 /// What the start knows of the key, the CA and the token of a member whose cluster has join tokens.
-package struct AuthorityFindings: Sendable, Equatable {
+package struct AuthorityFacts: Sendable, Equatable {
     /// Whose store and log the data directory has.
     package enum Content: Sendable, CaseIterable { case nothing, martlet, etcd }
 

@@ -1,5 +1,5 @@
 /// What a trial has found in the backup that a request names.
-package struct BackupFindings: Sendable {
+package struct BackupFacts: Sendable {
     /// Names the same moment again, also later.
     package var choice = BackupSelection()
     package var location: String {
@@ -18,10 +18,10 @@ package struct BackupFindings: Sendable {
     /// The doubts about the choice.
     package var warnings: [String] = []
     package var hasSeveralHistories = false
-    package var members: [StoreFindings.Member] = []
+    package var members: [StoreFacts.Member] = []
     /// Such as "612 keys, 4 namespaces".
     package var contents = ""
-    package var cluster = ClusterFindings()
+    package var cluster = ClusterFacts()
     package var hasK3sData = false
     /// The known token that opens k3s' data; nil if none does.
     package var k3sToken: String?

@@ -1,5 +1,5 @@
 /// The checks that several plans share.
-extension HostFindings {
+extension HostFacts {
     /// Throws if the service cannot keep backups there.
     func checkLocation(_ location: String) throws(Refusal) {
         if location.hasPrefix("s3://") { return try checkCurlLibrary() }
