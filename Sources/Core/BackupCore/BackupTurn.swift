@@ -25,7 +25,7 @@ package struct BackupTurn: Sendable {
     var ledger = FileLedger()
     var changes = ChangeLane()
     var snapshots = SnapshotLane()
-    var lag: LagWatch
+    var lag: LagMonitor
     var findings = LocationFacts()
     /// What the present step has gathered besides its action.
     var effects = BackupEffects()
@@ -44,7 +44,7 @@ package struct BackupTurn: Sendable {
         self.member = member
         first = member
         peers = PeerSettings(peersNote, member)
-        lag = LagWatch(schedule.isContinuous ? lagNote : .missing, member, schedule)
+        lag = LagMonitor(schedule.isContinuous ? lagNote : .missing, member, schedule)
     }
 
     /// Takes the result of a lane's last action. A lane begins with `.woke`.

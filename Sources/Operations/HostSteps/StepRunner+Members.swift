@@ -96,7 +96,7 @@ extension StepRunner {
     }
 
     func awaitVote() async throws {
-        var watch = LearnerWatch(since: beginning)
+        var watch = LearnerMonitor(since: beginning)
         let count: Int? = try await poll(forSeconds: Int(Int32.max)) {
             guard try UnitState(.martlet).isActive else {
                 throw CommandError.failure(
@@ -162,7 +162,7 @@ extension StepRunner {
 }
 
 /// Reads the journal while a command waits for the member, so that the wait is neither silent nor endless.
-struct LearnerWatch {
+struct LearnerMonitor {
     private static let interval = Duration.seconds(15)
 
     private let beginning: Int

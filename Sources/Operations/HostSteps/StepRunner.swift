@@ -224,7 +224,7 @@ final class StepRunner {
     private func startAndWait(_ unit: Unit, seconds: Int) async throws {
         releasePorts()
         try Units.start(unit)
-        var watch = LearnerWatch(since: beginning)
+        var watch = LearnerMonitor(since: beginning)
         let serves: Bool? = try await poll(forSeconds: seconds) {
             let state = try UnitState(unit)
             if state.isActive || state.hasEnded { return state.isActive }

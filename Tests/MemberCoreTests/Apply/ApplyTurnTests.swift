@@ -118,7 +118,7 @@ import Testing
         #expect(turn.lookAfterStore(now: 0, view: view).wantsCommit)
         try fixture.persistAll()
         while turn.lookAfterStore(now: 0, view: view).hasMore {}
-        let later = turn.lookAfterStore(now: AlarmWatch.hold, view: view)
+        let later = turn.lookAfterStore(now: AlarmMonitor.hold, view: view)
         #expect(later.alarms == [AlarmProposal(.clear, alarm)] && later.liveBytes < 3000)
     }
 
@@ -161,7 +161,7 @@ import Testing
         #expect(actions.published?.hasDiskAlarm == true && actions.published?.hasNoSpaceAlarm == false)
         #expect(turn.lookAfterStore(now: Self.second, view: view).alarms == [])
         view.isDiskFull = false
-        let cleared = turn.lookAfterStore(now: Self.second + AlarmWatch.hold, view: view)
+        let cleared = turn.lookAfterStore(now: Self.second + AlarmMonitor.hold, view: view)
         #expect(cleared.alarms == [AlarmProposal(.clear, alarm)])
     }
 

@@ -48,7 +48,7 @@ import Testing
 
     // MARK: Who dials whom
 
-    /// What the two conclude if `caller` can dial `callee`, as `IdentityWatch` carries it out.
+    /// What the two conclude if `caller` can dial `callee`, as `IdentityMonitor` carries it out.
     private struct Visit {
         var atCaller: Meeting?
         var atCallee: Meeting?
@@ -173,7 +173,7 @@ import Testing
                 for leader in [first.id, second.id, .none] {
                     let one = RunningMember(ahead, first, leader: first.id, process: 1)
                     let other = RunningMember(behind, second, leader: leader, process: 2)
-                    // Leaders that differ while the members do are what `IdentityWatch` waits out.
+                    // Leaders that differ while the members do are what `IdentityMonitor` waits out.
                     if leader == second.id, ahead.cluster.members != behind.cluster.members { continue }
                     for visit in [Visit(by: one, at: other, Rules()), Visit(by: other, at: one, Rules())] {
                         #expect(

@@ -63,7 +63,7 @@ package struct BackupStatus: Sendable {
     var lossSince: Int?
     /// True if the backlog has only unsent entries. That of a follower also has sent ones.
     var countsBacklog = false
-    /// See `LagWatch.notedSince`.
+    /// See `LagMonitor.notedSince`.
     var notedSince: Int?
 
     func lagStart(_ backlog: ChangeBacklog) -> Int? {

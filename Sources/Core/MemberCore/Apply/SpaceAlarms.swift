@@ -5,10 +5,10 @@ import MartletWire
 
 /// An alarm to raise or to clear through the log.
 package struct AlarmProposal: Equatable, Sendable {
-    package let action: AlarmWatch.Action
+    package let action: AlarmMonitor.Action
     package let alarm: Alarm
 
-    package init(_ action: AlarmWatch.Action, _ alarm: Alarm) {
+    package init(_ action: AlarmMonitor.Action, _ alarm: Alarm) {
         self.action = action
         self.alarm = alarm
     }
@@ -36,8 +36,8 @@ struct SpaceAlarms {
 
     private let quota: SpaceQuota
     private let member: MemberID
-    private var quotaWatch = AlarmWatch()
-    private var diskWatch = AlarmWatch()
+    private var quotaMonitor = AlarmMonitor()
+    private var diskMonitor = AlarmMonitor()
     /// The revision of the newest compaction for which an immediate commit was requested.
     private var compactRevision: Int64 = 0
     /// The time since which the store exceeds the quota with no history left to remove.
@@ -53,14 +53,14 @@ struct SpaceAlarms {
     ) {
         let countedBytes = countedBytes(numbers, view, now: now)
         upkeep.countedBytes = countedBytes
-        let quotaAction = quotaWatch.next(
+        let quotaAction = quotaMonitor.next(
             isActive: applied.hasQuotaAlarm,
             isShort: !applied.isStoreOnly && quota.isExceeded(liveBytes: countedBytes, growth: 0),
             hasRoom: quota.hasRoom(liveBytes: numbers.liveBytes, refusedGrowth: view.refusedGrowth), now: now)
         if let quotaAction {
             upkeep.alarms.append(AlarmProposal(quotaAction, Alarm(member: member, kind: .noSpace)))
         }
-        let diskAction = diskWatch.next(
+        let diskAction = diskMonitor.next(
             isActive: applied.hasDiskAlarm, isShort: !applied.isStoreOnly && view.isDiskFull, hasRoom: !view.isDiskFull,
             now: now)
         if let diskAction {

@@ -46,7 +46,7 @@ package struct RaftView: Equatable, Sendable {
     /// See `Replica.isRecovering` and `Replica.isEmpty`.
     package var isRecovering = false
     package var isEmpty = false
-    /// See `CommitWatch`.
+    /// See `CommitMonitor`.
     package var isCommitStalled = false
     /// See `Replica.isAcceptingLoss` and `Replica.longerMember`.
     package var isAcceptingLoss = false

@@ -19,7 +19,7 @@ extension ReplicaTurn {
         guard replica.hasPeers else { return }
         ackTimes.tick(replica, now: now)
         abdicateIfStalled(now: now, view, into: &actions)
-        if applyWatch.hangs { abdicateForApply(into: &actions) }
+        if applyMonitor.hangs { abdicateForApply(into: &actions) }
         if view.isStopping { handOverToStop(into: &actions) }
         if view.isCorrupt { handOverCorrupt(into: &actions) }
         if isStoreOnly, now >= nextHandOver.time { handOverToServer(now: now, into: &actions) }
@@ -30,7 +30,7 @@ extension ReplicaTurn {
         guard replica.transferTarget == .none, replica.isReadyLeader else { return }
         let state = stateMachine.published.withLock { $0 }
         let successor: MemberID = serverToLead { member, progress in
-            progress.recentlyActive && progress.match >= replica.commit && applyWatch.keepsUp(member)
+            progress.recentlyActive && progress.match >= replica.commit && applyMonitor.keepsUp(member)
                 && !state.isCorrupt(member)
         }
         guard successor != .none else { return }
@@ -69,7 +69,7 @@ extension ReplicaTurn {
     mutating func watchApply() {
         // The state machine reports only the end of a batch. The store also shows the progress within it.
         let applied = replica.applied == replica.handedOut ? replica.applied : stateMachine.store.numbers().appliedIndex
-        applyWatch.tick(
+        applyMonitor.tick(
             applied: applied, handedOut: replica.handedOut, commit: replica.commit,
             nanoseconds: options.tickNanoseconds)
     }
@@ -79,10 +79,10 @@ extension ReplicaTurn {
         guard replica.transferTarget == .none else { return }
         let state = stateMachine.published.withLock { $0 }
         let successor = serverToLead { member, progress in
-            progress.recentlyActive && applyWatch.doesBetter(member) && !state.isCorrupt(member)
+            progress.recentlyActive && applyMonitor.doesBetter(member) && !state.isCorrupt(member)
         }
         guard successor != .none else { return }
-        actions.notes.append(.abdicatesUnapplied(to: successor, nanoseconds: applyWatch.stalledNanoseconds))
+        actions.notes.append(.abdicatesUnapplied(to: successor, nanoseconds: applyMonitor.stalledNanoseconds))
         replica.handle(.transferLeadership(to: successor))
         replica.handle(.abdicate)
     }

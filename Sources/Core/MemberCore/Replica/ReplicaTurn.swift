@@ -41,10 +41,10 @@ package struct ReplicaTurn {
     var published = RaftView()
     var autoCompactor: AutoCompactor
     var ackTimes = AcknowledgementTimes()
-    var applyWatch = ApplyWatch()
+    var applyMonitor = ApplyMonitor()
     /// The earliest time at which a store-only leader tries to hand over again, and the pause before it.
     var nextHandOver: (time: UInt64, pauseElections: UInt64) = (0, 0)
-    private var commitWatch = CommitWatch()
+    private var commitMonitor = CommitMonitor()
     /// True while this member's lessor counts down the leases.
     private(set) var isLeasePrimary = false
     /// The reason and the time for this member's exit; nil unless it must exit.
@@ -104,9 +104,11 @@ package struct ReplicaTurn {
         for event in events {
             if case .applied = event { hasApplied = true }
             if case .changeApplied = event { awaitsStarts = true }
-            if case .peerApplied(let member, let index) = event { applyWatch.hear(member, applied: index) }
+            if case .peerApplied(let member, let index) = event { applyMonitor.hear(member, applied: index) }
             if case .connected = event { appendedPair = nil }
-            if commitWatch.isListening, case .received(let message) = event { commitWatch.hear(message.from, now: now) }
+            if commitMonitor.isListening, case .received(let message) = event {
+                commitMonitor.hear(message.from, now: now)
+            }
             replica.handle(event)
         }
         if hasApplied, awaitsStarts { noteStarts() }
@@ -136,12 +138,12 @@ package struct ReplicaTurn {
     }
 
     private mutating func watchCommits(now: UInt64, into actions: inout ReplicaActions) {
-        commitWatch.tick(
+        commitMonitor.tick(
             commit: replica.commit, durable: replica.raft.durableIndex, isLeader: replica.isLeader,
             nanoseconds: options.tickNanoseconds)
         let isStalled =
-            commitWatch.isListening
-            && commitWatch.isStalled(at: replica.id, voters: replica.configuration.voters, now: now)
+            commitMonitor.isListening
+            && commitMonitor.isStalled(at: replica.id, voters: replica.configuration.voters, now: now)
         if isStalled, !published.isCommitStalled { actions.notes.append(.commitStalled(after: replica.commit)) }
         published.isCommitStalled = isStalled
     }

@@ -16,7 +16,7 @@ final class MemberOwners: Sendable {
 
     private let group: any EventLoopGroup
     private let side: PeerSide
-    private let repair: RepairWatch
+    private let repair: RepairMonitor
     private let threads: OwnerThreads
     /// True if the member compares its records with the others' before it serves.
     private let comparesAtStart: Bool
@@ -30,7 +30,7 @@ final class MemberOwners: Sendable {
         stateMachine.auth.tokens.timeToLive.store(
             UInt64(configuration.authTokenSeconds) * 1_000_000_000, ordering: .relaxed)
         backups?.prepare(stateMachine, context.inboxes)
-        let repair = RepairWatch(context, attempt: opened.repairAttempt)
+        let repair = RepairMonitor(context, attempt: opened.repairAttempt)
         let side = PeerSide(context, opened, repair: repair, timers: group.next())
         let peers = try side.makeNetwork(tls: context.flags.peerTLS, group: group, seed: seed)
         threads = OwnerThreads(context, core: opened.core, peers: peers) {
@@ -85,7 +85,7 @@ final class MemberOwners: Sendable {
     func stopThreads(storeMilliseconds: Int? = nil) async -> Bool {
         context.inboxes.isStopping.store(true, ordering: .releasing)
         await peers.stop()
-        await side.identityWatch.stop()
+        await side.identityMonitor.stop()
         return threads.stop(storeMilliseconds: storeMilliseconds)
     }
 }

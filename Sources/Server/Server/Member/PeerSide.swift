@@ -34,8 +34,8 @@ final class PeerSide: PeerDelegate {
     private let logger: Logger
     private let endLife: @Sendable (LifeEnd) -> Void
     private let consistency: ConsistencyCheck
-    private let repair: RepairWatch
-    let identityWatch: IdentityWatch
+    private let repair: RepairMonitor
+    let identityMonitor: IdentityMonitor
     /// Runs delayed actions. Any event loop.
     private let timers: any EventLoop
     /// The event loop that answers forwarded requests; nil before clients are served.
@@ -48,7 +48,7 @@ final class PeerSide: PeerDelegate {
     /// answers no messages, because its state is out of date.
     private let hasSnapshot = Atomic<Bool>(false)
 
-    init(_ context: MemberContext, _ opened: OpenedMember, repair: RepairWatch, timers: any EventLoop) {
+    init(_ context: MemberContext, _ opened: OpenedMember, repair: RepairMonitor, timers: any EventLoop) {
         (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
         (raft, logger, endLife) = (context.status.raft, context.logger, context.endLife)
         backend = opened.backend
@@ -57,7 +57,7 @@ final class PeerSide: PeerDelegate {
         founders = opened.core.recovery.firstMembers
         nonce = opened.options.replica.nonce
         self.repair = repair
-        identityWatch = IdentityWatch(context, opened, group: timers)
+        identityMonitor = IdentityMonitor(context, opened, group: timers)
         self.timers = timers
         let committed = opened.core.replica.committed
         raft.committed.withLock { $0 = committed }
@@ -72,7 +72,7 @@ final class PeerSide: PeerDelegate {
         let network = try Self.makeNetwork(
             configuration, identity, tls: tls, group: group, seed: seed, delegate: self, logger)
         publishMembers(to: network)
-        identityWatch.start(network) { [self] in publishMembers(to: network, listed: $0) }
+        identityMonitor.start(network) { [self] in publishMembers(to: network, listed: $0) }
         return network
     }
 
@@ -190,7 +190,7 @@ final class PeerSide: PeerDelegate {
 
     func disconnected(_ member: MemberID) {
         inboxes.replica.push(.disconnected(member))
-        identityWatch.connectionBroke()
+        identityMonitor.connectionBroke()
     }
 
     func snapshotSent(to member: MemberID, succeeded: Bool) {
@@ -205,21 +205,21 @@ final class PeerSide: PeerDelegate {
 
     var founding: UInt64 { stateMachine.founding.load(ordering: .acquiring) }
 
-    var isEmpty: Bool { identityWatch.isEmpty }
+    var isEmpty: Bool { identityMonitor.isEmpty }
 
     var hasLeader: Bool { raft.leader.load(ordering: .relaxed) != 0 }
 
     func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool {
-        identityWatch.standing.ends(Ancestor.history(clusterID: clusterID, founding: founding))
+        identityMonitor.standing.ends(Ancestor.history(clusterID: clusterID, founding: founding))
     }
 
-    func foundRestored(_ member: MemberID) { identityWatch.foundRestored(member) }
+    func foundRestored(_ member: MemberID) { identityMonitor.foundRestored(member) }
 
     func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus> {
-        identityWatch.answer(body, isAnonymous ? .anonymous : .called, from: address)
+        identityMonitor.answer(body, isAnonymous ? .anonymous : .called, from: address)
     }
 
-    func called(by caller: PeerCaller) { identityWatch.called(by: caller) }
+    func called(by caller: PeerCaller) { identityMonitor.called(by: caller) }
 
     func wasRemoved() { endLife(.calledRemoved) }
 
@@ -294,7 +294,7 @@ final class PeerSide: PeerDelegate {
         if kind == .backupStance { return reply(.success(backups.stance(configuration.backup))) }
         if kind == .members { return reply(.success(membersBytes())) }
         if kind == .settings { return reply(.success(Bytes(Array(FollowedSettings(configuration).text.utf8)))) }
-        if kind == .meet { return reply(identityWatch.answer(body, .called, from: nil, isLinked: true)) }
+        if kind == .meet { return reply(identityMonitor.answer(body, .called, from: nil, isLinked: true)) }
         if kind == .dialBack, let pki = configuration.pki {
             let caller = stateMachine.published.withLock { $0.table[member] }
             return AddressChange.answer(body, from: caller, pki, reply: reply)

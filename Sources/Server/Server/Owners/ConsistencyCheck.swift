@@ -12,13 +12,13 @@ final class ConsistencyCheck: Sendable {
     private let stateMachine: StateMachine
     private let raft: RaftStatus
     private let alarms: AlarmProposals
-    private let repair: RepairWatch
+    private let repair: RepairMonitor
     private let logger: Logger
     private let remedies: Remedies
     private let clock = SystemClock()
     private let comparison = Mutex(StateComparison())
 
-    init(_ context: MemberContext, repair: RepairWatch) {
+    init(_ context: MemberContext, repair: RepairMonitor) {
         self.repair = repair
         stateMachine = context.stateMachine
         raft = context.status.raft

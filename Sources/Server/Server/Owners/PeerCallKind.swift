@@ -18,7 +18,7 @@ enum PeerCallKind: Equatable {
     case members
     /// Asks a member to dial the caller at these URLs (`AddressChange`).
     case dialBack
-    /// Exchanges the members' standings (`IdentityWatch`).
+    /// Exchanges the members' standings (`IdentityMonitor`).
     case meet
     /// Asks a server for its `FollowedSettings`.
     case settings

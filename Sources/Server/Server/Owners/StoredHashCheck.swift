@@ -68,7 +68,7 @@ final class StoredHashCheck: Sendable {
 
     /// Carries out `StartComparison`: begins a repair, ends the process, or calls `then`.
     func checkStart(
-        _ failStop: FailStop, _ repair: RepairWatch, since start: NIODeadline = .now(),
+        _ failStop: FailStop, _ repair: RepairMonitor, since start: NIODeadline = .now(),
         then: @escaping @Sendable () -> Void
     ) {
         let isConnecting = peers.statuses().contains { !$0.isConnected && $0.failures == 0 }

@@ -93,7 +93,7 @@ extension Simulation {
         }
     }
 
-    /// Handles a message to a member of another cluster, as `IdentityWatch` does in production.
+    /// Handles a message to a member of another cluster, as `IdentityMonitor` does in production.
     func noteCall(of receiver: Machine, from sender: Machine) {
         guard options.bug != .keepFounding, let own = receiver.standing, var other = sender.standing else { return }
         if options.bug == .believeStranger { other.cluster.hasLeader = true }
@@ -129,7 +129,7 @@ extension Machine {
         return standing
     }
 
-    /// Keeps the note up to date, as `RepairWatch` does in production.
+    /// Keeps the note up to date, as `RepairMonitor` does in production.
     func updateNote() {
         guard let driver, driver.core.store.appliedIndex > .zero, let known = membership(of: id) else { return }
         if !known.others.isEmpty || note != nil { note = known }

@@ -5,7 +5,7 @@ package import MartletPrimitives
 /// Raft takes such a leader for healthy, and it confirms reads, because heartbeats suffice for both. The usual cause is a
 /// link that drops large packets. There the leadership may also come and go, so the time of all terms is added up until
 /// an entry is committed. Owner: `ReplicaTurn`.
-package struct CommitWatch {
+package struct CommitMonitor {
     /// The shortest time in which a client's request can time out.
     package static let patienceNanoseconds: UInt64 = 5_000_000_000
     /// Answers in the first moments may have been sent before the members were lost altogether.
@@ -31,7 +31,7 @@ package struct CommitWatch {
     ///   - nanoseconds: the length of a tick.
     package mutating func tick(commit: LogIndex, durable: LogIndex, isLeader: Bool, nanoseconds: UInt64) {
         if commit != self.commit {
-            self = CommitWatch()
+            self = CommitMonitor()
             self.commit = commit
         } else if isLeader, durable > commit {
             waitedNanoseconds += nanoseconds

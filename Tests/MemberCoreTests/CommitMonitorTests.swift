@@ -3,9 +3,9 @@ import MartletPrimitives
 import Testing
 
 /// Tests when a leader's entries count as stalled. Member 1 of three leads, and a tick is a second.
-@Suite struct CommitWatchTests {
+@Suite struct CommitMonitorTests {
     private struct Leader {
-        var watch = CommitWatch()
+        var watch = CommitMonitor()
         var now: UInt64 = 0
 
         /// Returns whether the entries are stalled afterwards.

@@ -13,7 +13,7 @@ import Synchronization
 
 /// Lets a running member meet whoever is at a URL that it has recorded, and whoever calls it, and carries out what
 /// `Meeting` decides. Any thread.
-final class IdentityWatch: Sendable {
+final class IdentityMonitor: Sendable {
     /// The time between two questions of one kind that callers or broken connections cause.
     private static let questionInterval = TimeAmount.seconds(1)
     /// The time between two rounds of visits in the first minute, and while a split is suspected.

@@ -2,7 +2,7 @@
 ///
 /// A side file exists only while the lag is unusually long, and has its start as a calendar time in seconds. If the file
 /// is unreadable, the backups lag all the same, since a time that is not known.
-struct LagWatch: Sendable {
+struct LagMonitor: Sendable {
     /// The file's time is this much earlier than the lag's start, so that a restart never shortens a lag.
     private static let marginMilliseconds = 2000
 

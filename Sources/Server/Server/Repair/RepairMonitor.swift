@@ -13,7 +13,7 @@ import Synchronization
 /// Any thread.
 ///
 /// An alarm alone causes no repair: an operator may have raised it, or no majority may tell who is right.
-final class RepairWatch: Sendable {
+final class RepairMonitor: Sendable {
     /// How often, and at which distance, an alarm makes the member compare its records with the others'.
     private static let comparisonsMax = 3
     private static let comparisonInterval = TimeAmount.seconds(10)

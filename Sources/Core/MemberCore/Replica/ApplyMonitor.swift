@@ -2,7 +2,7 @@ import MartletPrimitives
 
 /// Notices that this member's state machine hangs, and knows which other members still apply entries. Time is counted
 /// in ticks, so that a pause of the whole process does not look like a hang. Owner: `ReplicaTurn`.
-struct ApplyWatch {
+struct ApplyMonitor {
     /// The time without progress after which a leader gives way.
     private static let patienceNanoseconds: UInt64 = 10_000_000_000
     /// A successor must have applied the entries that were committed one to two such periods ago. Probes report its

@@ -1,7 +1,7 @@
 /// Decides when a member raises and clears one of its own alarms about space.
 ///
 /// Times are in nanoseconds. Owner: `SpaceAlarms`.
-package struct AlarmWatch: Sendable {
+package struct AlarmMonitor: Sendable {
     package enum Action: Sendable {
         case raise
         case clear
