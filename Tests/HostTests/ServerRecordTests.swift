@@ -13,7 +13,7 @@ import Testing
     private let root = FakeRoot()
 
     private func record() throws -> ServerRecord {
-        try ServerLook.record(of: try HostLook.files(root: root.path), after: nil, root: root.path)
+        try ServerInspector.record(of: try HostInspector.files(root: root.path), after: nil, root: root.path)
     }
 
     private static func key(_ byte: UInt8) throws -> RecoveryFile.Key {
@@ -48,7 +48,7 @@ import Testing
         #expect(record.settings.keys.sorted() == ["hook", "kube-apiserver-arg", "kubelet-arg", "service-cidr"])
         #expect(try self.record() == record)
 
-        var visit = ServerVisit(host: try HostLook.files(root: root.path), records: [record])
+        var visit = ServerVisit(host: try HostInspector.files(root: root.path), records: [record])
         #expect(visit.findings.map(\.rule) == ["server-record-incomplete"])
         var other = record
         other.name = "another"
@@ -68,7 +68,7 @@ import Testing
             var saved = HostRecord()
             saved.electionTimers = own
             try root.write(HostFile.record.rawValue, saved.text)
-            let host = try HostLook.files(root: root.path)
+            let host = try HostInspector.files(root: root.path)
             var (mine, other) = (try record(), try record())
             (mine.name, other.name) = (host.memberName, "another")
             (mine.elections, other.elections) = (host.elections, Elections())
@@ -105,7 +105,7 @@ import Testing
         let ofRegistry = [HostPath.k3sRegistries, "/srv/ca.cer", "/srv/my cert", "/etc/rancher/k3s/my.key"]
         #expect(saved.files.map(\.path) == kept.map { "\(server)/\($0)" } + ["/srv/audit"] + ofRegistry)
         #expect(saved.passedDirectories == ["/srv/a"] && saved.leftOut.isEmpty)
-        let named = NamedFiles(of: try HostLook.files(root: root.path), root: root.path)
+        let named = NamedFiles(of: try HostInspector.files(root: root.path), root: root.path)
         #expect(named.inServer == kept + ["cred/my-token"])
     }
 

@@ -135,7 +135,7 @@ package struct ClusterVisit {
         var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
         if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
-        if let host, host.record?.isStoreOnly == false, let found = try? HostLook.files(root: host.root) {
+        if let host, host.record?.isStoreOnly == false, let found = try? HostInspector.files(root: host.root) {
             var servers = ServerVisit(host: found)
             try await servers.read(through: sight.client)
             verdict.add(servers.findings)

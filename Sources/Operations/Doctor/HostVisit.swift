@@ -23,7 +23,7 @@ package struct HostVisit {
             return verdict.findings.insert(unfinished, at: 0)
         }
         guard own.record != nil else { return }
-        let host: HostFacts? = try? HostLook.files(root: own.root)
+        let host: HostFacts? = try? HostInspector.files(root: own.root)
         if let finding = host.flatMap(Self.editedBackups) { verdict.add([finding]) }
         if let finding = host.flatMap({ Self.lostAddress(of: $0, isServing: verdict.coverage.isWhole) }) {
             // It is the cause of the others, whose remedies would lead elsewhere.
@@ -143,7 +143,7 @@ package struct HostVisit {
     /// What would make `restore` refuse.
     var obstacle: Finding? {
         do {
-            try HostLook.filesAndDisks(root: own.root).checkRestore()
+            try HostInspector.filesAndDisks(root: own.root).checkRestore()
             return nil
         } catch {
             let reason = "\(error)".split(separator: "\n").map { $0.drop { $0 == " " } }.joined(separator: " ")

@@ -21,7 +21,7 @@ struct ServerVisit {
         guard try await client.count(prefix: "/bootstrap/") > 0 else { return }
         hasSavedToken = false
         for token in stored.flatMap({ $0.record?.tokens ?? [] }) + (host.recoveryFile(.identity)?.k3sTokens ?? []) {
-            if try await client.entry(StoreLook.bootstrapKey(of: token)) != nil { hasSavedToken = true }
+            if try await client.entry(StoreInspector.bootstrapKey(of: token)) != nil { hasSavedToken = true }
         }
     }
 

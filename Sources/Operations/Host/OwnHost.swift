@@ -28,11 +28,11 @@ package struct OwnHost {
     /// Nil on a host without a k3s server, if one of its files cannot be read, and beside a store-only member.
     package var k3s: K3sFacts? {
         guard record?.isStoreOnly != true else { return nil }
-        return (try? K3sLook.findings(root: root)).flatMap { $0.program == nil ? nil : $0 }
+        return (try? K3sInspector.findings(root: root)).flatMap { $0.program == nil ? nil : $0 }
     }
 
     /// The state by which the commands decide. The member is not asked, so its membership is unknown.
-    package var state: HostState { HostLook.outline(root: root).state }
+    package var state: HostState { HostInspector.outline(root: root).state }
 
     package var service: ServiceSettings {
         ServiceSettings(
@@ -48,7 +48,7 @@ package struct OwnHost {
     /// True before `setup` and after `leave`.
     package var isUnused: Bool {
         let service = self.service
-        let host = HostLook.outline(root: root)
+        let host = HostInspector.outline(root: root)
         guard !host.state.isSetUp, host.state.membership == .noMember, !host.isK3sAttached, service.hasUnit else {
             return false
         }

@@ -74,7 +74,7 @@ package enum ServerRecords {
             let own = key(of: list.header.memberID)
             let value = try await client.entry(own).map { Array($0.value) }
             let earlier = value.flatMap { open($0, at: own, with: [secret]) }
-            let record = try ServerLook.record(of: host, after: earlier)
+            let record = try ServerInspector.record(of: host, after: earlier)
             if record != earlier { try await client.set(own, to: try seal(record, at: own, with: secret)) }
             let current = list.members.map { key(of: $0.id) }
             for (key, _) in stored where !current.contains(key) { try await client.remove(key) }

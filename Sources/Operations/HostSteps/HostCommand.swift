@@ -1,4 +1,4 @@
-// The commands that set up this host. Each looks at the host (`HostLook`), gets a plan from `HostPlans`, shows it,
+// The commands that set up this host. Each looks at the host (`HostInspector`), gets a plan from `HostPlans`, shows it,
 // asks, and carries it out (`StepRunner`).
 //
 // Owner thread: the command's task. Calls block.
@@ -34,7 +34,7 @@ package struct HostCommand {
         guard let saved = try HostFiles.read(path) else { throw CommandError.failure("\(path) does not exist") }
         // Some editors put a byte order mark first.
         let text = String(saved.unicodeScalars.drop { $0 == "\u{FEFF}" })
-        let file = RecoveryFile(text: text, keys: try HostLook.keys(in: text, of: path))
+        let file = RecoveryFile(text: text, keys: try HostInspector.keys(in: text, of: path))
         guard !file.keys.isEmpty else {
             throw CommandError.failure("\(path) has no private key: it is not a recovery file, or it is cut off")
         }
@@ -43,7 +43,7 @@ package struct HostCommand {
 
     package func setup(_ request: SetupRequest) async throws {
         try lock()
-        let host = try await HostLook.findings(
+        let host = try await HostInspector.findings(
             folders: [request.backupLocation, request.key?.settings[Settings.location]],
             key: request.key, readsStoppedStore: true)
         if let join = PendingJoin(on: host), request == SetupRequest() {
@@ -65,9 +65,9 @@ package struct HostCommand {
         replacing name: String?, address: String?, seconds: Int64, electionTimers: String?, isStoreOnly: Bool
     ) async throws {
         try lock()
-        var host = try await HostLook.findings()
+        var host = try await HostInspector.findings()
         host.answering = await HostNetwork.answeringMembers(host.store?.others.map(\.peerURL) ?? [])
-        if isStoreOnly || name != nil { await StoreLook.addReleases(to: &host) }
+        if isStoreOnly || name != nil { await StoreInspector.addReleases(to: &host) }
         let plan = try HostPlan.invite(
             replacing: name, address: address, seconds: seconds, electionTimers: electionTimers,
             isStoreOnly: isStoreOnly, on: host)
@@ -81,17 +81,17 @@ package struct HostCommand {
     }
 
     private func join(_ invitation: Invitation, _ request: SetupRequest) async throws {
-        var host = try await HostLook.findings(folders: [invitation.settings[Settings.location]])
+        var host = try await HostInspector.findings(folders: [invitation.settings[Settings.location]])
         host.answering = HostNetwork.answering(invitation.peerURLs)
-        try HostLook.addFiles(of: invitation.server, to: &host)
+        try HostInspector.addFiles(of: invitation.server, to: &host)
         try await carryOut(try HostPlan.join(invitation, request, on: host), on: host)
     }
 
     package func restore(_ request: RestoreRequest) async throws {
         try lock()
-        var host = try await HostLook.findings(folders: [request.location])
+        var host = try await HostInspector.findings(folders: [request.location])
         try host.checkNotStoreOnly()
-        let backup = try BackupLook.findings(request, on: host)
+        let backup = try BackupInspector.findings(request, on: host)
         try Self.addFindings(for: backup, to: &host)
         host.answering = HostNetwork.answering(host.otherMembers(besides: backup).map(\.peerURL))
         let plan: HostPlan
@@ -103,7 +103,7 @@ package struct HostCommand {
     }
 
     private static func addFindings(for backup: BackupFacts, to host: inout HostFacts) throws {
-        try HostLook.addFiles(of: backup.server, to: &host)
+        try HostInspector.addFiles(of: backup.server, to: &host)
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
             host.folders[path] = BackupFolders.findings(path)
         }
@@ -113,9 +113,9 @@ package struct HostCommand {
     package static func rehearse(_ request: RestoreRequest) async throws {
         var host = HostFacts()
         let canRestore = geteuid() == 0 && hasSystemd
-        if geteuid() == 0 { host = canRestore ? try await HostLook.findings() : try HostLook.files() }
+        if geteuid() == 0 { host = canRestore ? try await HostInspector.findings() : try HostInspector.files() }
         if request.location == nil { try host.checkNotStoreOnly() }
-        let backup = try BackupLook.findings(request, on: host)
+        let backup = try BackupInspector.findings(request, on: host)
         for line in backup.summary + backup.outlook { line.print() }
         guard !backup.hasK3sData || backup.k3sToken != nil, !backup.secrets.isMissing else {
             throw CommandError.failure("the store can be restored, but k3s could not use it")
@@ -133,7 +133,7 @@ package struct HostCommand {
 
     package func leave(to datastore: K3sDatastore?) async throws {
         try lock()
-        var host = try await HostLook.findings(readsStoppedStore: true)
+        var host = try await HostInspector.findings(readsStoppedStore: true)
         host.answering = await HostNetwork.answeringMembers(host.store?.others.map(\.peerURL) ?? [])
         try await carryOut(try HostPlan.leave(to: datastore, on: host), on: host)
     }

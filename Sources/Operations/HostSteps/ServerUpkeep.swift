@@ -9,7 +9,7 @@ package enum ServerUpkeep {
     package static func run() async throws {
         // A command does all this itself.
         guard HostLock.share() else { return }
-        let host = try HostLook.files()
+        let host = try HostInspector.files()
         guard host.state.isSetUp, host.state.progress.isSettled, host.files[.k3sTLS] != nil,
             host.k3s.token != nil, host.k3s.endpoints == [HostRecord().endpoint], try UnitState(.k3s).isRunning
         else { return }

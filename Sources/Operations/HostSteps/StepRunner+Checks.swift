@@ -32,7 +32,8 @@ extension StepRunner {
     func trialRestore(_ settings: Settings) async throws {
         let location = settings[Settings.location] ?? ""
         let identity = HostFile.identity.rawValue
-        let look = BackupLook(settings, keys: try HostLook.keys(in: try HostFiles.read(identity) ?? "", of: identity))
+        let look = BackupInspector(
+            settings, keys: try HostInspector.keys(in: try HostFiles.read(identity) ?? "", of: identity))
         let interval = Int(GoDuration(settings["ETCD_BACKUP_CHANGES_INTERVAL"] ?? "0")?.seconds.rounded(.up) ?? 0)
         // A write would take too long to reach backups that are rare.
         let isFrequent = (1...60).contains(interval)

@@ -71,9 +71,9 @@ extension StepRunner {
         var settings = order.settings
         settings[Settings.location] = order.choice.location
         let keys = try [HostFile.inheritance, .identity, .recovery].flatMap {
-            try HostLook.keys(in: try HostFiles.read($0.rawValue) ?? "", of: $0.rawValue)
+            try HostInspector.keys(in: try HostFiles.read($0.rawValue) ?? "", of: $0.rawValue)
         }
-        var restore = try BackupLook(settings, keys: keys).restore(
+        var restore = try BackupInspector(settings, keys: keys).restore(
             order.choice, into: HostPath.data, name: order.name, peerURL: order.peerURL)
         restore.logDirectory = layout.log
         restore.ignoresRunningMembers = order.ignoresMembers

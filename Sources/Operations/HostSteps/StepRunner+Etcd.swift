@@ -82,7 +82,7 @@ extension StepRunner {
 
     func saveEtcd(through endpoints: [String]) async throws {
         let path = layout.etcdSnapshot
-        try await EtcdLook.withClient(endpoints, of: layout, seconds: 600) { client in
+        try await EtcdInspector.withClient(endpoints, of: layout, seconds: 600) { client in
             let file = try SnapshotFile(partOf: path)
             for try await part in try await client.snapshot() { try part.blob.withUnsafeBytes { try file.append($0) } }
             try file.finish()
@@ -96,7 +96,7 @@ extension StepRunner {
         // The leader refuses while a member's connection is only a few seconds old.
         let isRemoved: Bool? = try await poll(forSeconds: Self.removalSeconds) {
             do {
-                try await EtcdLook.withClient(endpoints, of: layout, seconds: 10) { client in
+                try await EtcdInspector.withClient(endpoints, of: layout, seconds: 10) { client in
                     guard try await client.memberList().members.contains(where: { $0.id == id }) else { return }
                     // A full etcd refuses the note. Without it, `invite` restarts the last server's k3s once more.
                     if try await !client.isFull() {
@@ -105,7 +105,7 @@ extension StepRunner {
                     let status = try await client.status()
                     if status.leader == id {
                         // That spares the others an election. The removal works without it too.
-                        _ = try? await EtcdLook.withClient([EtcdLook.ownEndpoint], of: layout, seconds: 10) {
+                        _ = try? await EtcdInspector.withClient([EtcdInspector.ownEndpoint], of: layout, seconds: 10) {
                             try await $0.moveLeader(to: status.header.memberID)
                         }
                     }
@@ -126,7 +126,7 @@ extension StepRunner {
 
     /// The controllers of k3s' etcd no longer run, so an object with their finalizer could never be deleted.
     func releaseFinalizers() async throws {
-        let k3s = try HostLook.files().k3s
+        let k3s = try HostInspector.files().k3s
         let hasRecords = try await StoreAccess.withClient { try await $0.count(prefix: Self.snapshotRecords) } > 0
         for kind in ["nodes"] + (hasRecords ? ["etcdsnapshotfiles.k3s.cattle.io"] : []) {
             var problem = ""
@@ -146,7 +146,7 @@ extension StepRunner {
 
     private static func releaseFinalizers(of kind: String, through k3s: K3sFacts) throws {
         @discardableResult func kubectl(_ words: [String]) throws -> String {
-            let (status, output) = try K3sLook.kubectl(words, of: k3s)
+            let (status, output) = try K3sInspector.kubectl(words, of: k3s)
             guard status == 0 else { throw CommandError.failure(output) }
             return output
         }

@@ -12,7 +12,7 @@ extension StepRunner {
     ///
     /// - Parameter settings: Name a location all of whose histories are given up too.
     func giveUpHistories(alsoAt settings: Settings?) {
-        let listed = settings.flatMap { try? BackupLook($0, keys: []).archive().histories } ?? []
+        let listed = settings.flatMap { try? BackupInspector($0, keys: []).archive().histories } ?? []
         let histories =
             listed.sorted { $0.end.seconds > $1.end.seconds }.compactMap(\.id)
             + Self.setAsideStores().flatMap(GivenUpHistories.histories(in:))

@@ -13,7 +13,7 @@ extension StepRunner {
 
     /// - Parameter uid: Nil for that of the store's data.
     func checkK3s(uid: String?) async throws {
-        let host = try HostLook.files()
+        let host = try HostInspector.files()
         let served = try await awaitK3s(host.k3s)
         let stored = host.isK3sAttached ? try await StoreAccess.withClient { try await $0.cluster().uid } : nil
         if let expected = uid ?? stored, served != expected {
@@ -23,7 +23,7 @@ extension StepRunner {
         guard host.isK3sAttached else { return }
         // SQLite has the same UID.
         try await checkWriteArrives(host)
-        let (status, output) = try K3sLook.kubectl(
+        let (status, output) = try K3sInspector.kubectl(
             ["get", "secrets", "--all-namespaces", "--output=name"], of: host.k3s)
         guard status != 0 else { return }
         throw CommandError.failure(
@@ -45,7 +45,7 @@ extension StepRunner {
                 return .some(nil)
             }
             guard state.isActive else { return nil }
-            switch try K3sLook.servedUID(of: k3s) {
+            switch try K3sInspector.servedUID(of: k3s) {
             case .success(let uid): return uid
             case .failure(let error): problem = "it does not answer: \(error)"
             }
@@ -60,11 +60,11 @@ extension StepRunner {
     private func checkWriteArrives(_ host: HostFacts) async throws {
         let name = "martlet-check-" + host.hostName.filter { $0.isLetter || $0.isNumber }
         let object = ["configmap", name, "--namespace=kube-system"]
-        func remove() { _ = try? K3sLook.kubectl(["delete"] + object + ["--ignore-not-found"], of: host.k3s) }
+        func remove() { _ = try? K3sInspector.kubectl(["delete"] + object + ["--ignore-not-found"], of: host.k3s) }
         let before = try await StoreAccess.withClient { try await $0.status().header.revision }
         var refusal = ""
         let isCreated: Bool? = try await poll(forSeconds: Self.writeSeconds) {
-            let (status, output) = try K3sLook.kubectl(["create"] + object, of: host.k3s)
+            let (status, output) = try K3sInspector.kubectl(["create"] + object, of: host.k3s)
             if status == 0 { return true }
             refusal = output
             remove()

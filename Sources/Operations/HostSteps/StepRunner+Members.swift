@@ -17,7 +17,7 @@ extension StepRunner {
     private static let transferSeconds: Int64 = 3600
 
     func invite(replacing replaced: UInt64?, seconds: Int64) async throws {
-        let host = try HostLook.files()
+        let host = try HostInspector.files()
         guard var secrets = host.recoveryFile(.identity) else {
             throw CommandError.failure("\(HostFile.identity.rawValue) is missing: run `martletctl setup`")
         }
@@ -37,7 +37,7 @@ extension StepRunner {
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))
         invitation.server = secrets.server?.outline
         let bootstrap = try await StoreAccess.withClient {
-            try await $0.entry(StoreLook.bootstrapKey(of: secrets.k3sToken))
+            try await $0.entry(StoreInspector.bootstrapKey(of: secrets.k3sToken))
         }
         if bootstrap != nil { invitation.tokenHint = Invitation.hint(of: secrets.k3sToken) }
         invitation.cluster = try await StoreAccess.withClient { try await $0.cluster() }

@@ -120,7 +120,7 @@ final class StepRunner {
         case .install(let path, let content):
             if !HostFiles.exists(path) { try HostFiles.write(content, to: path, isSecret: true) }
         case .makeFolder(let path): try Program.run(["mkdir", "-p", "-m", "0700", path])
-        case .recordServer: try await ServerUpkeep.record(try HostLook.files())
+        case .recordServer: try await ServerUpkeep.record(try HostInspector.files())
         case .importSQLite: try importSQLite()
         case .giveUpHistories(let settings): giveUpHistories(alsoAt: settings)
         case .exportSQLite: try exportSQLite()
@@ -146,7 +146,7 @@ final class StepRunner {
         case .prepareFolder(let path, let mayFail):
             do { try BackupFolders.prepare(path)?.print() } catch  where mayFail { Line("warning", "\(error)").print() }
         case .checkBucket(let settings, let mayFail):
-            do { try BackupLook(settings, keys: []).checkWriting() } catch  where mayFail {
+            do { try BackupInspector(settings, keys: []).checkWriting() } catch  where mayFail {
                 Line("warning", "this host cannot write the backups when it leads: \(error)").print()
             }
         case .writeAttachment(let path, let text):
@@ -173,7 +173,7 @@ final class StepRunner {
         case .removeStoreOnly(let id, let endpoints):
             try await removeMember(id, through: endpoints)
             Line("store", "the store-only member is removed").print()
-        case .setUp(let request, _): try await run(try HostPlan.setup(request, on: try await HostLook.findings()))
+        case .setUp(let request, _): try await run(try HostPlan.setup(request, on: try await HostInspector.findings()))
         case .report(let line): line.print()
         }
     }

@@ -32,7 +32,7 @@ struct SavedServer {
     {
         backup.hasK3sData = !bootstrapKeys.isEmpty
         let tokens = files.flatMap(\.k3sTokens) + host.k3sTokens + (records + later).flatMap(\.tokens)
-        backup.k3sToken = tokens.first { bootstrapKeys.contains(StoreLook.bootstrapKey(of: $0)) }
+        backup.k3sToken = tokens.first { bootstrapKeys.contains(StoreInspector.bootstrapKey(of: $0)) }
         backup.serverNodes = nodes.filter(\.isServer).map(\.name)
         backup.agentNodes = nodes.filter { !$0.isServer }.map(\.name)
         var server = ServerRecord.choose(from: records.isEmpty ? later : records, for: host.memberName)

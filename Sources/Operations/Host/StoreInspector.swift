@@ -15,7 +15,7 @@ import RemoteStore
 import SwiftProtobuf
 
 /// Collects the findings about the member of this host.
-package enum StoreLook {
+package enum StoreInspector {
     /// Nil if the data directory holds no member.
     package static func findings(_ layout: HostLayout, isRunning: Bool, k3sTokens: [String], keys: [RecoveryFile.Key])
         async throws

@@ -5,7 +5,7 @@ import MartletIOInterfaces
 import MartletSystemIO
 
 /// Finds the disks on which the store and k3s have their data.
-enum DiskLook {
+enum DiskInspector {
     /// These keep neither owners nor the order of writes, or are on another machine.
     private static let unfitSystems = ["vfat", "exfat", "ntfs", "fuse", "nfs", "cifs", "smb", "ceph", "9p", "virtiofs"]
     /// The unit hides these folders from the service, and people erase the last with k3s.

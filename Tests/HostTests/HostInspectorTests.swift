@@ -8,10 +8,10 @@ import Testing
 @testable import MartletHost
 
 /// What the one reader makes of a host's files, and what the doctor says of them.
-@Suite struct HostLookTests {
+@Suite struct HostInspectorTests {
     private let root = FakeRoot()
 
-    private func k3s() throws -> K3sFacts { try HostLook.files(root: root.path).k3s }
+    private func k3s() throws -> K3sFacts { try HostInspector.files(root: root.path).k3s }
 
     @Test func aFlagOverridesAFileAndAFileAVariable() throws {
         try root.install()
@@ -42,7 +42,7 @@ import Testing
         try root.write("/etc/lab/k3s.yaml.d/martlet-tls.yaml", HostFile.k3sTLS.fixedText)
         try root.write("/etc/rancher/k3s/config.yaml", "data-dir: /unread\n")
         try root.write("/mnt/ssd/k3s/server/token", "K10ab::server:secret\n")
-        let host = try HostLook.files(root: root.path)
+        let host = try HostInspector.files(root: root.path)
         #expect(host.layout.sqlite == "/mnt/ssd/k3s/server/db/state.db" && host.k3s.token == "secret")
         #expect(host.isK3sAttached && host.k3s.endpoints == ["https://localhost:2379"])
         #expect(host.k3s.setting("disable-agent")?.value == "true" && host.k3s.list("node-ip") == ["10.0.0.7"])
@@ -63,11 +63,11 @@ import Testing
     @Test func aMaskedUnitOrAnAgentIsNoServer() throws {
         try root.install()
         try root.write("/etc/systemd/system/k3s.service", "ExecStart=/usr/local/bin/k3s agent\n")
-        #expect(try HostLook.files(root: root.path).installed == [.martlet, .k3sAgent])
+        #expect(try HostInspector.files(root: root.path).installed == [.martlet, .k3sAgent])
         let unit = root.path + "/etc/systemd/system/k3s.service"
         try FileManager.default.removeItem(atPath: unit)
         try FileManager.default.createSymbolicLink(atPath: unit, withDestinationPath: "/dev/null")
-        #expect(try HostLook.files(root: root.path).installed == [.martlet])
+        #expect(try HostInspector.files(root: root.path).installed == [.martlet])
     }
 
     @Test func theDoctorReportsWhatWouldKeepARestoreFromRunning() throws {
@@ -88,9 +88,9 @@ import Testing
         try root.install()
         try root.write(HostRecord.path, "BACKUP_TO=/mnt/nas/old\n")
         try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/old\n")
-        #expect(HostVisit.editedBackups(of: try HostLook.files(root: root.path)) == nil)
+        #expect(HostVisit.editedBackups(of: try HostInspector.files(root: root.path)) == nil)
         try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/new\n")
-        let host = try HostLook.files(root: root.path)
+        let host = try HostInspector.files(root: root.path)
         #expect(host.backupLocation == "/mnt/nas/new" && OwnHost(root: root.path).backupLocation == "/mnt/nas/new")
         #expect(HostVisit.editedBackups(of: host)?.command == "martletctl setup")
     }

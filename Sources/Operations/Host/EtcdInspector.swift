@@ -11,7 +11,7 @@ import MartletToolSupport
 import RemoteStore
 
 /// Collects the findings about k3s' embedded etcd: from its member, or else from its files and the other members.
-package enum EtcdLook {
+package enum EtcdInspector {
     package static let ownEndpoint = "https://127.0.0.1:2379"
     private static let nodes = "/registry/minions/"
 
@@ -62,8 +62,8 @@ package enum EtcdLook {
         // k3s writes this file when its member learns of the removal.
         if HostFiles.exists(layout.etcd + "/tombstone") { etcd.isRemoved = true }
         etcd.sizeBytes = UInt64((try? SystemFileSystem().size(layout.etcd + "/member/snap/db")) ?? 0)
-        etcd.freeBytes = DiskLook.freeBytes(at: layout.k3sServer)
-        etcd.freeBytesForStore = DiskLook.freeBytes(at: host.disks.folderBesideK3s ?? HostPath.data)
+        etcd.freeBytes = DiskInspector.freeBytes(at: layout.k3sServer)
+        etcd.freeBytesForStore = DiskInspector.freeBytes(at: host.disks.folderBesideK3s ?? HostPath.data)
         host.k3s.etcd = etcd
     }
 
@@ -98,7 +98,7 @@ package enum EtcdLook {
             let text = node.annotations["k3s.io/node-args"] ?? ""
             let words = (try? JSONValue(parsing: Array(text.utf8)))?.array?.compactMap(\.string) ?? []
             var k3s = K3sFacts()
-            k3s.settings = K3sLook.flagSettings(words[...])
+            k3s.settings = K3sInspector.flagSettings(words[...])
             etcd.partialServers += k3s.partialRoles.map { (node.name, $0.name) }
         }
         return try await client.cluster()

@@ -5,7 +5,7 @@ package import MartletToolSupport
 import MartletYAML
 
 /// Reads the k3s of this host, and changes nothing.
-package enum K3sLook {
+package enum K3sInspector {
     private static let shortFlags = ["t": "token", "s": "server", "d": "data-dir", "c": "config", "i": "node-ip"]
     /// The variables that k3s reads. Each stands for the setting of the same name, except these two.
     private static let renamedVariables = ["K3S_URL": "server", "K3S_CONFIG_FILE": "config"]
@@ -47,7 +47,7 @@ package enum K3sLook {
         k3s.hasSQLite = HostFiles.exists(layout.sqlite) && !k3s.isSQLiteBlocked && k3s.etcd == nil
         k3s.isEtcdBlocked = EtcdBlock.exists(on: layout)
         k3s.hadEtcd = HostFiles.exists(layout.etcdSnapshot)
-        k3s.manifests = ServerLook.manifests(in: layout.manifests)
+        k3s.manifests = ServerInspector.manifests(in: layout.manifests)
         k3s.hasRun = HostFiles.exists(root + HostPath.k3sKubeconfig)
         k3s.renamedUnit = HostFiles.names(in: root + "/etc/systemd/system").first {
             $0.hasPrefix("k3s-") && $0.hasSuffix(".service") && Unit(rawValue: $0) == nil

@@ -11,7 +11,7 @@ import MartletPrimitives
 import MartletToolSupport
 
 /// Collects the findings about this host, and changes nothing.
-package enum HostLook {
+package enum HostInspector {
     /// - Parameters:
     ///   - folders: The backup locations that the command's arguments name.
     ///   - key: The recovery file that they bring.
@@ -30,13 +30,13 @@ package enum HostLook {
             if state.isActive { active.insert(unit) }
         }
         try addK3s(to: &host, serves: active.contains(.k3s))
-        host.disks = DiskLook.findings(host.layout)
-        if host.k3s.etcd != nil { await EtcdLook.add(to: &host) }
+        host.disks = DiskInspector.findings(host.layout)
+        if host.k3s.etcd != nil { await EtcdInspector.add(to: &host) }
         if !host.disks.isStoreTargetMissing {
-            host.store = try await StoreLook.findings(
+            host.store = try await StoreInspector.findings(
                 host.layout, isRunning: active.contains(.martlet), k3sTokens: host.k3sTokens + (key?.k3sTokens ?? []),
                 keys: host.allKeys + (key?.keys ?? []))
-            if let store = host.store, await StoreLook.isCopy(store) { host.store?.isCopy = true }
+            if let store = host.store, await StoreInspector.isCopy(store) { host.store?.isCopy = true }
         }
         for record in (host.store?.contents?.servers ?? [])
             + [host.recoveryFile(.inheritance)?.server].compactMap({ $0 })
@@ -48,7 +48,7 @@ package enum HostLook {
             let ports = host.k3s.etcd != nil && host.running.contains(.k3s) ? [] : [2379, 2380]
             host.takenPorts = ports.filter { HostNetwork.listens("127.0.0.1", port: $0) }
             let layout = host.layout
-            if readsStoppedStore { host.store?.cluster = StoreLook.clusterInFiles(layout) }
+            if readsStoppedStore { host.store?.cluster = StoreInspector.clusterInFiles(layout) }
         }
         // The host's present location is left alone, because it may hang.
         let present = host.record?.backupLocation
@@ -80,7 +80,7 @@ package enum HostLook {
         host.hostName = HostNetwork.hostName
         host.addresses = HostNetwork.addresses
         host.now = Int64(UTCTime.now)
-        host.k3s = try K3sLook.findings(root: root)
+        host.k3s = try K3sInspector.findings(root: root)
         host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
             HostNetwork.addresses(of: $0.value).first
         }
@@ -101,14 +101,14 @@ package enum HostLook {
     /// The findings on which a restore's refusals depend, as far as they need neither systemd nor the member.
     package static func filesAndDisks(root: String = "") throws -> HostFacts {
         var host = try files(root: root)
-        if root.isEmpty { host.disks = DiskLook.findings(host.layout) }
+        if root.isEmpty { host.disks = DiskInspector.findings(host.layout) }
         return host
     }
 
     /// The findings that the state needs, as far as this user can read them. It starts no process.
     static func outline(root: String) -> HostFacts {
         var host = HostFacts()
-        host.k3s = (try? K3sLook.findings(root: root)) ?? K3sFacts()
+        host.k3s = (try? K3sInspector.findings(root: root)) ?? K3sFacts()
         for file in HostFile.allCases { host.files[file] = try? HostFiles.read(root + host.layout.path(file)) }
         // A directory that this user cannot enter counts as a store.
         if access(root + HostPath.data + "/member", F_OK) == 0 || errno != ENOENT { host.store = StoreFacts() }
@@ -157,7 +157,8 @@ package enum HostLook {
 
     private static func addK3s(to host: inout HostFacts, serves: Bool) throws {
         if let program = host.k3s.program {
-            host.k3s.version = String(try K3sLook.release(of: program).dropFirst().prefix { $0.isNumber || $0 == "." })
+            host.k3s.version = String(
+                try K3sInspector.release(of: program).dropFirst().prefix { $0.isNumber || $0 == "." })
         }
         if serves { host.k3s.hasRun = true }
         host.k3s.usersFiles = NamedFiles(of: host).inServer
@@ -169,7 +170,7 @@ package enum HostLook {
             }
         }
         guard serves, !host.isK3sAttached else { return }
-        host.k3s.servedUID = try? K3sLook.servedUID(of: host.k3s, seconds: 5).get()
+        host.k3s.servedUID = try? K3sInspector.servedUID(of: host.k3s, seconds: 5).get()
         if host.k3s.servedUID == "" { host.k3s.servedUID = nil }
     }
 }

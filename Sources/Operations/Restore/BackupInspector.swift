@@ -14,7 +14,7 @@ import MartletToolSupport
 import MartletTransportSecurity
 
 /// Restores backups into a scratch folder, to see what they hold. It changes no backup.
-package struct BackupLook {
+package struct BackupInspector {
     /// `/tmp` may be small, or in memory.
     private static let scratchParent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
     private static let counted = [
@@ -101,7 +101,7 @@ package struct BackupLook {
             try SecretFile.write(Array(text.utf8), to: scratch.path(name), isSecret: true)
             settings[name] = scratch.path(name)
         }
-        let archive = try BackupLook(settings, keys: files.flatMap(\.keys)).archive(
+        let archive = try BackupInspector(settings, keys: files.flatMap(\.keys)).archive(
             history: request.history, chain: request.chain)
         if files.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }) {
             throw CommandError.failure("the backups are encrypted: give the recovery file with --key FILE")
@@ -119,7 +119,7 @@ package struct BackupLook {
         saved.describe(in: &backup, later: [], files: files, on: host)
         let isWhole = backup.k3sToken != nil && backup.server != nil && !backup.secrets.isMissing
         guard backup.hasK3sData, !isWhole, backup.revision < backup.newestRevision else { return backup }
-        let later = try? BackupLook(settings, keys: keys).archive(history: backup.choice.history)
+        let later = try? BackupInspector(settings, keys: keys).archive(history: backup.choice.history)
             .withState(at: .newest, warn: { _ in }) { state, _, _ in
                 try state.withStore(in: scratchParent) { try SavedServer.records(in: $0, keys: keys) }
             }

@@ -3,7 +3,7 @@ package import MartletHostPlans
 import MartletPrimitives
 
 /// Makes the record of this host's k3s server.
-package enum ServerLook {
+package enum ServerInspector {
     /// k3s writes these at each start.
     private static let packagedManifests = [
         "ccm.yaml", "coredns.yaml", "local-storage.yaml", "metrics-server", "rolebindings.yaml", "runtimes.yaml",
@@ -28,7 +28,7 @@ package enum ServerLook {
             let known = earlier.flatMap {
                 $0.programStamp == record.programStamp && !$0.release.isEmpty ? $0.release : nil
             }
-            record.release = try known ?? K3sLook.release(of: root + program)
+            record.release = try known ?? K3sInspector.release(of: root + program)
         }
         var collector = Collector(record: record)
         let named = NamedFiles(of: host, root: root).files
