@@ -103,7 +103,7 @@ import Testing
         #expect(timer.ledger.isScanDue(now: timer.now))
         _ = timer.run()
         #expect(!timer.ledger.isScanDue(now: timer.now + 3599) && timer.ledger.isScanDue(now: timer.now + 3600))
-        _ = timer.run(Self.finding("Broken.", rule: ObjectVisit.rule))
+        _ = timer.run(Self.finding("Broken.", rule: ObjectCheck.rule))
         #expect(timer.ledger.isScanDue(now: timer.now))
     }
 

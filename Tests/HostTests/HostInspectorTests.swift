@@ -75,7 +75,7 @@ import Testing
         try root.write(HostFile.k3sTLS.rawValue, HostFile.k3sTLS.fixedText)
         try root.write("/etc/default/martlet", "ETCD_WAL_DIR=/mnt/fast/wal\n")
         try root.write("/etc/rancher/k3s/config.yaml", "cluster-init: true\ndatastore-endpoint: mysql://u:pw@db\n")
-        let visit = HostVisit(OwnHost(root: root.path))
+        let visit = SetupCheck(OwnHost(root: root.path))
         #expect(visit.obstacle == nil)
         try root.write("/etc/rancher/k3s/config.yaml.d/z.yaml", "datastore-endpoint: mysql://u:pw@db\n")
         let problem = try #require(visit.obstacle).problem
@@ -88,26 +88,26 @@ import Testing
         try root.install()
         try root.write(HostRecord.path, "BACKUP_TO=/mnt/nas/old\n")
         try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/old\n")
-        #expect(HostVisit.editedBackups(of: try HostInspector.files(root: root.path)) == nil)
+        #expect(SetupCheck.editedBackups(of: try HostInspector.files(root: root.path)) == nil)
         try root.write("/etc/default/martlet", "ETCD_BACKUP_TO=/mnt/nas/new\n")
         let host = try HostInspector.files(root: root.path)
         #expect(host.backupLocation == "/mnt/nas/new" && OwnHost(root: root.path).backupLocation == "/mnt/nas/new")
-        #expect(HostVisit.editedBackups(of: host)?.command == "martletctl setup")
+        #expect(SetupCheck.editedBackups(of: host)?.command == "martletctl setup")
     }
 
     @Test func theDoctorReportsBackupsThatNoKeyOfTheHostOpens() {
         var host = HostFacts()
         host.keys[.identity] = [RecoveryFile.Key(secret: "secret", recipient: "age1own")]
         host.files[.settings] = "ETCD_BACKUP_RECIPIENT=age1other,age1own\n"
-        #expect(HostVisit.editedBackups(of: host) == nil)
+        #expect(SetupCheck.editedBackups(of: host) == nil)
         host.handMade = [("/etc/default/martlet", Settings(text: "ETCD_BACKUP_RECIPIENT=age1other\n"))]
-        #expect(HostVisit.editedBackups(of: host)?.command == "martletctl setup --key FILE")
+        #expect(SetupCheck.editedBackups(of: host)?.command == "martletctl setup --key FILE")
     }
 
     @Test func anUnfinishedCommandIsTheOneFindingAndHoldsTheHeartbeatBack() throws {
         try root.write(HostFile.unfinished.rawValue, Unfinished.leaving.text)
         var verdict = Verdict(findings: [Finding(.critical, .unreachable, "", why: "", remedy: "", command: "other")])
-        HostVisit(OwnHost(root: root.path)).run(&verdict)
+        SetupCheck(OwnHost(root: root.path)).run(&verdict)
         #expect(
             verdict.findings.map(\.command) == ["martletctl leave"] && verdict.findings.allSatisfy(CallLedger.calls))
     }
@@ -118,7 +118,7 @@ import Testing
         func finding() -> Finding {
             let own = OwnHost(root: root.path)
             #expect(own.isUnused)
-            return HostVisit.withoutStore(own.state.holder, hasRunK3s: true)
+            return SetupCheck.withoutStore(own.state.holder, hasRunK3s: true)
         }
         try root.write(layout.sqlite)
         try root.write(HostFile.k3sSQLite.rawValue, HostFile.k3sSQLite.fixedText)
@@ -133,10 +133,10 @@ import Testing
         var host = HostFacts()
         host.addresses = ["fd00::1"]
         host.files[.metricsSocket] = "[Socket]\nListenStream=127.0.0.1:2381\nListenStream=[fd00::1]:2381\n"
-        #expect(HostVisit.metricsPort(of: host, isListening: true) == nil)
-        #expect(HostVisit.metricsPort(of: host, isListening: false)?.command.hasPrefix("systemctl restart") == true)
+        #expect(SetupCheck.metricsPort(of: host, isListening: true) == nil)
+        #expect(SetupCheck.metricsPort(of: host, isListening: false)?.command.hasPrefix("systemctl restart") == true)
         host.addresses = ["10.0.0.9"]
-        #expect(HostVisit.metricsPort(of: host, isListening: true)?.command == "martletctl setup")
+        #expect(SetupCheck.metricsPort(of: host, isListening: true)?.command == "martletctl setup")
     }
 
     @Test(

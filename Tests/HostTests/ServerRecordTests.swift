@@ -48,7 +48,7 @@ import Testing
         #expect(record.settings.keys.sorted() == ["hook", "kube-apiserver-arg", "kubelet-arg", "service-cidr"])
         #expect(try self.record() == record)
 
-        var visit = ServerVisit(host: try HostInspector.files(root: root.path), records: [record])
+        var visit = ServerCheck(host: try HostInspector.files(root: root.path), records: [record])
         #expect(visit.findings.map(\.rule) == ["server-record-incomplete"])
         var other = record
         other.name = "another"
@@ -73,7 +73,7 @@ import Testing
             (mine.name, other.name) = (host.memberName, "another")
             (mine.elections, other.elections) = (host.elections, Elections())
             other.elections.choice = others
-            let findings = ServerVisit(host: host, records: [mine, other]).findings
+            let findings = ServerCheck(host: host, records: [mine, other]).findings
             #expect(findings.map(\.command) == ["martletctl setup --election-timers TIMERS"])
         }
     }

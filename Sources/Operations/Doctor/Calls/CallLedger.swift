@@ -72,7 +72,7 @@ struct CallLedger: Report, Equatable {
 
     /// Reading all objects is the only costly check, so the timer does it once an hour while it finds nothing.
     func isScanDue(now: Double) -> Bool {
-        entries.contains { $0.rule == ObjectVisit.rule.rawValue }
+        entries.contains { $0.rule == ObjectCheck.rule.rawValue }
             || now - (lastScan ?? -.infinity) >= Self.scanIntervalSeconds
     }
 
@@ -81,7 +81,7 @@ struct CallLedger: Report, Equatable {
         _ verdict: Verdict, ignoring ignored: Set<String>, host: String, now: Double, patience: Double
     ) -> [String] {
         let coverage = verdict.coverage
-        if coverage.isWhole, !coverage.skippedRules.contains(ObjectVisit.rule) { lastScan = now }
+        if coverage.isWhole, !coverage.skippedRules.contains(ObjectCheck.rule) { lastScan = now }
         let findings = verdict.findings.filter(Self.calls)
         entries.removeAll { ignored.contains($0.rule) }
         for finding in findings {

@@ -48,12 +48,12 @@ struct DoctorCommand: AsyncParsableCommand {
         let ledger = try caller.openLedger(endpoints: endpoints)
         let isManaged = host.map { $0.record != nil || $0.state.progress != .idle } ?? false
         var verdict: Verdict
-        let visit = ClusterVisit(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
+        let visit = ClusterCheck(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
         do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn || isManaged {
             // The administrator's files are missing when the member's disk is, and somebody must hear of that.
             verdict = visit.unreachable(error)
         }
-        if let host { HostVisit(host).run(&verdict) }
+        if let host { SetupCheck(host).run(&verdict) }
         verdict.ignore(ignored)
         if !calls.timer { write(verdict) }
         try await caller.report(verdict, ignoring: ignored, to: ledger)
@@ -65,7 +65,7 @@ struct DoctorCommand: AsyncParsableCommand {
             throw CommandError.badArguments("messages are for a running cluster: drop --data-dir")
         }
         let visit = try failingCommand {
-            try DirectoryVisit(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
+            try DirectoryCheck(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
         }
         var verdict = try global.showingProgress { progress in try failingCommand { try visit.run(progress.update) } }
         verdict.ignore(rules(ignore))

@@ -2,7 +2,7 @@ import MartletDiagnosis
 import RemoteStore
 
 /// Looks for objects that the API server of a store cannot decode.
-struct ObjectVisit {
+struct ObjectCheck {
     static let rule = Rule.undecodableObject
     private static let pageObjects = 200
     /// The doctor reads no more than this, so that it stays quick on a large store.

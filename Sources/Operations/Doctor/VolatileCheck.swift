@@ -9,7 +9,7 @@ import NIOCore
 package import RemoteStore
 
 /// Asks the volatile store, and looks for signs that more than a single server uses it.
-struct VolatileVisit {
+struct VolatileCheck {
     static let rules: [Rule] = [.volatileStoreShared, .volatileStoreDown, .volatileStoreFails]
     private static let pageNodes = 100
 

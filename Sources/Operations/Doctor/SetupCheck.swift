@@ -3,7 +3,7 @@ package import MartletHost
 import MartletHostPlans
 
 /// The rules for the outcome of `setup`, `invite`, `join`, `restore` and `leave`. They need no member that answers.
-package struct HostVisit {
+package struct SetupCheck {
     private let own: OwnHost
 
     package init(_ own: OwnHost) { self.own = own }
@@ -17,7 +17,7 @@ package struct HostVisit {
         }
         if let unfinished = Self.unfinished(own.state.progress) {
             // These follow from it, and their remedies would lead elsewhere.
-            let effects: [Rule] = [.unreachable, .endpointUnreachable] + HostChecks.rules + VolatileVisit.rules
+            let effects: [Rule] = [.unreachable, .endpointUnreachable] + HostChecks.rules + VolatileCheck.rules
             verdict.findings.removeAll { effects.contains(where: $0.isOf) }
             verdict.coverage.skippedRules.formUnion(effects)
             return verdict.findings.insert(unfinished, at: 0)

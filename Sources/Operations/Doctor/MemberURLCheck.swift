@@ -7,7 +7,7 @@ import NIOPosix
 
 /// Tries the URLs that a cluster records for its members. It only opens a TCP connection, because the peer port would
 /// refuse a client's certificate, and log that.
-struct AddressVisit {
+struct MemberURLCheck {
     /// The reason for each URL that takes no connection.
     private(set) var failures: [String: String] = [:]
     private(set) var reached: Set<String> = []

@@ -9,7 +9,7 @@ package import MartletToolSupport
 import RemoteStore
 
 /// Examines a running cluster: through a member's console, or else through etcd's API and metrics.
-package struct ClusterVisit {
+package struct ClusterCheck {
     /// A cluster report and the client that fetched it.
     private struct Sight {
         var cluster: ClusterReport
@@ -33,8 +33,8 @@ package struct ClusterVisit {
 
     package func run() async throws -> Verdict {
         let global = self.global
-        async let endpoints = EndpointVisit.findings(global)
-        async let comparison = EndpointVisit.comparison(global)
+        async let endpoints = EndpointCheck.findings(global)
+        async let comparison = EndpointCheck.comparison(global)
         var verdict = try await examine()
         let (unreached, split) = (try await endpoints, try await comparison)
         let critical = verdict.findings.prefix { $0.severity == .critical }.count
@@ -71,7 +71,7 @@ package struct ClusterVisit {
 
     private func judge(_ sight: Sight) async -> Verdict {
         let cluster = OwnCertificate(global)?.left(outOf: sight.cluster) ?? sight.cluster
-        let addresses = await AddressVisit(cluster, global)
+        let addresses = await MemberURLCheck(cluster, global)
         let servers = await respondingServers(ofSilentMembersIn: cluster)
         func findings(_ usage: UsageReport?) -> [Finding] {
             var examination = Examination(cluster, usage: usage, isEtcd: sight.isEtcd)
@@ -96,7 +96,7 @@ package struct ClusterVisit {
         verdict.coverage.silentNames = cluster.members.filter { !$0.answers }.map(\.title)
         if verdict.coverage.isWhole {
             do { try await checkKubernetes(sight, &verdict) } catch {
-                let rules = [ObjectVisit.rule] + VolatileVisit.rules + HostChecks.rules
+                let rules = [ObjectCheck.rule] + VolatileCheck.rules + HostChecks.rules
                 verdict.skip(rules, "whether an API server can decode its objects (\(error))")
             }
         }
@@ -114,8 +114,8 @@ package struct ClusterVisit {
         var found: [String] = []
         for member in silent {
             guard let peerURL = member.peerURLs.first, let address = MemberURL.host(of: peerURL),
-                await AddressVisit.connects(to: MemberURL.make(address, port: port), global),
-                await !AddressVisit.connects(to: peerURL, global)
+                await MemberURLCheck.connects(to: MemberURL.make(address, port: port), global),
+                await !MemberURLCheck.connects(to: peerURL, global)
             else { continue }
             found.append(member.id)
         }
@@ -130,19 +130,19 @@ package struct ClusterVisit {
         }
         let store = ObjectStore(client: sight.client, prefix: "/registry")
         let k3s = host?.k3s
-        try await VolatileVisit(store: store, global: global, host: host, k3s: k3s).run(&verdict)
+        try await VolatileCheck(store: store, global: global, host: host, k3s: k3s).run(&verdict)
         let hasAPIServer = try await store.hasAPIServer()
         var servesKubernetes = hasAPIServer || host?.record != nil || k3s != nil
         if !servesKubernetes { servesKubernetes = ((try? await store.storage.count(store.root + "secrets/")) ?? 0) > 0 }
         if servesKubernetes { verdict.add(HostChecks(cluster: sight.cluster, host: host, k3s: k3s).findings) }
         if let host, host.record?.isStoreOnly == false, let found = try? HostInspector.files(root: host.root) {
-            var servers = ServerVisit(host: found)
+            var servers = ServerCheck(host: found)
             try await servers.read(through: sight.client)
             verdict.add(servers.findings)
         }
-        guard scansObjects else { return verdict.skip([ObjectVisit.rule], "whether the objects can be decoded") }
+        guard scansObjects else { return verdict.skip([ObjectCheck.rule], "whether the objects can be decoded") }
         guard hasAPIServer else { return }
-        var objects = ObjectVisit(store)
+        var objects = ObjectCheck(store)
         try await objects.run(&verdict)
     }
 
@@ -214,7 +214,7 @@ package struct ClusterVisit {
         var examination = Examination(ClusterReport())
         OwnCertificate(global)?.check(&examination)
         if let host, host.isUnused {
-            let finding = HostVisit.withoutStore(host.state.holder, hasRunK3s: host.k3s?.hasRun == true)
+            let finding = SetupCheck.withoutStore(host.state.holder, hasRunK3s: host.k3s?.hasRun == true)
             return Verdict(subject: "No endpoint gives a report.", findings: examination.findings + [finding])
         }
         if let host {

@@ -8,7 +8,7 @@ import NIOCore
 
 /// Checks that each given endpoint can be reached. The members' reports cannot show that: a member that its peers reach
 /// may still be closed to this host, or the endpoint may be mistyped.
-enum EndpointVisit {
+enum EndpointCheck {
     /// A finding for each endpoint that takes no connection, in the given order.
     static func findings(_ global: any ClientOptions) async throws(CommandError) -> [Finding] {
         let configuration = try global.clientConfiguration()

@@ -5,7 +5,7 @@ import MartletHost
 import MartletHostPlans
 
 /// The rules for the servers' records: a restore must find k3s' token, and all servers must share some settings.
-struct ServerVisit {
+struct ServerCheck {
     static let rules: [Rule] = [.recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .serverRecordIncomplete]
 
     let host: HostFacts

@@ -14,7 +14,7 @@ import MartletWriteAheadLog
 import Synchronization
 
 /// Examines the data directory of a stopped member. It repairs nothing, and leaves no file behind.
-package struct DirectoryVisit {
+package struct DirectoryCheck {
     /// Receives the current step, and its figures.
     package typealias Progress = (_ step: String, _ done: Int?, _ total: Int?, _ unit: String) -> Void
 
