@@ -3,7 +3,7 @@ extension Step {
     enum Effect {
         /// It finds an obstacle before anything depends on it, and leaves nothing that has to be undone.
         case probes
-        /// `WayBack` can undo it, because no k3s and no other member has seen its result.
+        /// `Rollback` can undo it, because no k3s and no other member has seen its result.
         case reversible
         /// k3s or another member may act on its result at once, or after a reboot.
         case irreversible

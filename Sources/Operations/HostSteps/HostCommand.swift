@@ -6,7 +6,7 @@
 // Invariants:
 // - One command runs at a time (`HostLock`).
 // - A command that ends with 0 leaves k3s serving the cluster that its plan has named. One that fails leaves k3s as it
-//   was (`WayBack`), or leaves a mark by which `doctor` names the command that finishes it.
+//   was (`Rollback`), or leaves a mark by which `doctor` names the command that finishes it.
 
 import Glibc
 import MartletHost
@@ -179,9 +179,9 @@ package struct HostCommand {
     /// Puts back what ran before, if it is not too late. Returns the lines that say how the host is left.
     private static func aftermath(of runner: StepRunner) async -> [String] {
         var lines: [String] = []
-        if let wayBack = runner.wayBack, !wayBack.isEmpty {
+        if let rollback = runner.rollback, !rollback.isEmpty {
             do {
-                try await wayBack.go(since: runner.beginning)
+                try await rollback.go(since: runner.beginning)
                 lines.append("The host is as it was before this command.")
             } catch { lines.append("The host could not be put back as it was: \(error)") }
         }

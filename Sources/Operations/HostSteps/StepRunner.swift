@@ -29,23 +29,23 @@ final class StepRunner {
     /// The backup directories that the command knows. They are not resolved, because a share may hang.
     let backupDirectories: [String]
     /// Nil once the command can only go forward.
-    private(set) var wayBack: WayBack?
+    private(set) var rollback: Rollback?
     /// The sockets of `Step.claimRestore`.
     var heldPorts: [Int32] = []
 
     init(on host: HostFacts) {
         layout = host.layout
         backupDirectories = host.folders.keys.sorted() + [host.backupLocation].compactMap { $0 }
-        wayBack = WayBack(host)
+        rollback = Rollback(host)
     }
 
     func run(_ plan: HostPlan) async throws {
         try await run(plan.check + plan.change)
         do { try await run(plan.commit.prefix(1)) } catch {
-            if !(error is WithoutEffect) { wayBack = nil }
+            if !(error is WithoutEffect) { rollback = nil }
             throw error
         }
-        wayBack = nil
+        rollback = nil
         try await run(plan.commit.dropFirst() + plan.verify)
     }
 
@@ -65,20 +65,21 @@ final class StepRunner {
     }
 
     /// Notes how to undo what a step has just done.
-    func onFailure(_ undo: @escaping () throws -> Void) { wayBack?.add(undo) }
+    func onFailure(_ undo: @escaping () throws -> Void) { rollback?.add(undo) }
 
     /// Notes the file or the unit that a step is about to change.
     private func remember(_ step: Step) throws {
         switch step {
         // Backups may have been made for a new key already.
         case .write(.identity, _), .write(.recovery, _): break
-        case .mark: try wayBack?.keep(file: HostFile.unfinished.rawValue)
-        case .write(let file, _), .remove(let file): try wayBack?.keep(file: layout.path(file))
-        case .takeOver(_, let path), .writeAttachment(let path, _), .install(let path, _): try wayBack?.keep(file: path)
+        case .mark: try rollback?.keep(file: HostFile.unfinished.rawValue)
+        case .write(let file, _), .remove(let file): try rollback?.keep(file: layout.path(file))
+        case .takeOver(_, let path), .writeAttachment(let path, _), .install(let path, _):
+            try rollback?.keep(file: path)
         case .enable(let unit), .disable(let unit), .keepFromBoot(let unit), .stop(let unit), .start(let unit):
-            try wayBack?.keep(unit)
-        case .startMember: try wayBack?.keep(.martlet)
-        case .startVolatileStore: try wayBack?.keep(.volatileStore)
+            try rollback?.keep(unit)
+        case .startMember: try rollback?.keep(.martlet)
+        case .startVolatileStore: try rollback?.keep(.volatileStore)
         default: break
         }
     }

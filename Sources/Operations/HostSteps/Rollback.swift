@@ -4,7 +4,7 @@ import MartletHostPlans
 import MartletToolSupport
 
 /// Remembers what the steps change, and puts back what ran before.
-struct WayBack {
+struct Rollback {
     /// In the order of their start.
     private static let units: [Unit] = [.martlet, .volatileStore, .k3s, .doctorTimer, .backupTimer]
     private static let startSeconds = 180
