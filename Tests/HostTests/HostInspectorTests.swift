@@ -109,7 +109,8 @@ import Testing
         var verdict = Verdict(findings: [Finding(.critical, .unreachable, "", why: "", remedy: "", command: "other")])
         SetupCheck(OwnHost(root: root.path)).run(&verdict)
         #expect(
-            verdict.findings.map(\.command) == ["martletctl leave"] && verdict.findings.allSatisfy(CallLedger.calls))
+            verdict.findings.map(\.command) == ["martletctl leave"]
+                && verdict.findings.allSatisfy(NotificationLedger.calls))
     }
 
     @Test func theAdviceOnAHostWithoutAStoreFollowsItsState() throws {

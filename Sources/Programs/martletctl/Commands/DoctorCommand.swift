@@ -28,7 +28,7 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Accept the findings of these rules; may be repeated.", valueName: "rule,..."))
     var ignore: [String] = []
 
-    @OptionGroup var calls: CallOptions
+    @OptionGroup var calls: NotificationOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -39,7 +39,7 @@ struct DoctorCommand: AsyncParsableCommand {
         guard dataDir.isEmpty else { return try examineDirectory() }
         let own = OwnHost()
         let settings = try DoctorSettings(own, isNeeded: calls.timer || calls.testMessage)
-        let caller = try Caller(calls.request, settings)
+        let caller = try Notifier(calls.request, settings)
         if calls.testMessage { return try await caller.test() }
 
         let endpoints = try global.endpointList()
@@ -83,7 +83,7 @@ struct DoctorCommand: AsyncParsableCommand {
 }
 
 /// The flags with which `doctor` tells somebody of its findings.
-struct CallOptions: ParsableArguments {
+struct NotificationOptions: ParsableArguments {
     @Option(help: ArgumentHelp("POST a text to this URL when a finding begins, and when it ends.", valueName: "url"))
     var notify: String?
 
@@ -104,8 +104,8 @@ struct CallOptions: ParsableArguments {
     @Flag(help: "Only send a test message and a heartbeat, to this host's URLs unless others are given.")
     var testMessage = false
 
-    var request: CallRequest {
-        var request = CallRequest()
+    var request: NotificationRequest {
+        var request = NotificationRequest()
         request.notify = notify
         request.heartbeat = heartbeat
         request.notifyAfter = notifyAfter

@@ -7,7 +7,7 @@ import MartletSystemIO
 import MartletToolSupport
 import MartletTransportSecurity
 
-/// A `CallLedger` and its files, which are JSON. One run at a time holds them.
+/// A `NotificationLedger` and its files, which are JSON. One run at a time holds them.
 ///
 /// The whole ledger is in memory, below /run, so that a quiet run writes nothing to the card, and a card that has turned
 /// read-only is still reported. Its lasting part has a copy on the disk, which is read after a reboot.
@@ -15,7 +15,7 @@ package final class LedgerFiles {
     private static let memoryFolder = "/run/martlet-doctor"
     private static let diskFolder = "/var/lib/martlet-doctor"
 
-    var ledger: CallLedger
+    var ledger: NotificationLedger
     private let path: String
     private let copyPath: String?
     private let lock: Int32
@@ -41,7 +41,7 @@ package final class LedgerFiles {
         path = paths.working
         copyPath = paths.copy
         // Without its ledger the doctor repeats messages, which is better than sending none.
-        ledger = Self.read(paths.working) ?? paths.copy.flatMap(Self.read) ?? CallLedger()
+        ledger = Self.read(paths.working) ?? paths.copy.flatMap(Self.read) ?? NotificationLedger()
         let boot = (try? HostFiles.read("/proc/sys/kernel/random/boot_id"))?.trimmed ?? ""
         ledger.enter(boot: "boot " + boot, now: Self.now)
     }
@@ -55,7 +55,7 @@ package final class LedgerFiles {
                 throw CommandError(.io, error.message)
             }
         }
-        guard let copyPath, Self.read(copyPath) ?? CallLedger() != ledger.lasting else { return }
+        guard let copyPath, Self.read(copyPath) ?? NotificationLedger() != ledger.lasting else { return }
         do {
             mkdir(Self.diskFolder, 0o700)
             try SecretFile.write(ledger.lasting.json, to: copyPath, isSecret: true)
@@ -63,5 +63,7 @@ package final class LedgerFiles {
         } catch { Output.error("Warning: a reboot may repeat or lose messages: \(error)") }
     }
 
-    private static func read(_ path: String) -> CallLedger? { try? CallLedger(json: SecretFile.read(path)) }
+    private static func read(_ path: String) -> NotificationLedger? {
+        try? NotificationLedger(json: SecretFile.read(path))
+    }
 }

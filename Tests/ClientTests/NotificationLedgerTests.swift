@@ -6,9 +6,9 @@ import Testing
 @testable import MartletDoctor
 
 /// Which messages a series of verdicts causes. The runs are two minutes apart.
-@Suite struct CallLedgerTests {
+@Suite struct NotificationLedgerTests {
     private struct Timer {
-        var ledger = CallLedger()
+        var ledger = NotificationLedger()
         var now = 1000.0
         var ignored: Set<String> = []
 
@@ -52,9 +52,9 @@ import Testing
         var timer = Timer()
         let down = Self.finding("pi2 does not answer.", rule: .memberDown, .critical)
         #expect(timer.run(down) + timer.run(down) + timer.run() + timer.run() + timer.run(down) == [])
-        for rule in CallLedger.quietRules { #expect(timer.announce(Self.finding("Slow.", rule: rule)) == []) }
+        for rule in NotificationLedger.quietRules { #expect(timer.announce(Self.finding("Slow.", rule: rule)) == []) }
         #expect(timer.announce(Self.finding("Noted.", .note)) == [])
-        #expect(timer.ledger.lasting == CallLedger())
+        #expect(timer.ledger.lasting == NotificationLedger())
     }
 
     @Test("another member and a higher severity are news, but a lower severity is not")
@@ -87,7 +87,7 @@ import Testing
     func reboot() throws {
         var timer = Timer()
         _ = timer.announce(low)
-        timer.ledger = try CallLedger(json: timer.ledger.lasting.json)
+        timer.ledger = try NotificationLedger(json: timer.ledger.lasting.json)
         timer.now = 5
         timer.ledger.enter(boot: "second", now: timer.now)
         var ignoring = timer

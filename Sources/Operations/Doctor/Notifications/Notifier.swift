@@ -4,7 +4,7 @@ package import MartletPrimitives
 package import MartletToolSupport
 
 /// Whom a run of `doctor` tells of its findings. The fields have the meaning of its flags.
-package struct CallRequest {
+package struct NotificationRequest {
     package var notify: String?
     package var heartbeat: String?
     package var notifyAfter = GoDuration.seconds(180)
@@ -17,15 +17,15 @@ package struct CallRequest {
     package var isGiven: Bool { notify != nil || heartbeat != nil || timer || testMessage }
 }
 
-/// Sends the messages that a `CallLedger` asks for, and the heartbeat.
-package struct Caller {
-    private let options: CallRequest
+/// Sends the messages that a `NotificationLedger` asks for, and the heartbeat.
+package struct Notifier {
+    private let options: NotificationRequest
     private let notify: Receiver?
     private let heartbeat: Receiver?
 
     package var isOn: Bool { options.isGiven }
 
-    package init(_ options: CallRequest, _ settings: DoctorSettings) throws(CommandError) {
+    package init(_ options: NotificationRequest, _ settings: DoctorSettings) throws(CommandError) {
         guard options.notifyAfter.nanoseconds >= 0 else { throw .badArguments("--notify-after must not be negative") }
         let namesURL = options.notify != nil || options.heartbeat != nil
         let usesSettings = options.timer || options.testMessage && !namesURL
@@ -67,7 +67,7 @@ package struct Caller {
         do throws(CommandError) {
             if let files { try await sendMessages(verdict, ignored, files) }
         } catch { failure = error }
-        if !verdict.findings.contains(where: CallLedger.calls) {
+        if !verdict.findings.contains(where: NotificationLedger.calls) {
             do throws(CommandError) { try await heartbeat?.fetch() } catch {
                 if let failure { Output.error("Error: \(failure)") }
                 throw error

@@ -7,7 +7,7 @@ import MartletToolSupport
 /// A finding begins when it is still there after `patience`, and ends when it has been away for as long. So a restart
 /// or an election causes no message, and a finding that comes and goes causes one. Times are seconds of the monotonic
 /// clock of one boot: the wall clock may be wrong, and may jump.
-struct CallLedger: Report, Equatable {
+struct NotificationLedger: Report, Equatable {
     /// A slow card causes these, and only a new disk ends them.
     static let quietRules: Set<Rule> = [.slowDisk, .frequentElections]
     private static let outboxMessagesMax = 100
@@ -55,11 +55,11 @@ struct CallLedger: Report, Equatable {
     }
 
     /// The part that must outlive a reboot. It changes only with a message.
-    var lasting: CallLedger {
+    var lasting: NotificationLedger {
         let announced = entries.filter { !$0.announced.isEmpty }.map {
             Entry(rule: $0.rule, member: $0.member, announced: $0.announced, isCritical: $0.isCritical)
         }
-        return CallLedger(entries: announced, outbox: outbox)
+        return NotificationLedger(entries: announced, outbox: outbox)
     }
 
     /// Drops the times of another boot.
@@ -134,7 +134,7 @@ struct CallLedger: Report, Equatable {
 
 extension Verdict.Coverage {
     /// True if the verdict would have the entry's finding if that were still there.
-    fileprivate func covers(_ entry: CallLedger.Entry) -> Bool {
+    fileprivate func covers(_ entry: NotificationLedger.Entry) -> Bool {
         isWhole && !skippedRules.contains { $0.rawValue == entry.rule } && !silentNames.contains(entry.member)
     }
 }
