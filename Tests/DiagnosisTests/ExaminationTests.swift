@@ -86,7 +86,7 @@ struct ExaminationTests {
         func found(_ rule: String, _ change: (inout MemberReport) -> Void) -> Finding? {
             findings {
                 ($0.report!.time, $0.report!.backupTime, $0.report!.backupIntervalSeconds) = (9000, 100, 60)
-                $0.report?.backups.isPlaceFull = true
+                $0.report?.backups.isLocationFull = true
                 change(&$0.report!)
             }.first { $0.rule == rule }
         }

@@ -283,7 +283,7 @@ import Testing
 
     @Test func theRemedyForEncryptedBackupsNamesTheirKey() {
         var remedies = Remedies(dataDirectory: "/data")
-        remedies.backupPlace = "/backups"
+        remedies.backupLocation = "/backups"
         #expect(remedies.text(.restore).contains("restore /backups --data-dir /data --replace`"))
         remedies.encryptsBackups = true
         #expect(remedies.text(.restore).contains("restore /backups --identity FILE --data-dir /data --replace`"))

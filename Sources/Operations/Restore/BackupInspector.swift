@@ -21,7 +21,7 @@ package struct BackupInspector {
         ("namespaces", "namespaces"), ("minions", "nodes"), ("pods", "pods"), ("secrets", "Secrets"),
     ]
 
-    private var place = PlaceSettings()
+    private var place = LocationSettings()
     private let identities: [AgeIdentity]
 
     /// - Parameter settings: The service's, which name the location.

@@ -48,7 +48,7 @@ package struct SnapshotRestore {
     package static let defaultPeerURL = "http://localhost:2380"
 
     /// Its address may also name a file, or with `salvages` a data directory.
-    let source: PlaceSettings
+    let source: LocationSettings
     let dataDirectory: String
     package var logDirectory = ""
     package var revisionBump: Int64 = BackupRetention.revisionBump
@@ -71,7 +71,7 @@ package struct SnapshotRestore {
     /// A port that the caller has opened on this host. What answers there is no member.
     package var heldPort: Int?
 
-    package init(source: PlaceSettings, dataDirectory: String) {
+    package init(source: LocationSettings, dataDirectory: String) {
         self.source = source
         self.dataDirectory = dataDirectory
     }
@@ -212,9 +212,9 @@ package struct SnapshotRestore {
     }
 }
 
-extension PlaceSettings {
+extension LocationSettings {
     /// Opens the location for a command, which may sleep between its attempts.
-    package func openWaiting() throws -> any BackupPlace {
+    package func openWaiting() throws -> any BackupLocation {
         try open(createsFolder: false) { milliseconds in
             usleep(UInt32(milliseconds) * 1000)
             return false

@@ -11,18 +11,18 @@ package final class BackupUpload {
     }
 
     package let name: BackupName
-    private let place: any BackupPlace
+    private let place: any BackupLocation
     /// Nil until the last chunk was handed to the place.
     package private(set) var receipt: BackupReceipt?
 
-    package init(_ name: BackupName, to place: any BackupPlace) {
+    package init(_ name: BackupName, to place: any BackupLocation) {
         self.name = name
         self.place = place
     }
 
     /// Returns whether a file was written for exactly these recipients; false for an encrypted one of an earlier release.
     package static func isWritten(
-        _ name: BackupName, at place: any BackupPlace, for recipients: [AgeRecipient]
+        _ name: BackupName, at place: any BackupLocation, for recipients: [AgeRecipient]
     ) throws -> Bool {
         guard name.isEncrypted, !recipients.isEmpty else { return name.isEncrypted == !recipients.isEmpty }
         // Each recipient takes about 100 bytes before the label.
@@ -52,7 +52,7 @@ package final class BackupUpload {
 
     /// Reads the file back. Throws `Mismatch` if it differs, and tries to remove it then.
     package static func verify(
-        _ receipt: BackupReceipt, at place: any BackupPlace, eachChunk: () throws -> Void = {}
+        _ receipt: BackupReceipt, at place: any BackupLocation, eachChunk: () throws -> Void = {}
     ) throws {
         let (name, sizeBytes) = (receipt.name, receipt.sizeBytes)
         let (next, digest) = (place.chunks(of: name.text), Digest(.sha256))

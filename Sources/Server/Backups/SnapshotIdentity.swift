@@ -62,7 +62,7 @@ package struct SnapshotIdentity: Sendable {
 extension SnapshotIdentity {
     /// Reads a file of a place.
     package init(
-        of name: String, at place: any BackupPlace, identities: [AgeIdentity] = [], eachChunk: () throws -> Void = {}
+        of name: String, at place: any BackupLocation, identities: [AgeIdentity] = [], eachChunk: () throws -> Void = {}
     ) throws {
         let source = try AgeReader(identities: identities, source: place.chunks(of: name))
         let scan = Scan()

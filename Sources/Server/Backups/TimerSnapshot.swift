@@ -8,12 +8,12 @@ package final class TimerSnapshot: SnapshotTarget {
     package static let uncheckedName = "unchecked"
 
     /// Set if the file was given up.
-    package private(set) var full: PlaceFull?
+    package private(set) var full: LocationFull?
     private let folder: BackupFolder
     private let scan = SnapshotIdentity.Scan()
     private var file: SnapshotFile?
 
-    package init(in settings: PlaceSettings) throws {
+    package init(in settings: LocationSettings) throws {
         folder = BackupFolder(path: settings.address, isCreated: false, sparedFolders: settings.sparedFolders)
         try unlessFull { file = try SnapshotFile(partOf: "\(folder.path)/\(Self.uncheckedName)") }
     }
@@ -33,7 +33,7 @@ package final class TimerSnapshot: SnapshotTarget {
 
     private func unlessFull(_ body: () throws -> Void) throws {
         guard full == nil else { return }
-        do { try folder.explaining(body) } catch let error as PlaceFull {
+        do { try folder.explaining(body) } catch let error as LocationFull {
             full = error
             file = nil
         }

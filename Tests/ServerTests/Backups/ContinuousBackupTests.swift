@@ -26,7 +26,7 @@ extension ServerTests {
             _ target: BackupTarget, from folder: String, history: String? = nil,
             warn: (String) -> Void = { Issue.record("\($0)") }
         ) throws -> State {
-            var settings = PlaceSettings()
+            var settings = LocationSettings()
             settings.address = folder
             let archive = try BackupArchive(
                 try settings.open(createsFolder: false) { _ in false }, address: folder, identities: [],

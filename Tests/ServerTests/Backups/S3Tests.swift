@@ -46,7 +46,7 @@ extension ServerTests {
                 for name in ["busy", "loses-answer", "b/martlet-a", "b/martlet-b"] { try bucket.write(name) }
                 let content = Bytes(Array(try randomData(count: 12 << 20)))
                 let names = try await onThread {
-                    var settings = PlaceSettings()
+                    var settings = LocationSettings()
                     (settings.address, settings.s3Endpoint) = ("s3://b", "http://localhost:\(bucket.port)")
                     (settings.s3CredentialsFile, settings.s3UsesVirtualHost) = (bucket.folder.path("keys"), true)
                     let place = try settings.open(createsFolder: false) { _ in false }

@@ -44,7 +44,7 @@ package struct Remedies: Sendable {
     /// `--auto-repair`.
     package var repairs = true
     /// `--backup-to`; empty without backups.
-    package var backupPlace = ""
+    package var backupLocation = ""
     package var encryptsBackups = false
     /// The scheme of the member's peer URLs.
     package var peerScheme = "http"
@@ -156,7 +156,7 @@ package struct Remedies: Sendable {
         let log: String = logDirectory.isEmpty ? "" : " --wal-dir \(logDirectory)"
         let target: String = "--data-dir \(dataDirectory)\(log) --replace"
         let source: String =
-            (backupPlace.isEmpty ? "BACKUP" : backupPlace) + (encryptsBackups ? " --identity FILE" : "")
+            (backupLocation.isEmpty ? "BACKUP" : backupLocation) + (encryptsBackups ? " --identity FILE" : "")
         let command: String = isSetUp ? "restore" : "snapshot restore \(source) \(target)"
         return "restore a backup with `martletctl \(command)`, or rescue what is intact with `martletctl snapshot "
             + "restore --salvage \(dataDirectory) \(target)`"

@@ -28,7 +28,7 @@ struct BackupListCommand: ParsableCommand {
         help: "List the histories, with the members and the number of keys in the newest state of each.")
     var listsHistories = false
 
-    @OptionGroup var options: PlaceOptions
+    @OptionGroup var options: LocationOptions
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
@@ -117,15 +117,15 @@ struct WalkOptions: ParsableArguments {
     @Option(help: "Leave out what is before this time: RFC 3339, or a duration such as \"2h ago\".")
     var since: String?
 
-    @OptionGroup var options: PlaceOptions
+    @OptionGroup var options: LocationOptions
 
     /// Calls `body` for each chain, with the time of `--since` and a function for problems. Fails after a problem.
     func forEachChain(
         _ body: (BackupArchive, BackupChain, Int, (String) -> Void) throws -> Void
     ) throws -> BackupArchive {
-        let seconds = try since.map { try PlaceOptions.time($0, flag: "--since") } ?? 0
+        let seconds = try since.map { try LocationOptions.time($0, flag: "--since") } ?? 0
         let archive = try options.open(place)
-        try PlaceOptions.checkClock(for: since, against: archive)
+        try LocationOptions.checkClock(for: since, against: archive)
         for warning in archive.warnings(since: seconds) { Output.error("Warning: \(warning)") }
         var count = 0
         for chain in archive.chains {

@@ -41,7 +41,7 @@ struct IdentityOptions: ParsableArguments {
 }
 
 /// The flags that describe a place with backups. Those for S3 have the server's names and variables.
-struct PlaceOptions: ParsableArguments {
+struct LocationOptions: ParsableArguments {
     @OptionGroup var keys: IdentityOptions
 
     @Option(help: "Use only the chain with this number, which `backup list` shows.")
@@ -71,11 +71,11 @@ struct PlaceOptions: ParsableArguments {
         name: .customLong("backup-s3-virtual-host"), help: "Address the bucket as BUCKET.HOST instead of HOST/BUCKET.")
     var usesVirtualHost = false
 
-    func settings(_ address: String) -> PlaceSettings {
+    func settings(_ address: String) -> LocationSettings {
         func variable(_ name: String) -> String? {
             Environment.value("ETCD_BACKUP_S3_" + name).flatMap { $0.isEmpty ? nil : $0 }
         }
-        var settings = PlaceSettings()
+        var settings = LocationSettings()
         settings.address = address
         settings.s3Endpoint = endpoint ?? variable("ENDPOINT") ?? ""
         settings.s3Region = region ?? variable("REGION") ?? settings.s3Region
@@ -86,14 +86,14 @@ struct PlaceOptions: ParsableArguments {
         return settings
     }
 
-    func openPlace(_ address: String) throws(CommandError) -> any BackupPlace {
+    func openLocation(_ address: String) throws(CommandError) -> any BackupLocation {
         for warning in settings(address).warnings { Output.error("Warning: \(warning)") }
         return try failingCommand { try settings(address).openWaiting() }
     }
 
     func open(_ address: String) throws(CommandError) -> BackupArchive {
         let identities = try keys.read()
-        let place = try openPlace(address)
+        let place = try openLocation(address)
         return try failingCommand {
             try BackupArchive(place, address: address, identities: identities, chain: chain, history: history)
         }

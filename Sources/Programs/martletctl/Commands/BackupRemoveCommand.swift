@@ -17,7 +17,7 @@ struct BackupRemoveCommand: ParsableCommand {
     @Flag(help: "Remove the files.")
     var yes = false
 
-    @OptionGroup var options: PlaceOptions
+    @OptionGroup var options: LocationOptions
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
@@ -27,7 +27,7 @@ struct BackupRemoveCommand: ParsableCommand {
         guard options.chain == nil else {
             throw CommandError.badArguments("backup remove takes a whole history: leave out --chain")
         }
-        let location = try options.openPlace(place)
+        let location = try options.openLocation(place)
         let identities = try options.keys.read()
         let all = try failingCommand { try location.files(in: .all) }.map { file in
             // Only the content of an earlier release's snapshot can prove its history.

@@ -48,7 +48,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
         guard keep > 0, keepDaily >= 0, keepWeekly >= 0 else {
             throw CommandError.badArguments("--keep must be at least 1, and --keep-daily and --keep-weekly at least 0")
         }
-        var settings = PlaceSettings()
+        var settings = LocationSettings()
         settings.address = folder
         guard !settings.isURL else { throw CommandError.badArguments("backup save needs a folder") }
         settings.sparedFolders = spare.map { [$0] } ?? []
@@ -99,7 +99,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
     }
 
     /// Reads the new file back, gives it its name, and removes the files that it replaces.
-    private func adopt(at place: any BackupPlace) throws {
+    private func adopt(at place: any BackupLocation) throws {
         let identity = try checked(SnapshotIdentity(of: TimerSnapshot.uncheckedName, at: place))
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
@@ -115,7 +115,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
 
     /// Returns whether it has removed anything.
     @discardableResult
-    private func prune(_ place: any BackupPlace, newest: BackupName?, _ identity: SnapshotIdentity) throws -> Bool {
+    private func prune(_ place: any BackupLocation, newest: BackupName?, _ identity: SnapshotIdentity) throws -> Bool {
         let files = try place.files(in: .all).filter(\.name.isOfTimer).map { file in
             var file = file
             // A snapshot from before the first request has no founding. It has no keys either, unless a restore has made

@@ -100,7 +100,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(help: "With --salvage: the --wal-dir of the damaged member.", completion: .directory)
     var salvageWalDir = ""
 
-    @OptionGroup var place: PlaceOptions
+    @OptionGroup var place: LocationOptions
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
@@ -159,7 +159,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     private func target() throws(CommandError) -> BackupTarget {
         guard let toRevision else {
             guard let toTime else { return .newest }
-            return .time(try PlaceOptions.time(toTime, flag: "--to-time"))
+            return .time(try LocationOptions.time(toTime, flag: "--to-time"))
         }
         guard toTime == nil else { throw .badArguments("--to-revision and --to-time exclude each other") }
         guard toRevision > 0 else { throw .badArguments("--to-revision must be positive") }

@@ -35,7 +35,7 @@ struct DeletedCommand: AsyncParsableCommand {
 
     func run() async throws {
         let text = since.map { GoDuration($0) == nil ? $0 : $0 + " ago" }
-        let named = try text.map { try PlaceOptions.time($0, flag: "--since") }
+        let named = try text.map { try LocationOptions.time($0, flag: "--since") }
         try origin.check()
         let isJSON = try global.wantsJSON()
         let objects = try ResourceOptions.parse(["--storage-prefix=" + storagePrefix])

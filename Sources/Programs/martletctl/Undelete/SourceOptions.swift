@@ -16,9 +16,9 @@ struct OriginOptions: ParsableArguments {
     @Flag(help: "Accept a snapshot without its hash, such as a copy of a member's data file.")
     var skipHashCheck = false
 
-    @OptionGroup var place: PlaceOptions
+    @OptionGroup var place: LocationOptions
 
-    private var isPlace: Bool {
+    private var isLocation: Bool {
         from.map { place.settings($0).isURL || (try? SystemFileSystem().isDirectory($0)) == true } ?? false
     }
 
@@ -39,10 +39,10 @@ struct OriginOptions: ParsableArguments {
 
     func check(needsTimes: Bool = false) throws(CommandError) {
         guard from != "" else { throw .badArguments("--from names no source") }
-        if let from, !isPlace, (try? SystemFileSystem().exists(from)) == false {
+        if let from, !isLocation, (try? SystemFileSystem().exists(from)) == false {
             throw .failure("\(from) does not exist")
         }
-        guard isPlace || !needsTimes && place.chain == nil && place.history == nil else {
+        guard isLocation || !needsTimes && place.chain == nil && place.history == nil else {
             throw .badArguments(
                 "--to-time, --chain and --history need --from with a folder or a bucket. A store and a snapshot have no times: "
                     + "use --to-revision")
@@ -52,7 +52,7 @@ struct OriginOptions: ParsableArguments {
     /// - Parameter relativeTime: A time that the user has given. If it counts from now, the clock must be right.
     func open(_ progress: ProgressDisplay, relativeTime: String?) throws(CommandError) -> UndeleteSource {
         guard let from else { return UndeleteSource(.history, flags: words) }
-        guard isPlace else {
+        guard isLocation else {
             let identities = try place.keys.read()
             return UndeleteSource(
                 .snapshot(path: from, identities: identities, checksHash: !skipHashCheck), flags: words)
@@ -64,7 +64,7 @@ struct OriginOptions: ParsableArguments {
         {
             throw .failure("the backups are encrypted: name the private key with --identity")
         }
-        try PlaceOptions.checkClock(for: relativeTime, against: archive)
+        try LocationOptions.checkClock(for: relativeTime, against: archive)
         return UndeleteSource(.backups(archive, address: from), flags: words)
     }
 }
@@ -83,14 +83,14 @@ struct MomentOptions: ParsableArguments {
             throw .badArguments("--to-revision and --to-time exclude each other")
         }
         guard toRevision ?? 1 > 0 else { throw .badArguments("--to-revision must be positive") }
-        if let toTime { _ = try PlaceOptions.time(toTime, flag: "--to-time") }
+        if let toTime { _ = try LocationOptions.time(toTime, flag: "--to-time") }
         try origin.check(needsTimes: toTime != nil)
     }
 
     func open(_ origin: OriginOptions, _ progress: ProgressDisplay) throws(CommandError) -> UndeleteSource {
         var source = try origin.open(progress, relativeTime: toTime)
         source.toRevision = toRevision
-        if let toTime { source.toSeconds = try PlaceOptions.time(toTime, flag: "--to-time") }
+        if let toTime { source.toSeconds = try LocationOptions.time(toTime, flag: "--to-time") }
         return source
     }
 }

@@ -28,7 +28,7 @@ package final class BackupArchive {
     package var replacedHistories: [UInt64] = []
     /// By the names of the files.
     let sizes: [String: Int]
-    private let place: any BackupPlace
+    private let place: any BackupLocation
     private let identities: [AgeIdentity]
     /// The first bytes of the pieces that are needed next.
     private var readAhead: [String: Bytes] = [:]
@@ -37,7 +37,7 @@ package final class BackupArchive {
     ///   - chain: The number or the whole ID of the only chain to use; nil for all.
     ///   - history: The ID of the only history to use; nil for all.
     package init(
-        _ place: any BackupPlace, address: String, identities: [AgeIdentity], chain: String? = nil,
+        _ place: any BackupLocation, address: String, identities: [AgeIdentity], chain: String? = nil,
         history: String? = nil
     ) throws {
         self.place = place

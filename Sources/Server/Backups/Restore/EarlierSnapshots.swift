@@ -6,7 +6,7 @@ import MartletSnapshots
 /// Finds the entries and histories that the names of snapshots lack up to version 0.3. The result is good enough to
 /// choose a backup, but no proof for a removal: most files get the history of their neighbour.
 struct EarlierSnapshots {
-    let place: any BackupPlace
+    let place: any BackupLocation
     let identities: [AgeIdentity]
 
     /// A file that cannot be read keeps its name. It is reported when it is needed.

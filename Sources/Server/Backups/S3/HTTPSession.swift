@@ -69,7 +69,7 @@ final class HTTPSession {
                 reasons.append("the bucket's region is \(region)")
             }
             let text = "\(request): \(reasons.joined(separator: ": "))"
-            if status == 507 || Self.fullCodes.contains(code ?? "") { throw PlaceFull(description: text) }
+            if status == 507 || Self.fullCodes.contains(code ?? "") { throw LocationFull(description: text) }
             throw TransferError(text)
         }
 

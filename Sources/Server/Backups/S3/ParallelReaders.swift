@@ -7,12 +7,12 @@ final class ParallelReaders {
 
     /// The share of one thread. Only that thread uses it, from its start until it is joined.
     private final class Share {
-        let place: any BackupPlace
+        let place: any BackupLocation
         var names: [String] = []
         var count = 0
         var starts: [String: Bytes] = [:]
 
-        init(_ place: any BackupPlace) { self.place = place }
+        init(_ place: any BackupLocation) { self.place = place }
 
         func read() {
             for name in names {
@@ -26,10 +26,10 @@ final class ParallelReaders {
     /// They keep their connections from one call to the next.
     private var shares: [Share] = []
 
-    /// See `BackupPlace.readStarts`.
+    /// See `BackupLocation.readStarts`.
     ///
     /// - Parameter open: Opens the place for one more thread.
-    func read(_ names: [String], bytes count: Int, open: () throws -> any BackupPlace) -> [String: Bytes] {
+    func read(_ names: [String], bytes count: Int, open: () throws -> any BackupLocation) -> [String: Bytes] {
         while shares.count < min(names.count, Self.readerCount), let place = try? open() { shares.append(Share(place)) }
         var threads: [pthread_t] = []
         for (number, share) in shares.enumerated() {

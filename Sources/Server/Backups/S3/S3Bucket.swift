@@ -5,14 +5,14 @@ import MartletTransportSecurity
 
 /// Backups in a bucket of an S3 server. A backup is uploaded in parts while it is made, so it needs no local disk.
 /// Source: the API reference of Amazon S3.
-struct S3Bucket: BackupPlace {
+struct S3Bucket: BackupLocation {
     static let scheme = "s3://"
     /// S3 accepts up to 10,000 parts of at least 5 MiB. Some servers require parts of equal size.
     private static let partBytes = 8 << 20
     /// S3 may take minutes to join the parts, and sends only a blank now and then.
     private static let completionSeconds = 1800
 
-    private let settings: PlaceSettings
+    private let settings: LocationSettings
     private let pause: BackupPause
     private let readers = ParallelReaders()
     private let session: HTTPSession
@@ -21,7 +21,7 @@ struct S3Bucket: BackupPlace {
     /// The prefix of the objects' names. It is empty or ends with a slash.
     private let folder: String
 
-    init(_ settings: PlaceSettings, pause: @escaping BackupPause) throws {
+    init(_ settings: LocationSettings, pause: @escaping BackupPause) throws {
         let parts = settings.address.dropFirst(Self.scheme.count).split(separator: "/").map { String($0) }
         let isPlain = parts.allSatisfy { HTTPSession.escaped($0) == $0 && $0 != "." && $0 != ".." }
         guard let bucket = parts.first, isPlain else {
@@ -44,17 +44,17 @@ struct S3Bucket: BackupPlace {
 
     func names() throws -> [String] { try entries(withPrefix: "", after: "").map(\.text) }
 
-    func entries(named names: [String]) throws -> [PlaceEntry] {
+    func entries(named names: [String]) throws -> [LocationEntry] {
         try names.flatMap { name in try entries(withPrefix: name, after: "").filter { $0.text == name } }
     }
 
-    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry] {
+    func entries(withPrefix prefix: String, after start: String) throws -> [LocationEntry] {
         // A bucket may have much else, and only the server writes backups there.
         let prefix = prefix.isEmpty ? "martlet-" : prefix
         let root = bucketURL + (settings.s3UsesVirtualHost ? "/" : "")
         let all = "list-type=2&prefix=" + HTTPSession.escaped(folder + prefix)
         func query(after key: String) -> String { "\(all)&start-after=\(HTTPSession.escaped(key))" }
-        var found: [PlaceEntry] = []
+        var found: [LocationEntry] = []
         var asked = [start.isEmpty ? all : query(after: folder + start)]
         while true {
             let page = try send("GET", "\(root)?\(asked[asked.count - 1])").checked()
@@ -63,7 +63,8 @@ struct S3Bucket: BackupPlace {
             for (position, key) in keys.enumerated() {
                 let text = String(key.dropFirst(folder.count))
                 guard text.hasPrefix(prefix), text > start else { continue }
-                found.append(PlaceEntry(text: text, sizeBytes: sizes.count == keys.count ? Int(sizes[position]) : nil))
+                found.append(
+                    LocationEntry(text: text, sizeBytes: sizes.count == keys.count ? Int(sizes[position]) : nil))
             }
             let token = page.texts(of: "NextContinuationToken").first ?? ""
             if token.isEmpty, page.texts(of: "IsTruncated") != ["true"] { return found }

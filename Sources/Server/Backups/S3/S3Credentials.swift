@@ -23,10 +23,10 @@ final class S3Credentials {
     private static let renewalSeconds = 300
 
     private let source: Source
-    private let settings: PlaceSettings
+    private let settings: LocationSettings
     private var temporary: (key: S3Key, expirySeconds: Int)?
 
-    init(_ settings: PlaceSettings) throws {
+    init(_ settings: LocationSettings) throws {
         self.settings = settings
         let profile = Self.variable("AWS_PROFILE") ?? "default"
         if !settings.s3CredentialsFile.isEmpty {

@@ -6,7 +6,7 @@ package struct BackupReport: Report {
     /// True if one of those histories has stopped writing, and the member began empty or has a lower revision.
     package var mayHaveLostData = false
     /// True if the place has no room, although nothing is left that the settings let go.
-    package var isPlaceFull = false
+    package var isLocationFull = false
     /// The members with a recipient, because of which this one writes nothing; empty if it writes.
     package var withheldFor = ""
     /// Likewise the members that may have one, because the member's list of them cannot be read.
@@ -19,7 +19,7 @@ package struct BackupReport: Report {
     package mutating func list(_ field: inout ReportFields) {
         field("otherHistories", &otherHistories)
         field("mayHaveLostData", &mayHaveLostData)
-        field("isPlaceFull", &isPlaceFull)
+        field("isPlaceFull", &isLocationFull)
         field("withheldFor", &withheldFor)
         field("otherBranch", &otherBranch)
         field("otherHistoryIDs", &otherHistoryIDs)

@@ -5,7 +5,7 @@ extension Examination {
         isSetUp ? ("", ", on that member's host") : (" PLACE", ", with the value of --backup-to as PLACE")
     }
 
-    mutating func checkBackupPlace(_ member: ObservedMember, _ report: MemberReport) {
+    mutating func checkBackupLocation(_ member: ObservedMember, _ report: MemberReport) {
         let backups = report.backups
         if !backups.withheldFor.isEmpty {
             add(
@@ -25,7 +25,7 @@ extension Examination {
                     + "directory, and run on its host:",
                 command: "systemctl restart \(service)")
         }
-        if backups.isPlaceFull {
+        if backups.isLocationFull {
             let thinning = report.flags.filter { $0.name.hasPrefix("backup-keep-") && $0.value != "0" }
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
             let others = backups.otherHistories.isEmpty ? "" : " remove another history with `backup remove`,"

@@ -70,7 +70,7 @@ package struct Examination {
         checkLag(member, report)
         checkWatches(member, report)
         checkBackups(member, report)
-        checkBackupPlace(member, report)
+        checkBackupLocation(member, report)
     }
 
     /// Applies the rules that also hold for a stopped member.

@@ -39,7 +39,7 @@ final class BackupMetrics: MetricsSection {
         report.otherHistories = Self.describe(findings.others)
         report.otherHistoryIDs = findings.others.compactMap { $0.history.id?.hex(width: 16) }
         report.mayHaveLostData = findings.mayHaveLostData
-        report.isPlaceFull = findings.isFull
+        report.isLocationFull = findings.isFull
         report.withheldFor = findings.withheldFor
         report.unknownRecipients = findings.unknownRecipients
         report.otherBranch = findings.otherBranch

@@ -5,7 +5,7 @@ import MartletPrimitives
 /// The settings of scheduled backups.
 package struct BackupSettings: Sendable {
     /// Its address is empty for no backups.
-    package var place: PlaceSettings = PlaceSettings()
+    package var place: LocationSettings = LocationSettings()
     package var intervalSeconds = 3600.0
     /// 0 without continuous backups.
     package var changesIntervalSeconds = 0.0
@@ -94,7 +94,7 @@ package struct BackupSettings: Sendable {
     }
 
     /// Opens the place for one thread.
-    func openPlace(pause: @escaping BackupPause) throws(ConfigurationError) -> any BackupPlace {
+    func openLocation(pause: @escaping BackupPause) throws(ConfigurationError) -> any BackupLocation {
         do {
             let opened = try place.open(createsFolder: true, pause: pause)
             return place.isBucket ? opened : GuardedFolder(opened, path: place.address, pause: pause)

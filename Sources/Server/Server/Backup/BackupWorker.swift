@@ -30,14 +30,14 @@ final class BackupWorker: @unchecked Sendable {
 
     /// Cancels the action that is under way.
     let isStopped: Latch
-    private let place: any BackupPlace
+    private let place: any BackupLocation
     private let recipients: [AgeRecipient]
     private let uploadSecondsMax: Int
     private let held: Held
 
     init(_ settings: BackupSettings, recipients: [AgeRecipient]) throws(ConfigurationError) {
         let (isStopped, held) = (Latch(), Held())
-        place = try settings.openPlace { milliseconds in
+        place = try settings.openLocation { milliseconds in
             held.image?.checkLimits()
             return isStopped.wait(milliseconds: milliseconds)
         }
@@ -92,7 +92,8 @@ final class BackupWorker: @unchecked Sendable {
     }
 
     private static func failure(_ error: any Error, receipt: BackupReceipt? = nil) -> BackupFailure {
-        let kind: BackupFailure.Kind = error is PlaceFull ? .full : error is BackupUpload.Mismatch ? .mismatch : .other
+        let kind: BackupFailure.Kind =
+            error is LocationFull ? .full : error is BackupUpload.Mismatch ? .mismatch : .other
         return BackupFailure(kind, "\(error)", receipt: receipt)
     }
 

@@ -7,7 +7,7 @@ import Synchronization
 
 /// A folder whose calls run on another thread. A network folder can hold a system call for ever, and the caller must
 /// still be able to close the store's image and to stop. Used by one thread at a time.
-final class GuardedFolder: BackupPlace {
+final class GuardedFolder: BackupLocation {
     private static let pollMilliseconds = 100
     /// A call is given up after this time without progress.
     private static let patienceSeconds: UInt64 = 120
@@ -58,14 +58,14 @@ final class GuardedFolder: BackupPlace {
         }
     }
 
-    private let folder: any BackupPlace
+    private let folder: any BackupLocation
     private let path: String
     private let pause: BackupPause
     /// A call that was given up. No other begins until it has returned, so a folder holds one thread at most.
     private var stuck: (call: Call, thread: WorkerThread)?
 
     /// - Parameter pause: Called now and then while a call is under way.
-    init(_ folder: any BackupPlace, path: String, pause: @escaping BackupPause) {
+    init(_ folder: any BackupLocation, path: String, pause: @escaping BackupPause) {
         self.folder = folder
         self.path = path
         self.pause = pause
@@ -73,11 +73,11 @@ final class GuardedFolder: BackupPlace {
 
     func names() throws -> [String] { try perform { [folder] _ in try folder.names() } }
 
-    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry] {
+    func entries(withPrefix prefix: String, after start: String) throws -> [LocationEntry] {
         try perform { [folder] _ in try folder.entries(withPrefix: prefix, after: start) }
     }
 
-    func entries(named names: [String]) throws -> [PlaceEntry] {
+    func entries(named names: [String]) throws -> [LocationEntry] {
         try perform { [folder] _ in try folder.entries(named: names) }
     }
 

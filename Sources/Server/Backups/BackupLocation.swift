@@ -1,6 +1,6 @@
 // Backups: what the server, which makes backups, shares with martletctl, which restores them.
 //
-// - `BackupPlace`: a folder or a bucket. `BackupUpload` writes and verifies a file there.
+// - `BackupLocation`: a folder or a bucket. `BackupUpload` writes and verifies a file there.
 // - `ChangePiece`: the format of committed entries. `AgeWriter`, `AgeReader`: encryption.
 // - `BackupChoice`, `BackupArchive`: choose the files for a moment, and rebuild its store.
 //
@@ -16,13 +16,13 @@ package import MartletPrimitives
 import MartletSystemIO
 
 /// A place for backups.
-package protocol BackupPlace {
+package protocol BackupLocation {
     /// The names of the files, in any order.
     func names() throws -> [String]
     /// The files whose names begin with `prefix` and sort after `start`. A bucket needs fewer requests for these.
-    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry]
+    func entries(withPrefix prefix: String, after start: String) throws -> [LocationEntry]
     /// Those of these files that exist. The cost does not depend on the number of other files.
-    func entries(named names: [String]) throws -> [PlaceEntry]
+    func entries(named names: [String]) throws -> [LocationEntry]
     /// Stores the chunks that `next` returns. The name appears only when all of them are stored.
     func write(_ name: String, chunks next: () throws -> Bytes?) throws
     /// Returns fewer bytes at the end of the file.
@@ -34,20 +34,20 @@ package protocol BackupPlace {
 }
 
 /// A file of any kind at a place.
-package struct PlaceEntry: Sendable {
+package struct LocationEntry: Sendable {
     let text: String
     /// Nil if the place does not tell.
     let sizeBytes: Int?
 }
 
 /// A place has no room for a file.
-package struct PlaceFull: Error, CustomStringConvertible {
+package struct LocationFull: Error, CustomStringConvertible {
     package let description: String
 }
 
-extension BackupPlace {
+extension BackupLocation {
     package func files(in scope: ListingScope) throws -> [BackupFile] {
-        let found: [PlaceEntry]
+        let found: [LocationEntry]
         switch scope {
         case .all: found = try entries(withPrefix: "", after: "")
         case .chain(let chain, let first):
@@ -76,7 +76,7 @@ extension BackupPlace {
 package typealias BackupPause = (_ milliseconds: Int) -> Bool
 
 /// The address of a place, and the settings of its S3 server.
-package struct PlaceSettings: Sendable {
+package struct LocationSettings: Sendable {
     /// A folder, or `s3://BUCKET/PREFIX`.
     package var address = ""
     /// Empty for Amazon's endpoint of the region.
@@ -115,7 +115,7 @@ package struct PlaceSettings: Sendable {
     /// Checks the settings, but does not contact the place: an outage there must not keep a member from starting.
     ///
     /// - Parameter createsFolder: True to create a missing folder whose parent exists.
-    package func open(createsFolder: Bool, pause: @escaping BackupPause) throws -> any BackupPlace {
+    package func open(createsFolder: Bool, pause: @escaping BackupPause) throws -> any BackupLocation {
         if isBucket { return try S3Bucket(self, pause: pause) }
         guard !isURL else { throw TransferError("the backup location must be a folder or s3://BUCKET/PREFIX") }
         return BackupFolder(path: address, isCreated: createsFolder, sparedFolders: sparedFolders)
@@ -128,7 +128,7 @@ package struct PlaceSettings: Sendable {
 }
 
 /// Backups in a folder.
-struct BackupFolder: BackupPlace {
+struct BackupFolder: BackupLocation {
     /// The store's own disk keeps a quarter of its size free, or this much if that is less.
     private static let reserveBytesMax = 512 << 20
     /// With less than this, a folder is full whatever the error says.
@@ -144,15 +144,15 @@ struct BackupFolder: BackupPlace {
         return try asOwnerIfRefused(of: path) { () throws(IOError) in try files.list(path) }
     }
 
-    func entries(withPrefix prefix: String, after start: String) throws -> [PlaceEntry] {
+    func entries(withPrefix prefix: String, after start: String) throws -> [LocationEntry] {
         try names().filter { $0.utf8.starts(with: prefix.utf8) && $0 > start }.map {
-            PlaceEntry(text: $0, sizeBytes: try? size(of: $0))
+            LocationEntry(text: $0, sizeBytes: try? size(of: $0))
         }
     }
 
-    func entries(named names: [String]) throws -> [PlaceEntry] {
+    func entries(named names: [String]) throws -> [LocationEntry] {
         try names.compactMap { name in
-            do throws(IOError) { return PlaceEntry(text: name, sizeBytes: try size(of: name)) } catch {
+            do throws(IOError) { return LocationEntry(text: name, sizeBytes: try size(of: name)) } catch {
                 guard error.errno == ENOENT else { throw error }
                 return nil
             }
@@ -176,7 +176,8 @@ struct BackupFolder: BackupPlace {
     func checkRoom(for count: Int) throws {
         let reserveBytes = reserveBytes
         guard reserveBytes > 0, try files.freeBytes(path) < reserveBytes + count else { return }
-        throw PlaceFull(description: "\(path) is on the store's disk, whose last \(reserveBytes >> 20) MiB stay free")
+        throw LocationFull(
+            description: "\(path) is on the store's disk, whose last \(reserveBytes >> 20) MiB stay free")
     }
 
     /// The room that backups must leave; 0 on another disk than the store's.
@@ -203,7 +204,7 @@ struct BackupFolder: BackupPlace {
             guard cause?.isNoSpace == true || (try? files.freeBytes(path)) ?? .max < Self.roomBytesMin else {
                 throw error
             }
-            throw PlaceFull(description: "\(error)")
+            throw LocationFull(description: "\(error)")
         }
     }
 
