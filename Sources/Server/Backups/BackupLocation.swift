@@ -1,7 +1,7 @@
 // Backups: what the server, which makes backups, shares with martletctl, which restores them.
 //
 // - `BackupLocation`: a folder or a bucket. `BackupUpload` writes and verifies a file there.
-// - `ChangePiece`: the format of committed entries. `AgeWriter`, `AgeReader`: encryption.
+// - `IncrementalFile`: the format of committed entries. `AgeWriter`, `AgeReader`: encryption.
 // - `BackupChoice`, `BackupArchive`: choose the files for a moment, and rebuild its store.
 //
 // The names of the files and all decisions are in BackupCore, which this module passes on to its users.

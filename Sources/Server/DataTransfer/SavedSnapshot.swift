@@ -92,7 +92,7 @@ package struct SavedSnapshot {
             image = Self.image(try store.makeWriter().header)
             guard image.appliedIndex > .zero else { throw TransferError("\(path) holds no data") }
         } else {
-            if checksHash { try forEachPiece(of: Self.pieces(file, "verifying", progress)) { _ in }.finish() }
+            if checksHash { try forEachIncrementalFile(of: Self.pieces(file, "verifying", progress)) { _ in }.finish() }
             let store = try EtcdStore(file)
             content = .etcd(store)
             image = DataDirectoryRestore.Image(
@@ -153,7 +153,9 @@ package struct SavedSnapshot {
             case .store(let source): try Self.copy(try source.makeWriter(), into: backend, progress, adjusting: adjust)
             case .martlet(let file):
                 let restore = try SnapshotRestore(into: backend)
-                let trailer = try forEachPiece(of: Self.pieces(file, "copying", progress)) { try restore.append($0) }
+                let trailer = try forEachIncrementalFile(of: Self.pieces(file, "copying", progress)) {
+                    try restore.append($0)
+                }
                 // The format's own checksums come first, because their errors name the place of the damage.
                 _ = try restore.finish(adjusting: adjust)
                 if checksHash { try trailer.finish() }

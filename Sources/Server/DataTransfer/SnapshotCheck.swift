@@ -41,7 +41,7 @@ extension SnapshotStatus {
         _ read: (_ offset: Int) throws -> Bytes, visit: (SnapshotRecord) throws -> Void = { _ in }
     ) throws -> SnapshotStatus {
         let reader = SnapshotReader()
-        let trailer = try forEachPiece(of: read) { piece in
+        let trailer = try forEachIncrementalFile(of: read) { piece in
             reader.append(piece)
             while let part = try reader.next() {
                 if case .records(let records) = part { try records.forEach(visit) }
@@ -54,7 +54,9 @@ extension SnapshotStatus {
 }
 
 /// Passes all pieces of a snapshot to `body`, and returns the unfinished check of its SHA-256.
-func forEachPiece(of read: (_ offset: Int) throws -> Bytes, _ body: (Bytes) throws -> Void) rethrows -> TrailerCheck {
+func forEachIncrementalFile(of read: (_ offset: Int) throws -> Bytes, _ body: (Bytes) throws -> Void) rethrows
+    -> TrailerCheck
+{
     var trailer = TrailerCheck()
     var offset = 0
     while case let piece = try read(offset), !piece.isEmpty {

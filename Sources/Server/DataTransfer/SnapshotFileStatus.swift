@@ -56,7 +56,7 @@ package struct SnapshotFileStatus: Sendable, Equatable {
         let store = try EtcdStore(file)
         let (hash, rowCount) = try store.checksum()
         if TrailerCheck.hasTrailer(sizeBytes: try file.size()) {
-            try forEachPiece(of: SavedSnapshot.pieces(file)) { _ in }.finish()
+            try forEachIncrementalFile(of: SavedSnapshot.pieces(file)) { _ in }.finish()
         }
         self.init(hash: hash, revision: store.currentRevision, keyCount: rowCount, sizeBytes: store.sizeBytes)
         version = store.storageVersion

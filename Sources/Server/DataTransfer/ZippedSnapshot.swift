@@ -70,7 +70,7 @@ struct ZippedSnapshot {
         directory.remove()
         var (writtenBytes, sum) = (0, crc32(0, nil, 0))
         let noSnapshot = problem("holds a file that is not a snapshot")
-        try forEachPiece { piece in
+        try forEachIncrementalFile { piece in
             guard piece.count <= sizeBytes - writtenBytes else { throw damaged }
             try file.write(piece, at: writtenBytes)
             sum = crc32(sum, piece.bindMemory(to: UInt8.self).baseAddress, UInt32(piece.count))
@@ -83,7 +83,7 @@ struct ZippedSnapshot {
         return file
     }
 
-    private func forEachPiece(_ body: (UnsafeRawBufferPointer) throws -> Void) throws {
+    private func forEachIncrementalFile(_ body: (UnsafeRawBufferPointer) throws -> Void) throws {
         // zlib's state must not move in memory.
         let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
         stream.initialize(to: z_stream())

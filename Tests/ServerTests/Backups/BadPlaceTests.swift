@@ -142,7 +142,7 @@ extension ServerTests {
                 #expect(result.output == "files:\n" && fileNames(in: scratch).isEmpty)
 
                 let piece = try #require(backupChains(in: place.path)[0].pieces.last.map { "\(place.path)/\($0.text)" })
-                try #require(truncate(piece, off_t(ChangePiece.bytesMax + 1)) == 0)
+                try #require(truncate(piece, off_t(IncrementalFile.bytesMax + 1)) == 0)
                 #expect(try await Tool.run(["backup", "verify", place.path]).errors.contains("larger than 256 MiB"))
             }
         }

@@ -99,14 +99,14 @@ extension ServerUnitTests {
             let late = ChangeBatch(
                 entries: [Entry(term: Term(3), index: LogIndex(7))], seconds: 9, revision: 4, stateHash: 7, isLate: true
             )
-            let piece = ChangePiece(chain: ChainID(number: 1, history: 7), batches: [batch, late])
+            let piece = IncrementalFile(chain: ChainID(number: 1, history: 7), batches: [batch, late])
             let bytes = piece.encoded().array
-            #expect(try ChangePiece(decoding: bytes) == piece)
+            #expect(try IncrementalFile(decoding: bytes) == piece)
             for place in bytes.indices {
                 var changed = bytes
                 changed[place] ^= 1
-                #expect(throws: (any Error).self) { try ChangePiece(decoding: changed) }
-                #expect(throws: (any Error).self) { try ChangePiece(decoding: Array(bytes[..<place])) }
+                #expect(throws: (any Error).self) { try IncrementalFile(decoding: changed) }
+                #expect(throws: (any Error).self) { try IncrementalFile(decoding: Array(bytes[..<place])) }
             }
         }
     }

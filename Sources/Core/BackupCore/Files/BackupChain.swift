@@ -10,7 +10,7 @@ package struct BackupChain: Sendable {
         package let start: BackupMoment
         package var end: BackupMoment
         package var snapshots: [BackupName]
-        package var pieceCount = 0
+        package var incrementalFileCount = 0
         /// Describes the missing entries after `end`, if later pieces exist.
         package var gap: String?
     }
@@ -86,7 +86,7 @@ package struct BackupChain: Sendable {
                 rest.removeFirst()
                 guard piece.end.index > span.end.index else { continue }
                 span.end = piece.end
-                span.pieceCount += 1
+                span.incrementalFileCount += 1
             }
             if !standsAlone(snapshot) { span.gap = rest.first.map { Self.missing(after: span.end, before: $0) } }
             spans.append(span)

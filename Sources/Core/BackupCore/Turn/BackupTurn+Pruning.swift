@@ -129,9 +129,9 @@ extension BackupTurn {
             pruning.queue = expired(newest: pruning.newest)[...]
         }
         // A snapshot that stays needs its pieces. There may be thousands, so a member that stops leaves them too.
-        let removesPieces = pruning.refusals.isEmpty && !member.isStopping
+        let removesIncrementalFiles = pruning.refusals.isEmpty && !member.isStopping
         if let next = pruning.queue?.first,
-            next.kind == .changes ? removesPieces : pruning.refusals.count < Self.refusalsMax
+            next.kind == .changes ? removesIncrementalFiles : pruning.refusals.count < Self.refusalsMax
         {
             snapshots.round.pruning = pruning
             return .remove(next.text)

@@ -50,7 +50,7 @@ struct BackupListCommand: ParsableCommand {
         for (chain, span) in spans {
             table.append([
                 chain.id?.description ?? chain.title, UTCTime.text(span.start.seconds), UTCTime.text(span.end.seconds),
-                revision(span.start), revision(span.end), "\(span.snapshots.count)", "\(span.pieceCount)",
+                revision(span.start), revision(span.end), "\(span.snapshots.count)", "\(span.incrementalFileCount)",
                 chain.history?.hex(width: 16) ?? "-",
             ])
         }
@@ -64,7 +64,7 @@ struct BackupListCommand: ParsableCommand {
                     json.field("fromRevision", unlessZero: span.start.revision)
                     json.field("toRevision", unlessZero: span.end.revision)
                     json.field("snapshots", span.snapshots.count)
-                    json.field("pieces", span.pieceCount)
+                    json.field("pieces", span.incrementalFileCount)
                     json.field("gap", unlessEmpty: span.gap ?? "")
                     json.field("history", unlessEmpty: chain.history?.hex(width: 16) ?? "")
                 }

@@ -188,7 +188,7 @@ package final class BackupArchive {
         var problem: String?
         for (position, name) in chain.pieces.enumerated() where name.end.index > replay.moment.index && !isDone() {
             guard name.first <= replay.moment.index.advanced(by: 1) else { break }
-            let piece: ChangePiece
+            let piece: IncrementalFile
             do { piece = try read(name, before: chain.pieces[position...].prefix(Self.readAheadCount), last) } catch {
                 problem = "\(error)"
                 continue
@@ -226,7 +226,7 @@ package final class BackupArchive {
     }
 
     /// Throws if the times run backwards inside the piece in which a time is looked for. Its name shows only the last.
-    private static func checkOrder(of piece: ChangePiece, after start: BackupMoment) throws {
+    private static func checkOrder(of piece: IncrementalFile, after start: BackupMoment) throws {
         var latest = start.seconds
         for batch in piece.batches where batch.end.index > start.index {
             guard batch.seconds + BackupTimeline.slackSeconds >= latest else {
@@ -248,7 +248,9 @@ package final class BackupArchive {
     /// - Parameters:
     ///   - next: This piece and those after it.
     ///   - last: The last entry that is needed.
-    private func read(_ name: BackupName, before next: ArraySlice<BackupName>, _ last: LogIndex) throws -> ChangePiece {
+    private func read(_ name: BackupName, before next: ArraySlice<BackupName>, _ last: LogIndex) throws
+        -> IncrementalFile
+    {
         if readAhead[name.text] == nil {
             readAhead = place.readStarts(of: next.filter { $0.first <= last }.map(\.text), bytes: Self.readAheadBytes)
         }
@@ -256,13 +258,13 @@ package final class BackupArchive {
             var start: Bytes? =
                 try readAhead.removeValue(forKey: name.text) ?? place.read(name.text, range: 0..<Self.readAheadBytes)
             let hasMore = start?.count == Self.readAheadBytes
-            let limit = ChangePiece.bytesMax
-            if hasMore, try !place.read(name.text, range: limit..<limit + 1).isEmpty { throw ChangePiece.oversize }
+            let limit = IncrementalFile.bytesMax
+            if hasMore, try !place.read(name.text, range: limit..<limit + 1).isEmpty { throw IncrementalFile.oversize }
             let rest = place.chunks(of: name.text, from: Self.readAheadBytes)
             let source = try AgeReader(identities: identities) { try start.take() ?? (hasMore ? rest() : nil) }
             var file: [UInt8] = []
             while let chunk = try source.next() { file += chunk.array }
-            let piece = try ChangePiece(decoding: file)
+            let piece = try IncrementalFile(decoding: file)
             guard piece.name(isEncrypted: name.isEncrypted) == name else {
                 throw TransferError("it is foreign: its content does not match its name")
             }

@@ -69,7 +69,7 @@ final class BackupWorker: @unchecked Sendable {
         case .list(let scope): return .listed(try place.files(in: scope))
         case .send(let batches, let name):
             guard let chain = name.chain else { invariantFailed("a piece belongs to a chain") }
-            var file: Bytes? = ChangePiece(chain: chain, batches: batches).encoded()
+            var file: Bytes? = IncrementalFile(chain: chain, batches: batches).encoded()
             return write(name) { file.take() }
         case .openImage: return .opened(try openImage(steps.context))
         case .writeImage(let name):

@@ -15,7 +15,7 @@ import MartletDataTransfer
 package import MartletPrimitives
 
 /// A part of a chain's entries, as one file.
-package struct ChangePiece: Equatable, Sendable {
+package struct IncrementalFile: Equatable, Sendable {
     /// The largest piece that is written or read, as a file and as its content.
     package static let bytesMax = ChangeBacklog.fileBytesMax
     private static let magic = Array("MRTLCHNG".utf8)
@@ -119,7 +119,7 @@ package struct ChangePiece: Equatable, Sendable {
         var rest: ArraySlice<UInt8>
 
         mutating func bytes(_ count: Int) throws -> ArraySlice<UInt8> {
-            guard count <= rest.count else { throw ChangePiece.damage }
+            guard count <= rest.count else { throw IncrementalFile.damage }
             defer { rest = rest.dropFirst(count) }
             return rest.prefix(count)
         }
