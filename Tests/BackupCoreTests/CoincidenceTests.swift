@@ -4,10 +4,10 @@ import Testing
 
 /// Coincidences that the simulation meets in one seed of thousands. Each has lost backups, or hidden a lag.
 @Suite struct CoincidenceTests {
-    private func answer(keep: Int, daily: Int = 0, lagSeconds: Int = 0) -> [StanceAnswer] {
+    private func answer(keep: Int, daily: Int = 0, lagSeconds: Int = 0) -> [PeerAnnouncement] {
         var schedule = Rig().schedule
         schedule.rule = RetentionRule(.init(newest: keep, daily: daily), intervalSeconds: 60)
-        return [StanceAnswer(id: MemberID(2), stance: BackupStance(schedule, lagSeconds: lagSeconds))]
+        return [PeerAnnouncement(id: MemberID(2), announcement: BackupAnnouncement(schedule, lagSeconds: lagSeconds))]
     }
 
     private func pair() -> Rig {
@@ -24,7 +24,7 @@ import Testing
 
     /// A leader takes a snapshot each minute, from second 20 on.
     /// With the eleventh, it removes the first. Before it removes the second, its peer gives a new answer.
-    private func pruning(interruptedBy news: [StanceAnswer]) -> Rig {
+    private func pruning(interruptedBy news: [PeerAnnouncement]) -> Rig {
         let rig = pair()
         rig.start()
         rig.run(seconds: 620)

@@ -12,7 +12,7 @@ final class Rig {
     let schedule: BackupSchedule
     var member: BackupMember
     var files: [BackupFile] = []
-    var answers: [StanceAnswer] = []
+    var answers: [PeerAnnouncement] = []
     var isDown = false
     var isFull = false
     /// True if the location takes the bytes of a snapshot, and then drops them with an error.

@@ -5,9 +5,9 @@ import Testing
 @Suite struct TurnTests {
     private static let day = 86_400
 
-    private func stance(keep: Int, isEncrypted: Bool = false, lagSeconds: Int = 0) -> StanceAnswer {
+    private func announcement(keep: Int, isEncrypted: Bool = false, lagSeconds: Int = 0) -> PeerAnnouncement {
         let schedule = Rig(snapshotSeconds: 60, keep: keep, isEncrypted: isEncrypted).schedule
-        return StanceAnswer(id: MemberID(2), stance: BackupStance(schedule, lagSeconds: lagSeconds))
+        return PeerAnnouncement(id: MemberID(2), announcement: BackupAnnouncement(schedule, lagSeconds: lagSeconds))
     }
 
     private func pair(keep: Int = 2) -> Rig {
@@ -78,7 +78,7 @@ import Testing
         let rig = pair()
         let term = rig.member.leadingTerm.take()
         rig.member.leader = MemberID(2)
-        rig.answers = [stance(keep: 2, lagSeconds: 5000)]
+        rig.answers = [announcement(keep: 2, lagSeconds: 5000)]
         rig.isDown = true
         rig.start()
         rig.run(seconds: 10)
@@ -94,21 +94,23 @@ import Testing
         rig.start()
         rig.run(seconds: 600)
         #expect(rig.snapshotCount == 10, "nothing goes before the member has answered")
-        rig.answers = [stance(keep: 5)]
+        rig.answers = [announcement(keep: 5)]
         rig.run(seconds: 600)
         rig.answers = []
         rig.start()
         rig.run(seconds: 600)
         #expect(rig.snapshotCount == 5)
         // A member of release 0.4.0 does not tell its numbers.
-        rig.answers = [StanceAnswer(id: MemberID(2), stance: BackupStance(decoding: Bytes([1, 0] as [UInt8])))]
+        rig.answers = [
+            PeerAnnouncement(id: MemberID(2), announcement: BackupAnnouncement(decoding: Bytes([1, 0] as [UInt8])))
+        ]
         rig.run(seconds: 120)
         #expect(rig.snapshotCount == 2)
     }
 
     @Test func unreadableListOfPeersMeansThatTheyMayEncrypt() throws {
         let writer = pair()
-        writer.answers = [stance(keep: 2)]
+        writer.answers = [announcement(keep: 2)]
         writer.start()
         writer.run(seconds: 10)
         guard case .text(let sound) = writer.peersNote else { throw CancellationError() }
@@ -119,7 +121,7 @@ import Testing
             rig.start()
             rig.run(seconds: 100)
             #expect(rig.files.isEmpty && rig.status.findings.unknownRecipients == "m2" && rig.peersNote == note)
-            rig.answers = [stance(keep: 2)]
+            rig.answers = [announcement(keep: 2)]
             rig.run(seconds: 20)
             #expect(rig.snapshotCount == 1 && rig.peersNote == .text(sound))
         }

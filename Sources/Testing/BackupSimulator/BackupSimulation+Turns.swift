@@ -132,15 +132,16 @@ extension BackupSimulation {
         }
     }
 
-    private func answers(to member: SimulatedMember) -> [StanceAnswer] {
+    private func answers(to member: SimulatedMember) -> [PeerAnnouncement] {
         guard !member.isIsolated else { return [] }
         return member.cluster.connected.filter { $0 !== member }.compactMap { other in
             guard let process = other.process else { return nil }
             member.told[other.id] = process.schedule.rule
             let lag = process.status.notedLagSeconds(at: process.milliseconds(at: now))
-            var stance = BackupStance(decoding: BackupStance(process.schedule, lagSeconds: lag).encoded)
-            if bug == .ignoreSettings { stance?.rule = nil }
-            return StanceAnswer(id: other.id, stance: stance)
+            var announcement = BackupAnnouncement(
+                decoding: BackupAnnouncement(process.schedule, lagSeconds: lag).encoded)
+            if bug == .ignoreSettings { announcement?.rule = nil }
+            return PeerAnnouncement(id: other.id, announcement: announcement)
         }
     }
 

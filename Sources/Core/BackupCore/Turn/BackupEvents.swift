@@ -106,7 +106,7 @@ package enum BackupAction: Sendable {
 
 package enum BackupEvent: Sendable {
     case woke
-    case answered([StanceAnswer])
+    case answered([PeerAnnouncement])
     case listed([BackupFile])
     case opened(BackupMoment)
     case written(BackupReceipt)
@@ -116,14 +116,14 @@ package enum BackupEvent: Sendable {
     case failed(BackupFailure)
 }
 
-package struct StanceAnswer: Sendable {
+package struct PeerAnnouncement: Sendable {
     package let id: MemberID
     /// Nil for a member of a release that does not know the question.
-    package let stance: BackupStance?
+    package let announcement: BackupAnnouncement?
 
-    package init(id: MemberID, stance: BackupStance?) {
+    package init(id: MemberID, announcement: BackupAnnouncement?) {
         self.id = id
-        self.stance = stance
+        self.announcement = announcement
     }
 }
 

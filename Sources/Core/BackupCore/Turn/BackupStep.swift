@@ -80,7 +80,7 @@ extension BackupStatus {
         lagStart(backlog).map { max(0, milliseconds - $0) / 1000 + 1 } ?? 0
     }
 
-    /// See `BackupStance.lagSeconds`.
+    /// See `BackupAnnouncement.lagSeconds`.
     package func notedLagSeconds(at milliseconds: Int) -> Int {
         notedSince.map { max(0, milliseconds - $0) / 1000 + 1 } ?? 0
     }

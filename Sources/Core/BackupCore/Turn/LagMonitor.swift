@@ -52,7 +52,7 @@ struct LagMonitor: Sendable {
 
     /// Notes what the leader has said.
     mutating func follow(_ answer: PeerSettings.Answer) {
-        guard let leader = answer.stance else {
+        guard let leader = answer.announcement else {
             abandonedSince = nil
             return
         }

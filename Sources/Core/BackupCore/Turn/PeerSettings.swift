@@ -19,7 +19,7 @@ struct PeerSettings: Sendable {
 
     struct Answer {
         /// Nil for a member of a release that does not know the question.
-        let stance: BackupStance?
+        let announcement: BackupAnnouncement?
         let milliseconds: Int
     }
 
@@ -61,13 +61,13 @@ struct PeerSettings: Sendable {
         return member.others.map(\.id)
     }
 
-    mutating func note(_ news: [StanceAnswer], _ member: BackupMember) {
+    mutating func note(_ news: [PeerAnnouncement], _ member: BackupMember) {
         askedMilliseconds = member.milliseconds
         for answer in news {
-            answers[answer.id] = Answer(stance: answer.stance, milliseconds: member.milliseconds)
-            record.rules.updateValue(answer.stance?.rule, forKey: answer.id)
-            if answer.stance?.hasRecipient == true { record.encrypting.insert(answer.id) }
-            if answer.stance?.hasRecipient == false { record.encrypting.remove(answer.id) }
+            answers[answer.id] = Answer(announcement: answer.announcement, milliseconds: member.milliseconds)
+            record.rules.updateValue(answer.announcement?.rule, forKey: answer.id)
+            if answer.announcement?.hasRecipient == true { record.encrypting.insert(answer.id) }
+            if answer.announcement?.hasRecipient == false { record.encrypting.remove(answer.id) }
         }
         doubtful = doubtful.filter { id in answers[id] == nil && member.others.contains { $0.id == id } }
     }

@@ -56,9 +56,9 @@ final class BackupMetrics: MetricsSection {
     }
 
     /// The answer to another member's question.
-    func stance(_ settings: BackupSettings) -> Bytes {
+    func announcement(_ settings: BackupSettings) -> Bytes {
         let lagSeconds = status.notedLagSeconds(at: Self.nowMilliseconds)
-        return BackupStance(settings.isOn ? settings.schedule : nil, lagSeconds: lagSeconds).encoded
+        return BackupAnnouncement(settings.isOn ? settings.schedule : nil, lagSeconds: lagSeconds).encoded
     }
 
     func add(to page: inout MetricsPage) {

@@ -25,7 +25,7 @@ final class BackupWorker: @unchecked Sendable {
 
     /// The answers to one question, which arrive on an event loop.
     private final class Answers: Sendable {
-        let list = Mutex<[StanceAnswer]>([])
+        let list = Mutex<[PeerAnnouncement]>([])
     }
 
     /// Cancels the action that is under way.
@@ -104,16 +104,16 @@ final class BackupWorker: @unchecked Sendable {
         }
     }
 
-    private static func ask(_ members: [MemberID], _ peers: PeerNetwork) -> [StanceAnswer] {
+    private static func ask(_ members: [MemberID], _ peers: PeerNetwork) -> [PeerAnnouncement] {
         let answers = Answers()
         let calls = members.map { id in
             let isOver = Latch()
-            peers.call(to: id, method: PeerCallKind.backupStance.number, body: Bytes(), timeout: .seconds(1)) {
+            peers.call(to: id, method: PeerCallKind.backupAnnouncement.number, body: Bytes(), timeout: .seconds(1)) {
                 result in
                 defer { isOver.open() }
                 if case .failure(let failure) = result, failure.status.code != .unimplemented { return }
-                let stance = (try? result.get()).flatMap(BackupStance.init(decoding:))
-                answers.list.withLock { $0.append(StanceAnswer(id: id, stance: stance)) }
+                let announcement = (try? result.get()).flatMap(BackupAnnouncement.init(decoding:))
+                answers.list.withLock { $0.append(PeerAnnouncement(id: id, announcement: announcement)) }
             }
             return isOver
         }

@@ -291,7 +291,7 @@ final class PeerSide: PeerDelegate {
             return StoredHashCheck.answer(subject, body, stateMachine, inboxes) { reply(.success($0)) }
         }
         if kind == .repair { return reply(repair.offerStore(to: member, body)) }
-        if kind == .backupStance { return reply(.success(backups.stance(configuration.backup))) }
+        if kind == .backupAnnouncement { return reply(.success(backups.announcement(configuration.backup))) }
         if kind == .members { return reply(.success(membersBytes())) }
         if kind == .settings { return reply(.success(Bytes(Array(FollowedSettings(configuration).text.utf8)))) }
         if kind == .meet { return reply(identityMonitor.answer(body, .called, from: nil, isLinked: true)) }

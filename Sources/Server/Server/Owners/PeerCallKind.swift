@@ -7,8 +7,8 @@ enum PeerCallKind: Equatable {
     case storedHash(StoredHashCheck.Subject)
     /// A member's report for the console.
     case report
-    /// Asks for a member's `BackupStance`.
-    case backupStance
+    /// Asks for a member's `BackupAnnouncement`.
+    case backupAnnouncement
     /// Asks for a snapshot that repairs the caller's store. The body is the lowest index that will do
     /// (`LeaderRequest.pack`).
     case repair
@@ -28,7 +28,7 @@ enum PeerCallKind: Equatable {
         (1, .leader(.leaseRenew)), (2, .leader(.leaseTimeToLive)), (3, .leader(.leaseLeases)),
         (4, .leader(.memberAdd)), (5, .leader(.memberRemove)), (6, .leader(.memberUpdate)),
         (7, .leader(.memberPromote)), (100, .storedHash(.compactions)), (101, .report), (102, .storedHash(.records)),
-        (103, .backupStance), (110, .repair),
+        (103, .backupAnnouncement), (110, .repair),
         (120, .leader(.memberJoin)), (121, .authorityKey), (122, .members), (123, .dialBack), (124, .meet),
         (125, .settings),
     ]
