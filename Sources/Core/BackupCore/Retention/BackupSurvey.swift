@@ -49,10 +49,10 @@ package struct BackupSurvey {
     ///     snapshots.
     ///   - newest: The snapshot that was just verified.
     ///   - live: See `BackupRetention.live`.
-    ///   - isCramped: True if the location has no room. It then keeps no snapshot beyond the rules' numbers.
+    ///   - isShortOfSpace: True if the location has no room. It then keeps no snapshot beyond the rules' numbers.
     package func expired(
         by own: RetentionRule, and others: [RetentionRule]? = [], newest: BackupName?, live: ChainID? = nil,
-        isCramped: Bool = false
+        isShortOfSpace: Bool = false
     ) -> [BackupName] {
         func expired(_ rule: RetentionRule) -> [BackupName] {
             var retention = BackupRetention(maker, history: history, branch: lineage.branch, counts: rule.counts)
@@ -60,7 +60,7 @@ package struct BackupSurvey {
             retention.doubted = doubted
             retention.abandoned = abandoned
             retention.live = live
-            retention.intervalSeconds = isCramped ? 0 : rule.intervalSeconds
+            retention.intervalSeconds = isShortOfSpace ? 0 : rule.intervalSeconds
             return retention.expired(among: names, newest: newest)
         }
         let lists = others?.filter { $0 != own }.map { Set(expired($0).map(\.text)) }

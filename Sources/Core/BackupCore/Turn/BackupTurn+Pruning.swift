@@ -162,16 +162,16 @@ extension BackupTurn {
 
     private mutating func expired(newest: BackupName?) -> [BackupName] {
         // One refusal without a reason may be a passing fault, which must not cost the snapshots beyond the numbers.
-        let isCramped = newest == nil && refusals.contains { $0.isFull || $0.count >= 2 }
+        let isShortOfSpace = newest == nil && refusals.contains { $0.isFull || $0.count >= 2 }
         // Backups that stop are worse than the loss of old ones that a silent member may have wanted.
-        let unheard = isCramped ? [] : peers.unheard(member)
+        let unheard = isShortOfSpace ? [] : peers.unheard(member)
         if !unheard.isEmpty, unheard != snapshots.neighbours.toldUnheard {
             snapshots.neighbours.toldUnheard = unheard
             effects.notices.append(.awaitsSettings(unheard))
         }
         let names = survey().expired(
             by: schedule.rule, and: unheard.isEmpty ? peers.knownRules(member) : nil, newest: newest,
-            live: activeLink.flatMap { $0.hasSnapshot ? $0.chain : nil }, isCramped: isCramped)
+            live: activeLink.flatMap { $0.hasSnapshot ? $0.chain : nil }, isShortOfSpace: isShortOfSpace)
         // Only a new listing shows that an ended history has not gone on.
         return names.filter { snapshots.round.isListingWhole || $0.history == member.lineage.history }
     }
