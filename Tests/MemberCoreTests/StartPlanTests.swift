@@ -36,7 +36,7 @@ import Testing
 
     private typealias Change = (inout StartFacts) -> Void
 
-    private static let met: StartFacts.EarlierLife = {
+    private static let met: StartFacts.PreviousRun = {
         var other = cluster(3, id: 2)
         other.hasLeader = true
         return .met(other)
@@ -55,7 +55,7 @@ import Testing
     private static var dimensions: [[Change]] {
         let stores: [StartFacts.Store] = [.empty, .sound, .lost("store"), .unusable("store")]
         let logs: [StartFacts.Log] = [.missing, .waiting, .untouched, .sound, .lost("log"), .unusable("log")]
-        let lives: [StartFacts.EarlierLife] = [
+        let lives: [StartFacts.PreviousRun] = [
             .none, .storeDiffers, .logLost("log"), met, .superseded, .nobodyHasData,
         ]
         let (founders, alone, pair) = (cluster(3, served: false), cluster(1), cluster(2))
@@ -81,7 +81,7 @@ import Testing
             [{ _ in }, { $0.flags.repairs = false }, { $0.disk?.allowsRepair = false }],
             [{ _ in }, { $0.flags.joins = true }],
             StartFacts.Force.allCases.map { force in { $0.flags.force = force } },
-            lives.map { life in { $0.earlierLife = life } },
+            lives.map { life in { $0.previousRun = life } },
             [
                 { _ in }, peers { $0.proposed = founders }, peers { $0.proposed = alone },
                 peers { ($0.proposed, $0.named) = (founders, named) },
@@ -112,9 +112,9 @@ import Testing
             return disk.store == .empty && (recovers ? flags.repairs : knowsOfLoss || !cluster.hasServed && !isKnown)
         case .serve:
             return isWhole && flags.force != .given && disk.markers.isDisjoint(with: [.displaced, .superseded])
-                && findings.earlierLife != .superseded
-                && findings.earlierLife != .logLost("log") && !(hasOthers && peers.ownAddress == .answered)
-                && !(findings.earlierLife == met && findings.origin != nil)
+                && findings.previousRun != .superseded
+                && findings.previousRun != .logLost("log") && !(hasOthers && peers.ownAddress == .answered)
+                && !(findings.previousRun == met && findings.origin != nil)
         case .force:
             return isWhole && flags.force == .given
                 && (!disk.markers.contains(.forced) || !disk.mayOthersHaveStarted && !knowsOfLoss)
@@ -123,9 +123,9 @@ import Testing
         // Only a store that has never had a leader is set aside although it is sound.
         case .setAside: return isWhole ? flags.repairs && disk.log == .untouched && findings.origin != nil : mayRepair
         case .beginRecovery: return flags.repairs && isWhole
-        case .beginAnew: return disk.store == .empty && disk.log == .waiting && findings.earlierLife == .nobodyHasData
-        case .giveWay(.superseded): return findings.earlierLife == .superseded
-        case .giveWay(let marker): return marker == .displaced && findings.earlierLife == met && findings.origin != nil
+        case .beginAnew: return disk.store == .empty && disk.log == .waiting && findings.previousRun == .nobodyHasData
+        case .giveWay(.superseded): return findings.previousRun == .superseded
+        case .giveWay(let marker): return marker == .displaced && findings.previousRun == met && findings.origin != nil
         case .forgetForce: return flags.force == .absent
         case .ignoreForce:
             let hasLostFolder = disk.log == .lost("log") && disk.noted == nil
@@ -167,13 +167,13 @@ import Testing
 
     @Test func theLayoutAndAReceivedSnapshotComeBeforeTheLook() {
         var findings = StartFacts()
-        findings.earlierLife = .snapshotReceived
+        findings.previousRun = .snapshotReceived
         #expect(StartPlan.next(findings) == .settleLayout)
         findings.layout = .etcd
         #expect(StartPlan.next(findings) == .convert)
         findings.layout = .ours
         #expect(StartPlan.next(findings) == .installSnapshot)
-        findings.earlierLife = .handled
+        findings.previousRun = .handled
         #expect(StartPlan.next(findings) == .look)
     }
 
@@ -208,7 +208,7 @@ import Testing
         func step(foundedAt: [String]) -> StartStep {
             Self.step { findings, disk in
                 (disk.store, disk.log, disk.stored, disk.foundedAt) = (.sound, .sound, Self.cluster(1), foundedAt)
-                findings.earlierLife = .met(Self.cluster(3))
+                findings.previousRun = .met(Self.cluster(3))
             }
         }
         #expect(step(foundedAt: ["p1"]) == .giveWay(.displaced))
@@ -216,12 +216,12 @@ import Testing
     }
 
     @Test func anOutgrownMemberServesOnlyAfterAForce() {
-        func step(_ life: StartFacts.EarlierLife, _ markers: Set<StartMarker>, _ force: StartFacts.Force)
+        func step(_ life: StartFacts.PreviousRun, _ markers: Set<StartMarker>, _ force: StartFacts.Force)
             -> StartStep
         {
             Self.step { findings, disk in
                 (disk.store, disk.log, disk.stored, disk.markers) = (.sound, .sound, Self.cluster(1), markers)
-                (findings.earlierLife, findings.flags.force) = (life, force)
+                (findings.previousRun, findings.flags.force) = (life, force)
             }
         }
         let refusal = StartRefusal(.outgrown(isForceLeftOn: false), member: Self.cluster(1).own)
@@ -235,7 +235,7 @@ import Testing
         let partner = Self.cluster(2, id: 2)
         let step = Self.step { findings, disk in
             (disk.store, disk.log, disk.foundedAt) = (.sound, .untouched, ["p1"])
-            (disk.stored, findings.earlierLife) = (Self.cluster(2, served: false), .met(partner))
+            (disk.stored, findings.previousRun) = (Self.cluster(2, served: false), .met(partner))
         }
         #expect(step == .setAside(partner, reason: "cluster 2 knows this member from before"))
     }

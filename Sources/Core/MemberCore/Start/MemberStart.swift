@@ -22,15 +22,15 @@ package final class MemberStart {
     private var recovery = MemberParts.Recovery()
 
     package init(
-        _ options: MemberOptions, flags: StartFacts.Flags, after earlierLife: StartFacts.EarlierLife,
+        _ options: MemberOptions, flags: StartFacts.Flags, after previousRun: StartFacts.PreviousRun,
         fileSystem: any FileSystem
     ) {
         self.options = options
         self.fileSystem = fileSystem
         findings.flags = flags
-        findings.earlierLife = earlierLife
+        findings.previousRun = previousRun
         // The first start of this process has dealt with the flag. Since then the cluster may have grown.
-        if earlierLife != .none, flags.force == .given { findings.flags.force = .settled }
+        if previousRun != .none, flags.force == .given { findings.flags.force = .settled }
     }
 
     private var markers: StartMarkers { StartMarkers(in: options.logDirectory, fileSystem) }
@@ -75,7 +75,7 @@ package final class MemberStart {
         case .settleLayout, .convert, .look, .ask, .serve, .refuse: return
         case .installSnapshot, .fetchStore:
             try close()
-            if findings.earlierLife != .none { findings.earlierLife = .handled }
+            if findings.previousRun != .none { findings.previousRun = .handled }
         case .found(let cluster):
             try orStop { try Origin.record(cluster.own?.peerURLs ?? [], in: options.logDirectory, fileSystem) }
             try opened.found(cluster, &random)
@@ -88,20 +88,20 @@ package final class MemberStart {
             try close()
             try orStop { () throws(IOError) in try lostLog.setAside(wasEmpty: hasNoPast) }
             recovery.lossOfLog = reason
-            if findings.earlierLife != .none { findings.earlierLife = .handled }
+            if findings.previousRun != .none { findings.previousRun = .handled }
         case .beginRecovery:
             try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: hasNoPast) }
-            findings.earlierLife = .handled
+            findings.previousRun = .handled
         case .beginAnew:
             try close()
             try orStop { () throws(IOError) in
                 try lostLog.setAside()
                 try lostLog.endRecovery()
             }
-            findings.earlierLife = .handled
+            findings.previousRun = .handled
         case .giveWay(let marker):
             try orStop { () throws(IOError) in try markers.set(marker) }
-            findings.earlierLife = .handled
+            findings.previousRun = .handled
         case .forgetForce: try orStop { () throws(IOError) in try markers.clear(.forced) }
         case .ignoreForce:
             try orStop { () throws(IOError) in try markers.set(.forced) }

@@ -160,7 +160,7 @@ package struct StartFacts: Sendable, Equatable {
     }
 
     /// Why the member that ran before in this process has stopped.
-    package enum EarlierLife: Sendable, Equatable {
+    package enum PreviousRun: Sendable, Equatable {
         /// The process has just started.
         case none
         /// The reason has been dealt with.
@@ -184,7 +184,7 @@ package struct StartFacts: Sendable, Equatable {
     package var disk: Disk?
     package var flags = Flags()
     package var peers = Peers()
-    package var earlierLife = EarlierLife.none
+    package var previousRun = PreviousRun.none
     /// The cluster that this start has joined.
     package var joined: Membership?
 

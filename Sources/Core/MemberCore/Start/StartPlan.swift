@@ -21,7 +21,7 @@ package struct StartPlan {
         case .etcd: return .convert
         case .ours: break
         }
-        if findings.earlierLife == .snapshotReceived { return .installSnapshot }
+        if findings.previousRun == .snapshotReceived { return .installSnapshot }
         guard let disk = findings.disk else { return .look }
         return StartPlan(findings: findings, disk: disk).step
     }
@@ -81,8 +81,8 @@ package struct StartPlan {
         }
         // A forced member leaves the others, so it needs neither their trust nor its address.
         guard flags.force != .given else { return nil }
-        if findings.earlierLife == .superseded { return .giveWay(.superseded) }
-        if findings.earlierLife == .outgrown { return .giveWay(.outgrown) }
+        if findings.previousRun == .superseded { return .giveWay(.superseded) }
+        if findings.previousRun == .outgrown { return .giveWay(.outgrown) }
         if disk.markers.contains(.outgrown) { return refuse(.outgrown(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.superseded) { return refuse(.superseded(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.displaced) { return refuse(.displaced(isForceLeftOn: flags.force == .settled)) }
@@ -91,7 +91,7 @@ package struct StartPlan {
             return refuse(own.key.isEmpty ? .authorityNeedsSoleMember(count: known.members.count) : .lostKey)
         }
         switch peers.ownAddress {
-        case .notAsked: return findings.earlierLife == .none ? .ask(.ownAddress) : nil
+        case .notAsked: return findings.previousRun == .none ? .ask(.ownAddress) : nil
         case .answered: return refuse(.clone)
         case .silent: return nil
         }
@@ -136,7 +136,7 @@ package struct StartPlan {
     // MARK: A sound store and log
 
     private var withData: StartStep {
-        switch findings.earlierLife {
+        switch findings.previousRun {
         case .met(let cluster) where findings.origin != nil:
             // A sole founder may have taken writes, which only the operator can give up.
             guard hasOthers, flags.repairs else { return .giveWay(.displaced) }
@@ -158,7 +158,7 @@ package struct StartPlan {
             if flags.force == .given { return refuse(.nothingToForce) }
             if findings.joined != nil { return .serve }
             // Flags that name another cluster are the operator's word that this one is given up.
-            if findings.earlierLife == .nobodyHasData, known.flatMap(flags.successor) != nil { return .beginAnew }
+            if findings.previousRun == .nobodyHasData, known.flatMap(flags.successor) != nil { return .beginAnew }
         }
         if knowsOfLoss, hasOthers, let known { return entering(.join(known, recovers: false)) }
         guard let proposed = peers.proposed else { return .ask(.namedPeers) }

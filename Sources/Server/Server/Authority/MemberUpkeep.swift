@@ -28,7 +28,7 @@ struct MemberUpkeep: Sendable {
     private let side: PeerSide
     private let peers: PeerNetwork
     private let logger: Logger
-    private let endLife: @Sendable (LifeEnd) -> Void
+    private let requestRestart: @Sendable (RestartReason) -> Void
     private let startedAt = NIODeadline.now()
 
     private var hasKey = false
@@ -43,7 +43,7 @@ struct MemberUpkeep: Sendable {
         stateMachine = context.stateMachine
         raft = context.status.raft
         logger = context.logger
-        endLife = context.endLife
+        requestRestart = context.requestRestart
         self.side = side
         self.peers = peers
     }
@@ -163,7 +163,7 @@ struct MemberUpkeep: Sendable {
         do { try settings.save(in: pki) } catch {
             return warnOnce("cannot save the servers' settings", ["error": "\(error)"], about: "settings")
         }
-        endLife(.settingsChanged)
+        requestRestart(.settingsChanged)
     }
 
     // MARK: The CA's key

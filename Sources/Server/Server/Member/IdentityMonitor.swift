@@ -225,10 +225,10 @@ final class IdentityMonitor: Sendable {
         switch meeting {
         case .givesWay(.copy):
             context.failStop(StartRefusal(.clone, member: own.cluster.own).text(context.configuration.remedies))
-        case .givesWay(.removed): context.endLife(.calledRemoved)
-        case .givesWay(.superseded): context.endLife(.superseded)
-        case .givesWay(.outgrown): context.endLife(.outgrown)
-        case .givesWay(.displaced(let cluster)): context.endLife(.met(cluster))
+        case .givesWay(.removed): context.requestRestart(.calledRemoved)
+        case .givesWay(.superseded): context.requestRestart(.superseded)
+        case .givesWay(.outgrown): context.requestRestart(.outgrown)
+        case .givesWay(.displaced(let cluster)): context.requestRestart(.met(cluster))
         case .split(let kinship): report(other, kinship, at: place)
         case .together, .strangers, .apart:
             // Whoever calls may name any URL, so only a member of the family can end a suspicion.

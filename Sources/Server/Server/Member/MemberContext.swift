@@ -19,18 +19,18 @@ final class MemberContext: Sendable {
     let failStop: FailStop
     let readers: ReaderPools
     /// Asks the process to stop or restart the member.
-    let endLife: @Sendable (LifeEnd) -> Void
+    let requestRestart: @Sendable (RestartReason) -> Void
 
     init(
-        _ configuration: ServerConfiguration, _ core: MemberParts, _ lasting: Remains, _ logger: Logger,
-        _ logQueue: LogQueue, endLife: @escaping @Sendable (LifeEnd) -> Void
+        _ configuration: ServerConfiguration, _ core: MemberParts, _ lasting: RestartState, _ logger: Logger,
+        _ logQueue: LogQueue, requestRestart: @escaping @Sendable (RestartReason) -> Void
     ) {
         let inboxes = Inboxes(loops: lasting.ports.group.makeIterator().map { LoopInbox(eventLoop: $0) })
         self.configuration = configuration
         self.inboxes = inboxes
         self.logger = logger
         self.logQueue = logQueue
-        self.endLife = endLife
+        self.requestRestart = requestRestart
         flags = lasting.flags
         stateMachine = core.stateMachine
         status = MemberStatus(applied: AppliedStatus(AppliedView(core.stateMachine)))

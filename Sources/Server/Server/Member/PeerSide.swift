@@ -32,7 +32,7 @@ final class PeerSide: PeerDelegate {
     /// The only members that a joining member knows before its snapshot.
     private let founders: [ClusterMember]
     private let logger: Logger
-    private let endLife: @Sendable (LifeEnd) -> Void
+    private let requestRestart: @Sendable (RestartReason) -> Void
     private let consistency: ConsistencyCheck
     private let repair: RepairMonitor
     let identityMonitor: IdentityMonitor
@@ -50,7 +50,7 @@ final class PeerSide: PeerDelegate {
 
     init(_ context: MemberContext, _ opened: OpenedMember, repair: RepairMonitor, timers: any EventLoop) {
         (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
-        (raft, logger, endLife) = (context.status.raft, context.logger, context.endLife)
+        (raft, logger, requestRestart) = (context.status.raft, context.logger, context.requestRestart)
         backend = opened.backend
         backups = context.metrics.backups
         consistency = ConsistencyCheck(context, repair: repair)
@@ -116,7 +116,7 @@ final class PeerSide: PeerDelegate {
                     )
                 })
         }
-        if isRemoved(identity.memberID) { endLife(.removed) }
+        if isRemoved(identity.memberID) { requestRestart(.removed) }
     }
 
     /// Builds the peer TLS settings from the flags, and checks their files.
@@ -221,7 +221,7 @@ final class PeerSide: PeerDelegate {
 
     func called(by caller: PeerCaller) { identityMonitor.called(by: caller) }
 
-    func wasRemoved() { endLife(.calledRemoved) }
+    func wasRemoved() { requestRestart(.calledRemoved) }
 
     func isRemoved(_ member: MemberID) -> Bool {
         stateMachine.published.withLock { $0.removed.contains(member) }
@@ -370,7 +370,7 @@ extension PeerSide {
                     "index": "\(index.rawValue)", "bytes": "\(status.streamBytes)", "revision": "\(status.revision)",
                 ])
             side.hasSnapshot.store(true, ordering: .releasing)
-            side.endLife(.snapshotReceived(index: index))
+            side.requestRestart(.snapshotReceived(index: index))
         }
 
         func abandoned() {}

@@ -40,7 +40,7 @@ package final class RunningMember: Sendable {
 
     private let owners: MemberOwners
     private let front: Front
-    private let remains: Remains
+    private let remains: RestartState
     /// The periodic checks run as long as they are held.
     private let hashChecks: [StoredHashCheck]
     /// Runs `MemberUpkeep`.
@@ -52,7 +52,7 @@ package final class RunningMember: Sendable {
 
     /// Opens the listeners of a member whose owners run, and begins its periodic work.
     private init(
-        _ owners: MemberOwners, _ remains: Remains, lock: DirectoryLock?, random: inout PRNG,
+        _ owners: MemberOwners, _ remains: RestartState, lock: DirectoryLock?, random: inout PRNG,
         onServing: @escaping @Sendable () -> Void
     ) async throws {
         peerAddresses = try await PeerSide.start(owners.peers)
@@ -75,7 +75,8 @@ package final class RunningMember: Sendable {
     ) async throws -> RunningMember {
         let (serving, onServing) = AsyncStream<Void>.makeStream()
         let server = try await launch(
-            configuration, logger: logger, logQueue: logQueue, onServing: { onServing.finish() }, onLifeEnd: { _ in })
+            configuration, logger: logger, logQueue: logQueue, onServing: { onServing.finish() },
+            onRestartRequest: { _ in })
         for await _ in serving {}
         return server
     }
@@ -87,12 +88,13 @@ package final class RunningMember: Sendable {
     ///   - earlier: what the member has left that ran before in this process.
     ///   - onServing: called once, when the member has joined its cluster and serves clients; on an event loop, perhaps
     ///     before this function returns. Never called on a member that stops before.
-    ///   - onLifeEnd: called, perhaps more than once, when the member is to be stopped; on any thread.
+    ///   - onRestartRequest: called, perhaps more than once, when the member is to be stopped; on any thread.
     /// - Throws: `StartError` or `ConfigurationError`, one line that names what is wrong.
     package static func launch(
-        _ configuration: ServerConfiguration, lock: DirectoryLock? = nil, after earlier: Remains? = nil, logger: Logger,
+        _ configuration: ServerConfiguration, lock: DirectoryLock? = nil, after earlier: RestartState? = nil,
+        logger: Logger,
         logQueue: LogQueue,
-        onServing: @escaping @Sendable () -> Void, onLifeEnd: @escaping @Sendable (LifeEnd) -> Void
+        onServing: @escaping @Sendable () -> Void, onRestartRequest: @escaping @Sendable (RestartReason) -> Void
     ) async throws -> RunningMember {
         let held = try lock ?? StoreDirectory.lock(configuration)
         let ownLock = lock == nil ? held : nil
@@ -102,7 +104,7 @@ package final class RunningMember: Sendable {
         // What has begun, to be ended after an error.
         var (ports, running): (ClientPorts?, MemberOwners?) = (earlier?.ports, nil)
         do {
-            let lasting = if let earlier { earlier } else { try await Remains(configuration, group, logger) }
+            let lasting = if let earlier { earlier } else { try await RestartState(configuration, group, logger) }
             ports = lasting.ports
             let backups =
                 earlier == nil ? lasting.flags.backups : try BackupThread(configuration, logger: logger)
@@ -112,12 +114,13 @@ package final class RunningMember: Sendable {
                 let opened = try StartSteps(configuration, lock: held, after: lasting, logger: logger)
                     .run(random: &random)
                 opened.report(configuration, to: logger)
-                let context = MemberContext(configuration, opened.core, lasting, logger, logQueue, endLife: onLifeEnd)
+                let context = MemberContext(
+                    configuration, opened.core, lasting, logger, logQueue, requestRestart: onRestartRequest)
                 let owners = try MemberOwners(context, opened, backups: backups, group: group, seed: random.next())
                 return (owners, opened.backend)
             }
             running = owners
-            let remains = Remains(flags: lasting.flags, ports: lasting.ports, backend: backend)
+            let remains = RestartState(flags: lasting.flags, ports: lasting.ports, backend: backend)
             return try await RunningMember(owners, remains, lock: ownLock, random: &random, onServing: onServing)
         } catch {
             await running?.stopThreads()
@@ -147,7 +150,7 @@ package final class RunningMember: Sendable {
     }
 
     /// Stops like `stop`, but leaves the ports open for the member that starts next in this process.
-    package func suspend(for reason: LifeEnd) async -> Remains {
+    package func suspend(for reason: RestartReason) async -> RestartState {
         var remains = remains
         if case .snapshotReceived(let index) = reason {
             remains.snapshotFields = ["incoming-leader-snapshot-index": .stringConvertible(index.rawValue)]

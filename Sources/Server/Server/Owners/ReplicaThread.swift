@@ -26,7 +26,7 @@ final class ReplicaThread {
     private let remedies: Remedies
     private let logger: Logger
     private let failStop: FailStop
-    private let endLife: @Sendable (LifeEnd) -> Void
+    private let requestRestart: @Sendable (RestartReason) -> Void
     private let clock = SystemClock()
     private var leadership: LeadershipLog
     private var turn: ReplicaTurn
@@ -34,7 +34,7 @@ final class ReplicaThread {
 
     init(_ context: MemberContext, core: MemberParts, log: LogOwner, peers: PeerNetwork) {
         let configuration = context.configuration
-        endLife = context.endLife
+        requestRestart = context.requestRestart
         context.status.raft.isRecovering.store(core.replica.isRecovering, ordering: .relaxed)
         context.status.raft.isAcceptingLoss.store(core.replica.isAcceptingLoss, ordering: .relaxed)
         context.status.raft.lastIndex.store(core.replica.lastIndex.rawValue, ordering: .relaxed)
@@ -93,7 +93,7 @@ final class ReplicaThread {
         for note in actions.notes { take(note) }
         guard let reason = actions.end else { return }
         guard reason.isLossOfLog else { failStop(reason.stopReason(remedies)) }
-        endLife(.lostLog(reason: "\(reason)"))
+        requestRestart(.lostLog(reason: "\(reason)"))
     }
 
     /// Applying an entry can take long, and would delay heartbeats or an event loop. So with peers a guest applies only

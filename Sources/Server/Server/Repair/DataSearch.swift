@@ -38,7 +38,7 @@ struct DataSearch {
             guard context.status.raft.leader.load(ordering: .relaxed) == 0,
                 known.isWithoutData(await questions.askOthers(of: known), successor: successor)
             else { continue }
-            if successor != nil { return context.endLife(.nobodyHasData) }
+            if successor != nil { return context.requestRestart(.nobodyHasData) }
             guard .now() >= nextReport else { continue }
             nextReport = .now() + Self.reportInterval
             context.logger.error("none of the members has data. \(configuration.remedies.text(.findDataOrFound))")

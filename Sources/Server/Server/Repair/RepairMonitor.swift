@@ -38,7 +38,7 @@ final class RepairMonitor: Sendable {
     private let inboxes: Inboxes
     private let alarms: AlarmProposals
     private let copy: CopyCheck
-    private let endLife: @Sendable (LifeEnd) -> Void
+    private let requestRestart: @Sendable (RestartReason) -> Void
     private let state: Mutex<State>
 
     /// - Parameter attempt: the result of the repair before this start; nil if there was none.
@@ -57,7 +57,7 @@ final class RepairMonitor: Sendable {
         inboxes = context.inboxes
         alarms = context.alarms
         copy = CopyCheck(context)
-        endLife = context.endLife
+        requestRestart = context.requestRestart
     }
 
     func adopt(peers: PeerNetwork, records: StoredHashCheck) {
@@ -75,7 +75,7 @@ final class RepairMonitor: Sendable {
     func noteDifference() -> Bool {
         updateNote()
         guard mayRepair, state.withLock({ $0.note.allowsRepair }) else { return false }
-        endLife(.storeDiffers)
+        requestRestart(.storeDiffers)
         return true
     }
 

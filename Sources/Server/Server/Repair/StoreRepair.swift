@@ -149,7 +149,7 @@ final class StoreRepair: AbsentMember {
     }
 
     func wasRemoved() {
-        end(.failure(StartError(LifeEnd.calledRemovedText)))
+        end(.failure(StartError(RestartReason.calledRemovedText)))
     }
 
     func membersBytes() -> Bytes { MemberList.encode(note.members) }

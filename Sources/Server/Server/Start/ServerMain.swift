@@ -25,7 +25,7 @@ package enum ServerMain {
         ProcessControl.logViolations(format: configuration.logFormat, log: queue)
         LMDBDamage.handle { FailStop(configuration, log: queue).reading($0) }
         TaskThreads.start()
-        let (ends, life) = AsyncStream<LifeEnd>.makeStream()
+        let (ends, life) = AsyncStream<RestartReason>.makeStream()
         let isRunning = RunningFlag()
         Task {
             do { try await serve(configuration, queue, ends, life, isRunning) } catch {
@@ -78,8 +78,8 @@ package enum ServerMain {
     private final class RunningFlag: Sendable { let value = Atomic<Bool>(false) }
 
     private static func serve(
-        _ given: ServerConfiguration, _ queue: LogQueue, _ ends: AsyncStream<LifeEnd>,
-        _ life: AsyncStream<LifeEnd>.Continuation, _ isRunning: RunningFlag
+        _ given: ServerConfiguration, _ queue: LogQueue, _ ends: AsyncStream<RestartReason>,
+        _ life: AsyncStream<RestartReason>.Continuation, _ isRunning: RunningFlag
     ) async throws -> Never {
         let handler = QueueLogHandler(queue: queue, level: given.logLevel)
         let logger = Logger(label: "martlet") { _ in handler }
@@ -100,12 +100,12 @@ package enum ServerMain {
     /// Runs one member after the other in the locked directory.
     private static func runMembers(
         _ given: ServerConfiguration, _ lock: DirectoryLock, _ logger: Logger, _ queue: LogQueue,
-        _ ends: AsyncStream<LifeEnd>, _ life: AsyncStream<LifeEnd>.Continuation, _ isRunning: RunningFlag
+        _ ends: AsyncStream<RestartReason>, _ life: AsyncStream<RestartReason>.Continuation, _ isRunning: RunningFlag
     ) async throws -> Never {
         let configuration = try await ManagedStart.prepare(given, logger: logger)
         var iterator = ends.makeAsyncIterator()
-        var remains: Remains?
-        let lives = LifeCount()
+        var remains: RestartState?
+        let lives = RunCount()
         /// Runs the member until it must restart, and holds on to nothing but its remains.
         func live() async throws {
             let number = lives.value.load(ordering: .acquiring)
@@ -117,7 +117,7 @@ package enum ServerMain {
                     logger.info("ready to serve client requests")
                     ProcessControl.notifyReady()
                 },
-                onLifeEnd: { end in
+                onRestartRequest: { end in
                     // Only the first reason for a restart counts. Another would end the next member.
                     if end.isFinal {
                         life.yield(end)
@@ -128,7 +128,7 @@ package enum ServerMain {
                     }
                 })
             isRunning.value.store(true, ordering: .releasing)
-            let reason: LifeEnd = await iterator.next() ?? .signal(SIGTERM)
+            let reason: RestartReason = await iterator.next() ?? .signal(SIGTERM)
             if reason.isFinal { await finish(server, reason, configuration, logger, queue, isRunning) }
             remains = await server.suspend(for: reason)
         }
@@ -150,7 +150,7 @@ package enum ServerMain {
     }
 
     private static func finish(
-        _ server: RunningMember, _ reason: LifeEnd, _ configuration: ServerConfiguration, _ logger: Logger,
+        _ server: RunningMember, _ reason: RestartReason, _ configuration: ServerConfiguration, _ logger: Logger,
         _ queue: LogQueue, _ isRunning: RunningFlag
     ) async -> Never {
         if case .signal(let received) = reason {
@@ -164,7 +164,7 @@ package enum ServerMain {
             if case .removed = reason {
                 "this member was removed from the cluster: its data directory can be deleted"
             } else {
-                LifeEnd.calledRemovedText
+                RestartReason.calledRemovedText
             }
         logger.error(
             "\(message)",
@@ -184,7 +184,7 @@ package enum ServerMain {
         exit(0)
     }
 
-    private final class LifeCount: Sendable { let value = Atomic<Int>(0) }
+    private final class RunCount: Sendable { let value = Atomic<Int>(0) }
 
     /// Writes the remaining log lines, unless the output is blocked.
     private static func end(_ queue: LogQueue) {

@@ -19,7 +19,7 @@ final class StartSteps {
 
     private let configuration: ServerConfiguration
     private let lock: DirectoryLock
-    private let earlier: Remains
+    private let earlier: RestartState
     private let logger: Logger
     private let options: MemberOptions
     private let start: MemberStart
@@ -28,7 +28,7 @@ final class StartSteps {
     private var directory: StoreDirectory?
     private var repairAttempt: Bool?
 
-    init(_ configuration: ServerConfiguration, lock: DirectoryLock, after earlier: Remains, logger: Logger) {
+    init(_ configuration: ServerConfiguration, lock: DirectoryLock, after earlier: RestartState, logger: Logger) {
         self.configuration = configuration
         self.lock = lock
         self.earlier = earlier

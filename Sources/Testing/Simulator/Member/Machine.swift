@@ -36,7 +36,7 @@ final class Machine {
     /// What production keeps in the file `repair.note`.
     var note: Membership?
     /// Why the member starts again in the same process.
-    var earlierLife = StartFacts.EarlierLife.none
+    var previousRun = StartFacts.PreviousRun.none
     /// What production keeps in `member/pki`; nil unless the cluster has join tokens.
     var keys: MachineKeys?
     var clock: MachineClock
@@ -173,7 +173,7 @@ final class Machine {
         )
         front = RequestFront(member: id, life: life)
         status = .running
-        earlierLife = .none
+        previousRun = .none
         needsRepair = false
         updateNote()
     }

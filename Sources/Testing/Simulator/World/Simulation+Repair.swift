@@ -91,7 +91,7 @@ extension Simulation {
 
     /// Restarts a member that has learned that its log lacks entries.
     func restart(_ machine: Machine, after loss: RaftError) {
-        machine.earlierLife = .logLost("\(loss)")
+        machine.previousRun = .logLost("\(loss)")
         kill(machine, losesPower: false, delay: time(1_000_000..<50_000_000))
     }
 

@@ -99,7 +99,7 @@ extension Simulation {
         if options.bug == .believeStranger { other.cluster.hasLeader = true }
         let contact = Meeting.Contact.dialled(other.cluster.own?.peerURLs.first ?? "", key: [], expected: receiver.id)
         guard case .givesWay(.displaced(let cluster)) = Meeting.between(own, and: other, contact) else { return }
-        receiver.earlierLife = .met(cluster)
+        receiver.previousRun = .met(cluster)
         kill(receiver, losesPower: false, delay: 0)
     }
 }
@@ -136,7 +136,7 @@ extension Machine {
     }
 
     /// A store that differs opens without an error, so only the earlier life of the process knows of it.
-    fileprivate var reasonToStart: StartFacts.EarlierLife {
-        needsRepair && (wrongSince != nil || !isRecordFlipped) ? .storeDiffers : earlierLife
+    fileprivate var reasonToStart: StartFacts.PreviousRun {
+        needsRepair && (wrongSince != nil || !isRecordFlipped) ? .storeDiffers : previousRun
     }
 }

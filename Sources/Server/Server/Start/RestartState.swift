@@ -8,7 +8,7 @@ import NIOCore
 import NIOPosix
 
 /// What a member that has stopped for a restart leaves to the next one in the same process.
-package struct Remains {
+package struct RestartState {
     /// The longest wait for answers that slow clients are still reading from the old store.
     private static let closingTimeMax = TimeAmount.seconds(5)
     private static let closingPollMilliseconds: UInt64 = 5
@@ -16,7 +16,7 @@ package struct Remains {
     let flags: CheckedFlags
     let ports: ClientPorts
     /// Why the member has stopped.
-    var life = StartFacts.EarlierLife.none
+    var life = StartFacts.PreviousRun.none
     /// Describe the snapshot that it has received, for the log.
     var snapshotFields: Logger.Metadata = [:]
     /// The store closes when its last reader has gone.
@@ -35,7 +35,7 @@ package struct Remains {
     }
 }
 
-extension Remains {
+extension RestartState {
     /// Checks the flags and prepares the ports, for the first member of a process.
     init(_ configuration: ServerConfiguration, _ group: MultiThreadedEventLoopGroup, _ logger: Logger) async throws {
         let flags = try CheckedFlags(configuration, logger: logger)

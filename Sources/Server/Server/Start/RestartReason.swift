@@ -2,7 +2,7 @@ package import MartletMemberCore
 package import MartletPrimitives
 
 /// The reason to stop a running member.
-package enum LifeEnd: Sendable {
+package enum RestartReason: Sendable {
     /// SIGTERM or SIGINT.
     case signal(Int32)
     /// A complete snapshot of another member's store is on disk. The member restarts with it. `index` is the snapshot's
@@ -28,7 +28,7 @@ package enum LifeEnd: Sendable {
     case calledRemoved
 }
 
-extension LifeEnd {
+extension RestartReason {
     static let calledRemovedText: String =
         "this member was removed from the cluster, as another member says. Keep its data directory until you know that "
         + "the cluster has all writes: after --force-new-cluster it may not"
