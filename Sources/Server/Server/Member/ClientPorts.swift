@@ -36,11 +36,14 @@ final class ClientPorts: Sendable {
         }
         let byLoop = Dictionary(uniqueKeysWithValues: slots.map { (ObjectIdentifier($0.eventLoop), $0) })
         server = try await GRPCServer.make(
-            group: group, configuration: Front.transportConfiguration(configuration, flags.rejections, logger),
+            group: group,
+            configuration: ClientListeners.transportConfiguration(configuration, flags.rejections, logger),
             dispatcher: { byLoop[ObjectIdentifier($0)]!.value },
             responder: { eventLoop, listener in
                 // If `--listen-client-http-urls` is given, the gRPC addresses do not serve plain HTTP.
-                if listener == Front.ListenerName.client, !configuration.listenClientHTTPURLs.isEmpty { return nil }
+                if listener == ClientListeners.ListenerName.client, !configuration.listenClientHTTPURLs.isEmpty {
+                    return nil
+                }
                 return byLoop[ObjectIdentifier(eventLoop)]!.value.responder(listener: listener)
             })
         self.group = group
@@ -57,7 +60,7 @@ final class ClientPorts: Sendable {
     @discardableResult
     func listen() async throws -> [SocketAddress] {
         if let bound = addresses.withLock({ $0 }) { return bound }
-        let bound = try await Front.listen(server, security, configuration, logger)
+        let bound = try await ClientListeners.listen(server, security, configuration, logger)
         addresses.withLock { $0 = bound }
         return bound
     }

@@ -134,7 +134,7 @@ final class LoopSlot: RPCDispatcher {
         let redirect = PathRedirect.response(to: request)
         if redirect == nil, let responder = current(listener) { return responder.respond(to: request, reply: reply) }
         if let answer = redirect ?? answerWithoutServices(request) {
-            if listener == Front.ListenerName.metrics || access.admits(request, reply) { reply.send(answer) }
+            if listener == ClientListeners.ListenerName.metrics || access.admits(request, reply) { reply.send(answer) }
             return
         }
         let refuse = { reply.send(HTTPResponse(status: 503, text: Self.reason + "\n")) }

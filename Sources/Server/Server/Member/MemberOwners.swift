@@ -53,7 +53,7 @@ final class MemberOwners: Sendable {
     }
 
     /// Publishes the member in its cluster, and then serves clients. A member without a store waits for its snapshot.
-    func join(through front: Front, then onServing: @escaping @Sendable () -> Void) {
+    func join(through front: ClientListeners, then onServing: @escaping @Sendable () -> Void) {
         side.adopt(monitor: front.monitor)
         guard !context.status.applied.isJoining else {
             return context.logger.info("waiting for a snapshot from the cluster: clients are served after it has come")

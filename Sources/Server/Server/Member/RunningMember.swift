@@ -39,7 +39,7 @@ package final class RunningMember: Sendable {
     package let peerAddresses: [SocketAddress]
 
     private let owners: MemberOwners
-    private let front: Front
+    private let front: ClientListeners
     private let remains: RestartState
     /// The periodic checks run as long as they are held.
     private let hashChecks: [StoredHashCheck]
@@ -56,7 +56,8 @@ package final class RunningMember: Sendable {
         onServing: @escaping @Sendable () -> Void
     ) async throws {
         peerAddresses = try await PeerSide.start(owners.peers)
-        front = try await Front.open(owners.context, ports: remains.ports, peers: owners.peers, random: &random)
+        front = try await ClientListeners.open(
+            owners.context, ports: remains.ports, peers: owners.peers, random: &random)
         owners.join(through: front, then: onServing)
         hashChecks = owners.startHashChecks()
         upkeep = owners.startUpkeep()

@@ -18,7 +18,7 @@ struct CheckedFlags: Sendable {
             mode: configuration.autoCompactionMode, retention: configuration.autoCompactionRetention)
         tokens = try TokenKind(configuration.authToken)
         rejections = RejectionLog(logger: logger)
-        clientSecurity = try Front.security(configuration, logger: logger, rejections: rejections)
+        clientSecurity = try ClientListeners.security(configuration, logger: logger, rejections: rejections)
         peerTLS = try PeerSide.security(configuration, logger: logger)
         for warning in configuration.warnings { logger.warning("\(warning)") }
         backups = try BackupThread(configuration, logger: logger)

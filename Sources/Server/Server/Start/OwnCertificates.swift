@@ -23,7 +23,7 @@ enum OwnCertificates {
         let isAutomatic = configuration.peerTLS.isAutomatic && configuration.peerTLS.certificateFile.isEmpty
         let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
         if configuration.isDryRun, !configuration.certificateFile.isEmpty {
-            _ = try Front.security(configuration, logger: logger, rejections: RejectionLog(logger: logger))
+            _ = try ClientListeners.security(configuration, logger: logger, rejections: RejectionLog(logger: logger))
         }
         guard !isAutomatic else { return [] }
         let tls = try PeerSide.security(configuration, logger: logger)

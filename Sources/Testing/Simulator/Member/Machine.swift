@@ -48,8 +48,8 @@ final class Machine {
     /// True once a process has got through its start.
     var hasStarted = false
     var driver: MemberDriver?
-    var watchFront: WatchFront?
-    var front: RequestFront?
+    var simulatedWatches: SimulatedWatches?
+    var front: SimulatedRequests?
     var witness = RaftWitness()
     /// True for each owner whose next turn is in the event queue.
     var scheduled = Array(repeating: false, count: MemberTurn.allCases.count)
@@ -123,7 +123,7 @@ final class Machine {
     func die(losesPower: Bool) {
         if let driver { internalIDs = driver.internalIDsUsedThrough }
         driver = nil
-        watchFront = nil
+        simulatedWatches = nil
         front = nil
         heldEvents = []
         incomingTransfer = nil
@@ -168,10 +168,10 @@ final class Machine {
         driver = MemberDriver(
             core: core, now: now, firstInternalID: internalIDs, options: driverOptions, bug: bug,
             random: PRNG(seed: random.next()))
-        watchFront = try WatchFront(
+        simulatedWatches = try SimulatedWatches(
             store: core.store, clusterID: core.identity.clusterID, memberID: id, readsLater: readsLater, random: &random
         )
-        front = RequestFront(member: id, life: life)
+        front = SimulatedRequests(member: id, life: life)
         status = .running
         previousRun = .none
         needsRepair = false

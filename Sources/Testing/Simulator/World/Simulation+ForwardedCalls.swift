@@ -182,7 +182,7 @@ extension Simulation {
         if options.bug == .earlyRenewal, call.call.request == .leaseRenew {
             return try goOn(call.id, call.attempt, .readable, at: machine, driver)
         }
-        let waiter = RequestFront.Waiter.leader(call.id, attempt: call.attempt)
+        let waiter = SimulatedRequests.Waiter.leader(call.id, attempt: call.attempt)
         switch machine.front?.pending.read(for: waiter, through: OwnerPath(driver: driver), now: driver.now) {
         case .now: try goOn(call.id, call.attempt, .readable, at: machine, driver)
         case .refused(let error): respond(to: call, .failure(error), from: machine)

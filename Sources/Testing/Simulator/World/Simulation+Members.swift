@@ -51,7 +51,7 @@ extension Simulation {
         if options.comparesAtStart, phase != .restoration, try differsAtStart(machine, core) {
             return giveUpStore(of: machine)
         }
-        machine.watchFront.map { _ in scheduleTick(machine) }
+        machine.simulatedWatches.map { _ in scheduleTick(machine) }
         openLinks(of: machine)
         if phase != .restoration { try beginPublication(machine, core) }
         try absorb(machine)
@@ -150,10 +150,12 @@ extension Simulation {
         driver.now = machine.clock.now(at: now)
         driver.storeFreeBytes = machine.backend.freeBytes
         driver.isApplyStalled = now < machine.readsHangUntil
-        machine.watchFront?.isDiskStalled = driver.isApplyStalled
+        machine.simulatedWatches?.isDiskStalled = driver.isApplyStalled
         do throws(MemberStop) {
             if turn == .watch {
-                do throws(StoreError) { try machine.watchFront?.turn(now: driver.now) } catch { throw .store(error) }
+                do throws(StoreError) { try machine.simulatedWatches?.turn(now: driver.now) } catch {
+                    throw .store(error)
+                }
             } else {
                 // Some turns take only a part of the inbox, so that a crash can come in between.
                 let itemsMax = random.chance(oneIn: 4) ? random.next(in: 1..<4) : .max
@@ -174,7 +176,7 @@ extension Simulation {
     func schedule(_ machine: Machine) {
         guard machine.status == .running, let driver = machine.driver else { return }
         for turn in MemberTurn.allCases where !machine.scheduled[turn.rawValue] && turn != .tick {
-            let hasWork = turn == .watch ? machine.watchFront?.hasWork == true : driver.hasWork(turn)
+            let hasWork = turn == .watch ? machine.simulatedWatches?.hasWork == true : driver.hasWork(turn)
             guard hasWork else { continue }
             machine.scheduled[turn.rawValue] = true
             if turn == .log, driver.logBusySince == nil { driver.logBusySince = machine.clock.now(at: now) }

@@ -48,7 +48,7 @@ extension Simulation {
         {
             return try answerChange(nextRequestID, .failure(error))
         }
-        let call = LeaderCall(request, deadline: driver.now + RequestFront.timeoutNanoseconds)
+        let call = LeaderCall(request, deadline: driver.now + SimulatedRequests.timeoutNanoseconds)
         try begin(ForwardedCall(nextRequestID, call, .change(message), from: machine))
     }
 

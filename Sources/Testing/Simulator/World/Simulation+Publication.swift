@@ -51,7 +51,7 @@ extension Simulation {
         let (step, path) = (startup.step + 1, OwnerPath(driver: driver))
         machine.front?.startup?.step = step
         // `expireRequests` does nothing once the faults have ended, so reads and proposals get a time limit here.
-        var patience = RequestFront.timeoutNanoseconds + Duration.second
+        var patience = SimulatedRequests.timeoutNanoseconds + Duration.second
         switch next {
         case .read:
             machine.front?.startup?.isProposing = false

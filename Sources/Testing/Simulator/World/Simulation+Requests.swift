@@ -48,7 +48,7 @@ extension Simulation {
     private func forward(
         _ id: UInt64, _ request: LeaderRequest, _ body: Bytes, from machine: Machine, _ driver: MemberDriver
     ) throws(Violation) {
-        let deadline = driver.now + RequestFront.timeoutNanoseconds
+        let deadline = driver.now + SimulatedRequests.timeoutNanoseconds
         let call = LeaderCall(request, deadline: deadline)
         try begin(ForwardedCall(id, call, .leases(body), from: machine))
     }
@@ -154,7 +154,7 @@ extension Simulation {
         if let waiter = machine.front?.pending.end(id) { try self.end(waiter, end, at: machine) }
     }
 
-    private func end(_ waiter: RequestFront.Waiter, _ end: RequestEnd, at machine: Machine) throws(Violation) {
+    private func end(_ waiter: SimulatedRequests.Waiter, _ end: RequestEnd, at machine: Machine) throws(Violation) {
         guard let driver = machine.driver else { return }
         switch (waiter, end) {
         case (.client(let id), .failed(let error)): try fail(id, error)

@@ -46,7 +46,7 @@ extension Simulation {
         }
         guard !running.isEmpty else { return }
         let machine = running[watchers[index].random.next(in: 0..<running.count)]
-        guard let front = machine.watchFront else { return }
+        guard let front = machine.simulatedWatches else { return }
         if watchers[index].checker == nil {
             let number = watchers[index].random.next(in: 0..<options.keyCount)
             let ranges = [
@@ -85,7 +85,7 @@ extension Simulation {
             if options.bug == .earlyProgress, let store = machine.driver?.core.store {
                 sink.forge(progress: store.currentRevision)
             } else {
-                machine.watchFront?.catchUp()
+                machine.simulatedWatches?.catchUp()
                 _ = stream.requestProgress()
             }
         }

@@ -6,9 +6,9 @@ import MartletPrimitives
 /// with the process.
 ///
 /// Owner: the simulation's thread.
-struct RequestFront {
+struct SimulatedRequests {
     /// The time that a request may wait for its answer.
-    static let timeoutNanoseconds = RequestFront.limits.timeoutNanoseconds
+    static let timeoutNanoseconds = SimulatedRequests.limits.timeoutNanoseconds
     private static let limits = RequestLimits(
         electionNanoseconds: 10 * MemberDriver.tickNanoseconds, requestBytesMax: 1 << 20)
 

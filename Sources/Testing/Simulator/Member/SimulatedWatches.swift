@@ -75,7 +75,7 @@ final class SimulatedSink: WatchStreamSink {
 }
 
 /// The watches of one process: production's hub, with the member's store.
-final class WatchFront {
+final class SimulatedWatches {
     let hub: WatchHub
     private let store: Store
     private let state: State

@@ -15,7 +15,7 @@ import Synchronization
 
 /// The listeners for clients, and the event loops that serve them. Addresses for metrics serve from the start.
 /// Addresses for clients serve when the member has joined its cluster.
-struct Front {
+struct ClientListeners {
     /// The names of the listeners.
     enum ListenerName {
         static let client = "client"
@@ -38,7 +38,7 @@ struct Front {
     /// - Throws: `StartError`, `StoreError`.
     static func open(
         _ context: MemberContext, ports: ClientPorts, peers: PeerNetwork, random: inout PRNG
-    ) async throws -> Front {
+    ) async throws -> ClientListeners {
         let (configuration, stateMachine, inboxes) = (context.configuration, context.stateMachine, context.inboxes)
         let (server, metrics, status) = (ports.server, ports.metrics, context.status)
         let collector = MetricsCollector(
@@ -83,7 +83,7 @@ struct Front {
         }
         let addresses = try await ports.listen()
         monitor?.start()
-        return Front(
+        return ClientListeners(
             ports: ports, inboxes: inboxes, metrics: collector, monitor: monitor, loops: loops, addresses: addresses)
     }
 
