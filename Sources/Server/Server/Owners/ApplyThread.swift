@@ -178,7 +178,7 @@ final class ApplyThread {
         let apply = inboxes.apply
         let job = MaintenanceJob { reader throws(StoreError) in
             try reader.hashCompactions()
-            apply.push(.compactionsHashed, isOwed: true)
+            apply.push(.compactionsHashed, bypassesLimit: true)
         }
         // If the inbox is full, the next turn tries again.
         if !inboxes.maintenance.push(job) { turn.hashingRefused() }

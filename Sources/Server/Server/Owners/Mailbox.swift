@@ -54,13 +54,13 @@ package final class Mailbox<Item: Sendable>: @unchecked Sendable {
     ///
     /// - Parameters:
     ///   - wakesOwner: false if the item may wait for the next turn, or if the sender calls `runTurnOrWake` next.
-    ///   - isOwed: the item answers a request of the owner, and its loss would stop the member. Such items may exceed
+    ///   - bypassesLimit: the item answers a request of the owner, and its loss would stop the member. Such items may exceed
     ///     the bound by a factor of two.
     @discardableResult
-    package func push(_ item: Item, wakesOwner: Bool = true, isOwed: Bool = false) -> Bool {
+    package func push(_ item: Item, wakesOwner: Bool = true, bypassesLimit: Bool = false) -> Bool {
         lock.lock()
         defer { unlockAndWakeIfDue() }
-        guard items.count < (isOwed ? 2 * itemsMax : itemsMax), !isClosed else { return false }
+        guard items.count < (bypassesLimit ? 2 * itemsMax : itemsMax), !isClosed else { return false }
         items.append(item)
         if wakesOwner { due = 0 }
         return true

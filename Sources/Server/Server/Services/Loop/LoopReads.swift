@@ -63,16 +63,16 @@ final class LoopReads {
     ///
     /// - Parameters:
     ///   - bytes: the expected size of the result.
-    ///   - isOwed: the caller bounds the number of its reads, and they must not be refused for lack of room.
+    ///   - bypassesLimit: the caller bounds the number of its reads, and they must not be refused for lack of room.
     ///   - isWanted: asked on the loop. Once it returns false, the read is dropped and `then` is not called. The errors
     ///     of such a read are ignored too, because the history that it needed may have been removed.
     func run<Value: Sendable>(
-        _ scope: ReaderScope, bytes: Int = 0, isOwed: Bool = false, while isWanted: @escaping () -> Bool,
+        _ scope: ReaderScope, bytes: Int = 0, bypassesLimit: Bool = false, while isWanted: @escaping () -> Bool,
         _ work: @escaping @Sendable (StoreReader) throws(StoreError) -> Value,
         then: @escaping (Result<Value, RequestError>) -> Void
     ) {
         let lane = scope == .disk ? disk : memory
-        guard !isStopped, isOwed || lane.waiting.count < Self.waitingMax else {
+        guard !isStopped, bypassesLimit || lane.waiting.count < Self.waitingMax else {
             let refusal: RequestError = isStopped ? .stopped : .tooManyRequests
             return inbox.eventLoop.assumeIsolated().execute { if isWanted() { then(.failure(refusal)) } }
         }

@@ -34,7 +34,7 @@ final class LoopWatches {
         self.applied = applied
         failStop = reads.failStop
         let later: StoreWatchSource.Later = { [weak self] read, done in
-            reads.run(.disk, bytes: .max, isOwed: true, while: { self != nil }) { (reader) throws(StoreError) in
+            reads.run(.disk, bytes: .max, bypassesLimit: true, while: { self != nil }) { (reader) throws(StoreError) in
                 read(reader)
             } then: { result in
                 // The read fails only when the member stops.
