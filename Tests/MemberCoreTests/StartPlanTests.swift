@@ -59,8 +59,8 @@ import Testing
             .none, .storeDiffers, .logLost("log"), met, .superseded, .nobodyHasData,
         ]
         let (founders, alone, pair) = (cluster(3, served: false), cluster(1), cluster(2))
-        let named = StartFacts.Answers([founders, cluster(3)])
-        let other = StartFacts.Answers([cluster(3, id: 2)])
+        let named = StartFacts.Responses([founders, cluster(3)])
+        let other = StartFacts.Responses([cluster(3, id: 2)])
         func markers(_ values: [StartMarker]) -> [Change] {
             [{ _ in }] + values.map { marker in { $0.disk?.markers.insert(marker) } }
         }
@@ -255,7 +255,7 @@ import Testing
     }
 
     @Test func aJoinerWhosePeersAreGoneListensForCallers() {
-        func step(callers: StartFacts.Answers?) -> StartStep {
+        func step(callers: StartFacts.Responses?) -> StartStep {
             Self.step { findings, _ in
                 (findings.flags.joins, findings.peers.proposed, findings.peers.callers) = (
                     true, Self.cluster(2), callers

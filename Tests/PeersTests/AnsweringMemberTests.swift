@@ -18,8 +18,8 @@ import Testing
         ]
         let stranger = try await TestMember(4, tls: foreign.tls("stranger") { $0.maximumVersion = version })
         let urls = members.map(\.url) + [stranger.url]
-        #expect(await HostNetwork.answeringMembers(urls, rootFile: files.path("ca.pem")) == Set(members.map(\.url)))
-        #expect(await HostNetwork.answeringMembers(urls, rootFile: files.path("missing.pem")) == Set(urls))
+        #expect(await HostNetwork.respondingMembers(urls, rootFile: files.path("ca.pem")) == Set(members.map(\.url)))
+        #expect(await HostNetwork.respondingMembers(urls, rootFile: files.path("missing.pem")) == Set(urls))
         for member in members + [stranger] { await member.network.stop() }
     }
 }

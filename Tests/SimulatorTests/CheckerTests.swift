@@ -80,14 +80,14 @@ import Testing
         let history = try history([put(a, "1")])
         let request = put(a, "2", previous: true)
         history.propose(2, request, payload: request.payload(id: 2))
-        let wrong = Answer(.single(.put(previous: record(a, "0", create: 2, mod: 2, version: 1))), revision: 3)
+        let wrong = Response(.single(.put(previous: record(a, "0", create: 2, mod: 2, version: 1))), revision: 3)
         let second = entry(3, request, 2)
         #expect(throws: Violation.self) { try history.apply(second, id: 2, seenTerm: Term(1)) { _ in wrong } }
     }
 
     // MARK: Linearizability
 
-    private func answer(_ revision: Int64) -> Answer { Answer(.single(.put(previous: nil)), revision: revision) }
+    private func answer(_ revision: Int64) -> Response { Response(.single(.put(previous: nil)), revision: revision) }
 
     @Test func orderAgreesWithRealTime() throws {
         let history = try history([put(a, "1"), put(b, "2")])
@@ -196,13 +196,13 @@ import Testing
         let create = Request.txn(
             compares: [Comparison(key: a, target: .modRevision, number: 0)],
             success: [.put(key: a, value: "1", lease: 0, wantsPrevious: false)], failure: [.range(KeyRange(key: a))])
-        #expect(model.apply(create) == Answer(.txn(succeeded: true, [.put(previous: nil)]), revision: 2))
+        #expect(model.apply(create) == Response(.txn(succeeded: true, [.put(previous: nil)]), revision: 2))
         let there = record(a, "1", create: 2, mod: 2, version: 1)
-        #expect(model.apply(create) == Answer(.txn(succeeded: false, [.range([there])]), revision: 2))
-        #expect(model.apply(.grant(id: 5, ttlSeconds: 1)) == Answer(.lease(id: 5, ttlSeconds: 2), revision: 2))
+        #expect(model.apply(create) == Response(.txn(succeeded: false, [.range([there])]), revision: 2))
+        #expect(model.apply(.grant(id: 5, ttlSeconds: 1)) == Response(.lease(id: 5, ttlSeconds: 2), revision: 2))
         _ = model.apply(.single(.put(key: b, value: "x", lease: 5, wantsPrevious: false)))
         #expect(model.revision == 3)
-        #expect(model.apply(.revoke(5)) == Answer(.done, revision: 4))
+        #expect(model.apply(.revoke(5)) == Response(.done, revision: 4))
         #expect(model.record(b, at: 4) == nil)
         #expect(model.record(b, at: 3)?.lease == 5)
         #expect(model.apply(.revoke(5)).result == .refused(.leaseNotFound))

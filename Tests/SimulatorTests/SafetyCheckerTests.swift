@@ -239,10 +239,10 @@ import Testing
     }
 
     @Test func requestWithoutAnswer() throws {
-        let checker = AnswerChecker()
+        let checker = ResponseChecker()
         func giveUp(asked: UInt64, healthySince: UInt64?) throws(Violation) {
             try checker.gaveUp(
-                1, member: 1, asked: asked, now: asked + AnswerChecker.limit, healthySince: healthySince)
+                1, member: 1, asked: asked, now: asked + ResponseChecker.limit, healthySince: healthySince)
         }
         try giveUp(asked: 100, healthySince: nil)
         try giveUp(asked: 100, healthySince: 200)

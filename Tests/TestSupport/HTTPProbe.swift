@@ -5,7 +5,7 @@ import NIOCore
 
 /// Plain HTTP requests to servers on this machine.
 package enum HTTPProbe {
-    package struct Answer: Sendable {
+    package struct Response: Sendable {
         package var status: Int
         /// The headers, keyed by lower-case name.
         package var headers: [String: String]
@@ -16,12 +16,12 @@ package enum HTTPProbe {
     }
 
     /// Makes a GET request on a new connection.
-    package static func get(port: Int, _ target: String, timeoutSeconds: Int = 60) async throws -> Answer {
+    package static func get(port: Int, _ target: String, timeoutSeconds: Int = 60) async throws -> Response {
         try await send(port: port, HTTPClient.Request(target), timeoutSeconds: timeoutSeconds)
     }
 
     /// Makes a POST request on a new connection.
-    package static func post(port: Int, _ path: String, _ body: String) async throws -> Answer {
+    package static func post(port: Int, _ path: String, _ body: String) async throws -> Response {
         try await send(port: port, HTTPClient.Request(method: "POST", path, body: Array(body.utf8)))
     }
 
@@ -34,12 +34,13 @@ package enum HTTPProbe {
         return value
     }
 
-    package static func send(port: Int, _ request: HTTPClient.Request, timeoutSeconds: Int = 60) async throws -> Answer
+    package static func send(port: Int, _ request: HTTPClient.Request, timeoutSeconds: Int = 60) async throws
+        -> Response
     {
         guard let endpoint = Endpoint("http://127.0.0.1:\(port)") else { throw TestFailure("no port: \(port)") }
         let answer = try await HTTPClient.send(request, to: endpoint, timeout: .seconds(Int64(timeoutSeconds)))
         let headers = Dictionary(answer.headers.map { ($0.name, $0.value) }) { $1 }
-        return Answer(status: answer.status, headers: headers, body: answer.text)
+        return Response(status: answer.status, headers: headers, body: answer.text)
     }
 
     /// Sends bytes and returns all received bytes until the server closes the connection or the time is over.

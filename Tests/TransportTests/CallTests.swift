@@ -74,7 +74,7 @@ struct CallTests {
 
     @Test func requestsThatAreNotGRPC() throws {
         let probe = Probe(try EmbeddedServer(hasResponder: false))
-        func call(_ name: String, _ value: String, more: [(name: String, value: String)] = []) -> Probe.Answer {
+        func call(_ name: String, _ value: String, more: [(name: String, value: String)] = []) -> Probe.Response {
             let headers = Probe.grpc.map { $0.name == name ? (name: name, value: value) : $0 }
             return probe.answers[probe.open("/test.T/Echo", headers: headers, more: more, body: frame([]))]!
         }
@@ -92,7 +92,7 @@ struct CallTests {
 
     @Test func oneMessageExactly() throws {
         let probe = Probe(try EmbeddedServer())
-        func call(_ path: String, _ body: [UInt8]) -> Probe.Answer { probe.answers[probe.open(path, body: body)]! }
+        func call(_ path: String, _ body: [UInt8]) -> Probe.Response { probe.answers[probe.open(path, body: body)]! }
         for path in ["/test.T/Echo", "/test.T/Many"] {
             #expect(call(path, []).status == 13)
             #expect(call(path, frame(text("1")) + frame(text("1"))).status == 13)

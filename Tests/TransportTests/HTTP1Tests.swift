@@ -220,7 +220,7 @@ struct HTTP1Tests {
 
     @Test func plainRequestsOverHTTP2() throws {
         let probe = Probe(try EmbeddedServer())
-        func ask(_ method: String, _ path: String, _ body: [UInt8] = []) -> Probe.Answer {
+        func ask(_ method: String, _ path: String, _ body: [UInt8] = []) -> Probe.Response {
             let headers = [
                 (name: ":method", value: method), (name: ":scheme", value: "http"), (name: ":authority", value: "a"),
             ]

@@ -231,7 +231,7 @@ final class EmbeddedServer {
 
 /// A client that sends any headers and bytes, and records all answers.
 final class Probe: HTTP2Session {
-    struct Answer {
+    struct Response {
         var headers: [(name: String, value: String)] = []
         var data: [UInt8] = []
         var isEnded = false
@@ -258,7 +258,7 @@ final class Probe: HTTP2Session {
     }
 
     let server: EmbeddedServer
-    var answers: [Int32: Answer] = [:]
+    var answers: [Int32: Response] = [:]
     var goAway: (code: HTTP2ErrorCode, debug: String)?
     var pongs = 0
     var pings = 0
@@ -310,7 +310,7 @@ final class Probe: HTTP2Session {
         let id = withHeaderFields(list) { nghttp2_submit_request(session, nil, $0, $1, &provider, pointer) }
         adopt(stream, id: id)
         outboundBufferedBytes += body.count
-        answers[id] = Answer()
+        answers[id] = Response()
         if exchanging { exchange() }
         return id
     }
@@ -327,12 +327,12 @@ final class Probe: HTTP2Session {
     /// Makes a unary call and returns its answer.
     func call(
         _ path: String, _ message: [UInt8], more: [(name: String, value: String)] = []
-    ) -> Answer { answers[open(path, more: more, body: frame(message))]! }
+    ) -> Response { answers[open(path, more: more, body: frame(message))]! }
 
     override func headersBegan(streamID: Int32, category: nghttp2_headers_category) -> Bool { true }
 
     override func header(streamID: Int32, name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
-        answers[streamID, default: Answer()].headers.append(
+        answers[streamID, default: Response()].headers.append(
             (String(decoding: name, as: UTF8.self), String(decoding: value, as: UTF8.self)))
     }
 

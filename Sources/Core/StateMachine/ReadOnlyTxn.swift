@@ -41,7 +41,7 @@ private struct ReadOnlyTxn {
     var comparedBytes = 0
 
     mutating func answer(_ request: TxnRequestView, header: ResponseHeader) throws(ApplyFailure) -> ApplyOutcome {
-        var answer = AnswerBuilder()
+        var answer = ResponseBuilder()
         try execute(request, &answer)
         var header = header
         header.revision = pin.revision
@@ -52,7 +52,7 @@ private struct ReadOnlyTxn {
         }
     }
 
-    private mutating func execute(_ request: TxnRequestView, _ answer: inout AnswerBuilder) throws(ApplyFailure) {
+    private mutating func execute(_ request: TxnRequestView, _ answer: inout ResponseBuilder) throws(ApplyFailure) {
         var succeeded = true
         for compare in request.compare where succeeded {
             tally.ranges += 1

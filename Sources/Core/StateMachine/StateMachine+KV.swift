@@ -18,7 +18,7 @@ extension StateMachine {
             let previous = try put(request, in: &transaction)
             let response = PutResponse(header: header(revision: transaction.readRevision))
             guard let previous else { return .response(response.encoded()) }
-            var answer = AnswerBuilder()
+            var answer = ResponseBuilder()
             answer.add(previous)
             return answer.finish(header: response.header, in: store)
         }
@@ -78,7 +78,7 @@ extension StateMachine {
         defer { closeTally() }
         return try store.write { (transaction) throws(ApplyFailure) -> ApplyOutcome in
             let (deleted, previous) = try deleteRange(request, in: &transaction)
-            var answer = AnswerBuilder()
+            var answer = ResponseBuilder()
             answer.number(2, deleted)
             if let previous { answer.add(previous) }
             return answer.finish(header: header(revision: transaction.readRevision), in: store)

@@ -17,7 +17,7 @@ extension StateMachine {
             // If the request can write, etcd evaluates the comparisons and checks in a separate transaction, which it
             // counts in its metrics.
             if request.mayWrite { closeTally() }
-            var answer = AnswerBuilder()
+            var answer = ResponseBuilder()
             try execute(request, in: &transaction, path: &path, &answer)
             return answer.finish(header: header(revision: transaction.readRevision), in: store)
         }
@@ -65,7 +65,7 @@ extension StateMachine {
     /// before. The response of a nested transaction has an empty header. Source: etcd.
     private func execute(
         _ request: TxnRequestView, in transaction: inout WriteTransaction, path: inout TxnPath,
-        _ answer: inout AnswerBuilder
+        _ answer: inout ResponseBuilder
     ) throws(ApplyFailure) {
         let succeeded = path.next()
         answer.bool(2, succeeded)

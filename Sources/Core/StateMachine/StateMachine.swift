@@ -18,7 +18,7 @@ package enum ApplyOutcome: Sendable {
     /// The encoded response message.
     case response(Bytes)
     /// A response with rows that have not been read yet. The member that received the request reads them.
-    case deferred(DeferredAnswer)
+    case deferred(DeferredResponse)
     case refused(RequestError)
     /// The entry has no request, so nobody waits for an answer.
     case nothing

@@ -117,7 +117,7 @@ package final class WatchHub {
         var budget = TurnBudget(configuration)
         advance(&budget)
         count(budget)
-        answerProgress()
+        respondToProgress()
         scheduleIfNeeded()
     }
 
@@ -134,7 +134,7 @@ package final class WatchHub {
         budget = TurnBudget(configuration)
         defer { count(budget) }
         try catchUp(&budget)
-        answerProgress()
+        respondToProgress()
         scheduleIfNeeded()
     }
 
@@ -260,9 +260,9 @@ package final class WatchHub {
 
     func waitForProgress(_ stream: WatchStream) { progressWaiters.append(stream) }
 
-    private func answerProgress() {
+    private func respondToProgress() {
         progressWaiters.removeAll { stream in
-            guard stream.answerProgress() else { return false }
+            guard stream.respondToProgress() else { return false }
             stream.isAwaitingProgress = false
             return true
         }

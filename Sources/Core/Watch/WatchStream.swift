@@ -119,7 +119,7 @@ package final class WatchStream {
         guard let watcher = watcherOfID[id] else { return .accepted }
         remove(watcher)
         let outcome = reply(watchID: id, revision: hub.source.currentRevision) { $0.canceled = true }
-        answerProgressIfRequested()
+        respondToProgressIfRequested()
         return outcome
     }
 
@@ -128,7 +128,7 @@ package final class WatchStream {
     package func requestProgress() -> WatchRequestOutcome {
         guard sink != nil, !isProgressRequested else { return .accepted }
         isProgressRequested = true
-        if !answerProgress(), !isAwaitingProgress {
+        if !respondToProgress(), !isAwaitingProgress {
             isAwaitingProgress = true
             hub.waitForProgress(self)
         }
@@ -145,7 +145,7 @@ package final class WatchStream {
             for watcher in watchers where watcher.state == .parked { hub.enqueueIfWritable(watcher) }
             hub.scheduleIfNeeded()
         }
-        answerProgressIfRequested()
+        respondToProgressIfRequested()
     }
 
     /// Closes the stream and releases its sink. Nothing is sent any more. Further calls do nothing.
@@ -210,7 +210,7 @@ package final class WatchStream {
     // MARK: Progress
 
     /// Answers a pending progress request. Returns false if the request must wait.
-    func answerProgress() -> Bool {
+    func respondToProgress() -> Bool {
         guard isProgressRequested else { return true }
         guard laggingCount == 0, isWritable else { return false }
         let revision = hub.position
@@ -221,8 +221,8 @@ package final class WatchStream {
     }
 
     /// Answers a pending progress request if possible. The hub removes the stream from its list at its next attempt.
-    private func answerProgressIfRequested() {
-        if isProgressRequested { _ = answerProgress() }
+    private func respondToProgressIfRequested() {
+        if isProgressRequested { _ = respondToProgress() }
     }
 
     /// At the end of each interval, notifies the idle watchers that want progress notifications. If a watcher lags or

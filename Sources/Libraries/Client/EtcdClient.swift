@@ -131,7 +131,7 @@ package final class EtcdClient: Sendable {
     /// Sends a plain HTTP request to the current endpoint, with the user's token.
     package func send(
         _ request: HTTPClient.Request, timeout: TimeAmount
-    ) async throws(ClientError) -> HTTPClient.Answer {
+    ) async throws(ClientError) -> HTTPClient.Response {
         let deadline = NIODeadline.now() + configuration.requestTimeout
         var (request, index, token) = (request, 0, configuration.token)
         // gRPC is needed only to choose an endpoint or to get a token. A single endpoint may serve plain HTTP only.

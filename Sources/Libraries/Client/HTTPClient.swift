@@ -22,7 +22,7 @@ package enum HTTPClient {
         }
     }
 
-    package struct Answer: Sendable {
+    package struct Response: Sendable {
         package var status = 0
         /// Names in lower case.
         package var headers: [(name: String, value: String)] = []
@@ -37,7 +37,7 @@ package enum HTTPClient {
     package static func send(
         _ request: Request, to endpoint: Endpoint, tls: TLSConfiguration? = nil, timeout: TimeAmount = .seconds(60),
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
-    ) async throws(ClientError) -> Answer {
+    ) async throws(ClientError) -> Response {
         try await send([request], to: endpoint, tls: tls, timeout: timeout, group: group)[0]
     }
 
@@ -45,12 +45,12 @@ package enum HTTPClient {
     package static func send(
         _ requests: [Request], to endpoint: Endpoint, tls: TLSConfiguration? = nil, timeout: TimeAmount = .seconds(60),
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
-    ) async throws(ClientError) -> [Answer] {
+    ) async throws(ClientError) -> [Response] {
         let security = try endpoint.tlsSource(tls, protocols: ["http/1.1"])
         let host =
             if case .tcp(let host, let port) = endpoint.address { ServerAddress.join(host, port) } else { "localhost" }
         let loop = group.next()
-        let answers = loop.makePromise(of: [Answer].self)
+        let answers = loop.makePromise(of: [Response].self)
         let deadline = loop.scheduleTask(in: timeout) { answers.fail(ChannelError.connectTimeout(timeout)) }
         defer { deadline.cancel() }
         do {
@@ -76,11 +76,11 @@ package enum HTTPClient {
 
         private let requests: [Request]
         private let host: String
-        private let promise: EventLoopPromise<[Answer]>
-        private var answers: [Answer] = []
-        private var answer = Answer()
+        private let promise: EventLoopPromise<[Response]>
+        private var answers: [Response] = []
+        private var answer = Response()
 
-        init(_ requests: [Request], host: String, _ promise: EventLoopPromise<[Answer]>) {
+        init(_ requests: [Request], host: String, _ promise: EventLoopPromise<[Response]>) {
             self.requests = requests
             self.host = host
             self.promise = promise
@@ -109,7 +109,7 @@ package enum HTTPClient {
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             switch unwrapInboundIn(data) {
             case .head(let head):
-                answer = Answer()
+                answer = Response()
                 answer.status = Int(head.status.code)
                 answer.headers = head.headers.map { (name: $0.name.lowercased(), value: $0.value) }
             case .body(let part):

@@ -58,7 +58,7 @@ package protocol PeerDelegate: AnyObject, Sendable {
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 
     /// Answers a server that wants to become a member. The caller is not authenticated. `reply` is as for `answer`.
-    func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
+    func respondToJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 
     /// Answers a member of any cluster that describes itself. After UNIMPLEMENTED, the caller asks for the members.
     /// Called on an event loop.
@@ -111,7 +111,7 @@ extension PeerDelegate {
         .failure(RPCStatus(.unimplemented, "the member does not run yet"))
     }
 
-    package func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
+    package func respondToJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
         reply(.failure(RPCStatus(.unavailable, "the member does not serve yet")))
     }
 }

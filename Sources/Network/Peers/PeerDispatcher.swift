@@ -30,8 +30,8 @@ final class PeerDispatcher: RPCDispatcher {
         switch method {
         case .messages: return MessageStream.begin(call, from: member, core: core)
         case .snapshot: return SnapshotStream(call: call, member: member, core: core, receiving: receiving)
-        case .probe: return ProbeAnswer(call: call, member: member, core: core)
-        case .call: return CallAnswer(call: call, member: member, core: core)
+        case .probe: return ProbeResponse(call: call, member: member, core: core)
+        case .call: return CallResponse(call: call, member: member, core: core)
         case .lend: return Borrowing.begin(call, from: member, core: core)
         case .members, .join, .meet: return nil
         }
@@ -42,7 +42,7 @@ final class PeerDispatcher: RPCDispatcher {
         guard let delegate = core.delegate else { return call.fail(PeerProtocol.stopping) }
         if call.method.index == PeerProtocol.Method.join.rawValue {
             guard core.keys != nil else { return call.fail(RPCStatus(.unimplemented, "the cluster takes no tokens")) }
-            return delegate.answerJoin(Bytes(copying: message)) { result in
+            return delegate.respondToJoin(Bytes(copying: message)) { result in
                 call.eventLoop.execute { call.answer(result) }
             }
         }
@@ -256,7 +256,7 @@ final class MessageStream: RPCStreamHandler, @unchecked Sendable {
 }
 
 /// Answers one probe. Owner: the connection's loop.
-private final class ProbeAnswer: RPCStreamHandler {
+private final class ProbeResponse: RPCStreamHandler {
     private let call: RPCCall
     private let member: MemberID
     private let core: PeerCore
@@ -280,7 +280,7 @@ private final class ProbeAnswer: RPCStreamHandler {
 }
 
 /// Answers one forwarded call. Owner: the connection's loop.
-private final class CallAnswer: RPCStreamHandler {
+private final class CallResponse: RPCStreamHandler {
     private let call: RPCCall
     private let member: MemberID
     private let core: PeerCore

@@ -30,7 +30,7 @@ final class PeerLink: @unchecked Sendable {
         let connection: PeerConnection
         let stream: ClientCall
         /// True if the member has answered a probe on this connection.
-        var hasAnswered = false
+        var hasResponded = false
         var callsPending = 0
     }
 
@@ -209,7 +209,7 @@ final class PeerLink: @unchecked Sendable {
     private func lost(_ status: RPCStatus, attempt: Int) {
         guard attempt == self.attempt, case .open(let open) = phase else { return }
         let reason = open.connection.reason(status)
-        if open.hasAnswered {
+        if open.hasResponded {
             failedRounds = 0
             core.delegate?.disconnected(member)
         }
@@ -369,8 +369,8 @@ final class PeerLink: @unchecked Sendable {
             return lost(status, attempt: attempt)
         }
         let now = NIODeadline.now()
-        let isFirst = !open.hasAnswered
-        open.hasAnswered = true
+        let isFirst = !open.hasResponded
+        open.hasResponded = true
         phase = .open(open)
         note { status in
             status.note(roundTrip: now - sentAt)

@@ -6,14 +6,14 @@ package import NIOCore
 
 /// What a process of any cluster has answered to `Meet`.
 package struct MetPeer: Sendable {
-    package enum Answer: Sendable {
+    package enum Response: Sendable {
         /// The bytes of `PeerDelegate.meet`.
         case standing(Bytes)
         /// The process is of release 0.5 or earlier, or its member does not run yet.
         case members(FetchedMembers)
     }
 
-    package let answer: Answer
+    package let answer: Response
     /// The digest of the key of its certificate; empty without TLS.
     package let key: [UInt8]
 }
@@ -34,7 +34,7 @@ extension PeerNetwork {
         let connection: PeerConnection = try await dialer.connect(url, on: group.next())
         defer { connection.close() }
         return try await withTaskCancellationHandler {
-            let answer: MetPeer.Answer = try await ask(over: connection.channel, standing, deadline: .now() + timeout)
+            let answer: MetPeer.Response = try await ask(over: connection.channel, standing, deadline: .now() + timeout)
             return MetPeer(answer: answer, key: connection.serverKey)
         } onCancel: {
             connection.close()
@@ -42,7 +42,7 @@ extension PeerNetwork {
     }
 
     private static func ask(over channel: RPCChannel, _ standing: Bytes, deadline: NIODeadline) async throws
-        -> MetPeer.Answer
+        -> MetPeer.Response
     {
         do {
             let answer = try await channel.unary(PeerProtocol.meetPath, standing.array, deadline: deadline)

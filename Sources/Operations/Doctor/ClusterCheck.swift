@@ -62,7 +62,7 @@ package struct ClusterCheck {
         }
         for client in clients { await client.close() }
         if !repairs.isEmpty { return Verdict(subject: "No member that serves gives a report.", findings: repairs) }
-        let sampler = try ClusterSampler(global, answerTimeout: configuration.requestTimeout)
+        let sampler = try ClusterSampler(global, responseTimeout: configuration.requestTimeout)
         let verdict: Verdict
         do { verdict = await judge(try await askMembers(sampler)) } catch { verdict = unreachable(error) }
         await sampler.close()

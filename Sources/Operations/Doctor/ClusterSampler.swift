@@ -9,7 +9,7 @@ package import NIOCore
 /// Reads the status of all members of a cluster over connections that stay open. Owner: one task.
 package final class ClusterSampler {
     /// Time limit for an answer, so that a stopped member does not delay the sample.
-    private let answerTimeout: TimeAmount
+    private let responseTimeout: TimeAmount
 
     private let global: any ClientOptions
     /// The client of the endpoints in the options.
@@ -19,8 +19,8 @@ package final class ClusterSampler {
     /// The last connection failure of each member, which is more informative than a timeout.
     private let reasons = NIOLockedValueBox<[UInt64: String]>([:])
 
-    package init(_ global: any ClientOptions, answerTimeout: TimeAmount = .seconds(1)) throws(CommandError) {
-        self.answerTimeout = answerTimeout
+    package init(_ global: any ClientOptions, responseTimeout: TimeAmount = .seconds(1)) throws(CommandError) {
+        self.responseTimeout = responseTimeout
         self.global = global
         seed = EtcdClient(try global.clientConfiguration(), group: global.eventLoops)
     }
@@ -73,7 +73,7 @@ package final class ClusterSampler {
         guard !member.clientUrls.isEmpty,
             var configuration = try? global.clientConfiguration(endpoints: member.clientUrls)
         else { return nil }
-        configuration.requestTimeout = min(answerTimeout, .nanoseconds(global.commandTimeout.nanoseconds))
+        configuration.requestTimeout = min(responseTimeout, .nanoseconds(global.commandTimeout.nanoseconds))
         configuration.dialTimeout = min(configuration.dialTimeout, configuration.requestTimeout)
         let (id, reasons) = (member.id, reasons)
         configuration.onConnectionFailure = { _, error in

@@ -9,9 +9,9 @@ extension EtcdClient {
     private static let scanTimeout = TimeAmount.minutes(10)
 
     /// Fetches a report from a member's console. Returns nil if the endpoint has no console (etcd has none).
-    package func consoleReport<Answer: Report>(
+    package func consoleReport<Response: Report>(
         _ target: String, timeout: TimeAmount? = nil
-    ) async throws(ClientError) -> Answer? {
+    ) async throws(ClientError) -> Response? {
         var request = HTTPClient.Request("/console/api/" + target)
         request.headers = [("Sec-Martlet-Tool", "martletctl")]
         let answer = try await send(request, timeout: timeout ?? configuration.requestTimeout)
@@ -19,7 +19,7 @@ extension EtcdClient {
         guard answer.status == 200 else {
             throw ClientError(.unavailable, String(answer.text.prefix(200).prefix { !$0.isNewline }))
         }
-        do { return try Answer(json: answer.body) } catch {
+        do { return try Response(json: answer.body) } catch {
             throw ClientError(.internal, "the console's answer cannot be read: \(error)")
         }
     }

@@ -29,7 +29,7 @@ extension MemberReport {
     }
 
     /// Adds the figures of `/metrics`. Its percentiles cover the time since the member's start.
-    mutating func add(metrics answer: HTTPClient.Answer) {
+    mutating func add(metrics answer: HTTPClient.Response) {
         let page = answer.text
         let lines = page.split(separator: "\n")
         func value(_ name: String) -> Int? {
@@ -57,7 +57,7 @@ extension MemberReport {
     }
 
     /// The time of a header such as `Date: Sun, 06 Nov 1994 08:49:37 GMT`.
-    private static func date(of answer: HTTPClient.Answer) -> Double? {
+    private static func date(of answer: HTTPClient.Response) -> Double? {
         let words = answer.headers.first { $0.name == "date" }?.value.split { $0 == " " || $0 == ":" } ?? []
         let numbers = words.compactMap { UInt16($0).map(Int32.init) }
         let months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(separator: " ")

@@ -66,7 +66,7 @@ package struct HostCommand {
     ) async throws {
         try lock()
         var host = try await HostInspector.findings()
-        host.answering = await HostNetwork.answeringMembers(host.store?.others.map(\.peerURL) ?? [])
+        host.answering = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         if isStoreOnly || name != nil { await StoreInspector.addReleases(to: &host) }
         let plan = try HostPlan.invite(
             replacing: name, address: address, seconds: seconds, electionTimers: electionTimers,
@@ -134,7 +134,7 @@ package struct HostCommand {
     package func leave(to datastore: K3sDatastore?) async throws {
         try lock()
         var host = try await HostInspector.findings(readsStoppedStore: true)
-        host.answering = await HostNetwork.answeringMembers(host.store?.others.map(\.peerURL) ?? [])
+        host.answering = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         try await carryOut(try HostPlan.leave(to: datastore, on: host), on: host)
     }
 

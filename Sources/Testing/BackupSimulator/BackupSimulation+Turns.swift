@@ -197,7 +197,7 @@ extension BackupSimulation {
             process.seen = process.seen.filter { $0 != name } + [name]
             process.unverified.insert(name.text)
         }
-        guard location.faults.contains(.losesAnswers) else { return .written(receipt) }
+        guard location.faults.contains(.losesResponses) else { return .written(receipt) }
         return .failed(BackupFailure(.other, "no answer", receipt: receipt))
     }
 

@@ -4,7 +4,7 @@ import MartletPrimitives
 /// A backup location in memory. A file contains what its name says, which is checked when it is written, unless it is bad.
 final class SimulatedLocation {
     enum Fault: CaseIterable {
-        case isDown, hangs, refusesReads, refusesRemovals, garbles, losesAnswers
+        case isDown, hangs, refusesReads, refusesRemovals, garbles, losesResponses
     }
 
     struct Stored {

@@ -40,11 +40,11 @@ import Testing
 }
 
 /// Tests the leader's answers about leases.
-@Suite struct LeaseAnswersTests {
+@Suite struct LeaseResponsesTests {
     private let lessor = Lessor()
     private let header = ResponseHeader(clusterID: 1, memberID: 2, revision: 3, raftTerm: 4)
 
-    private func begin(_ answers: LeaseAnswers, _ ids: [Int64], isCorrupt: Bool = false) throws(RequestError) {
+    private func begin(_ answers: LeaseResponses, _ ids: [Int64], isCorrupt: Bool = false) throws(RequestError) {
         try answers.begin(
             .leaseRenew, LeaderRequest.pack(ids), isCorrupt: isCorrupt, isAlone: false, now: 2_000_000_000)
     }
@@ -52,7 +52,7 @@ import Testing
     @Test func renewsAfterARead() throws {
         _ = try lessor.grant(id: LeaseID(5), ttlSeconds: 10, now: 0)
         lessor.promote(now: 0, extend: 0)
-        let answers = LeaseAnswers(lessor: lessor)
+        let answers = LeaseResponses(lessor: lessor)
         try begin(answers, [5, 6])
         let bytes = try answers.finish(.leaseRenew, LeaderRequest.pack([5, 6]), header: header, now: 3_000_000_000)
         #expect(LeaderRequest.unpack(bytes) == [10, 0])
@@ -62,7 +62,7 @@ import Testing
     @Test func deposedLeaderRefuses() throws {
         _ = try lessor.grant(id: LeaseID(5), ttlSeconds: 10, now: 0)
         lessor.promote(now: 0, extend: 0)
-        let answers = LeaseAnswers(lessor: lessor)
+        let answers = LeaseResponses(lessor: lessor)
         try begin(answers, [5])
         lessor.demote()
         #expect(throws: RequestError.notLeader) {
@@ -72,13 +72,13 @@ import Testing
 
     @Test func corruptLeaderRefuses() {
         #expect(throws: RequestError.notLeader) {
-            try begin(LeaseAnswers(lessor: lessor), [5], isCorrupt: true)
+            try begin(LeaseResponses(lessor: lessor), [5], isCorrupt: true)
         }
     }
 
     @Test func refusesHalfAnIdentity() {
         #expect(throws: RequestError.malformed) {
-            try LeaseAnswers(lessor: lessor).begin(
+            try LeaseResponses(lessor: lessor).begin(
                 .leaseRenew, Bytes([1, 2, 3]), isCorrupt: false, isAlone: false, now: 0)
         }
     }
@@ -87,7 +87,7 @@ import Testing
         _ = try lessor.grant(id: LeaseID(5), ttlSeconds: 10, now: 0)
         lessor.promote(now: 0, extend: 0)
         let body = LeaseTimeToLiveRequest(id: 5, keys: true).encoded()
-        let bytes = try LeaseAnswers(lessor: lessor).finish(
+        let bytes = try LeaseResponses(lessor: lessor).finish(
             .leaseTimeToLive, body, header: header, now: 4_000_000_000)
         let answer = LeaseTimeToLiveResponse(header: header, id: 5, timeToLiveSeconds: 6, grantedSeconds: 10, keys: [])
         #expect(bytes == answer.encoded())

@@ -16,7 +16,7 @@ struct SequenceFailure: Sendable, CustomStringConvertible {
 }
 
 /// An answer without the values that always differ between two clusters, such as IDs and terms. It includes revisions.
-enum Answer: Equatable, Sendable, CustomStringConvertible {
+enum Response: Equatable, Sendable, CustomStringConvertible {
     case reply(revision: Int64, text: String)
     case failure(code: Int, message: String)
 
@@ -28,7 +28,7 @@ enum Answer: Equatable, Sendable, CustomStringConvertible {
     }
 
     /// The first lines in which two answers differ, with the lines before them.
-    static func difference(etcd: Answer, martlet: Answer) -> String {
+    static func difference(etcd: Response, martlet: Response) -> String {
         let expected = etcd.description.split(separator: "\n")
         let actual = martlet.description.split(separator: "\n")
         let common = zip(expected, actual).prefix { $0 == $1 }.count
@@ -74,7 +74,7 @@ struct DifferentialRun {
             let expected = try await etcd.perform(operation)
             let actual = try await martlet.perform(operation)
             if expected != actual, !KnownDeviation.explains(operation, etcd: expected, martlet: actual) {
-                return failure(step, "\(operation)\n\(Answer.difference(etcd: expected, martlet: actual))")
+                return failure(step, "\(operation)\n\(Response.difference(etcd: expected, martlet: actual))")
             }
             if case .reply(let revision, _) = expected, revision > 0 {
                 generator.revision = revision
@@ -168,7 +168,7 @@ private struct Side {
         }
     }
 
-    func perform(_ operation: Operation) async throws -> Answer {
+    func perform(_ operation: Operation) async throws -> Response {
         do throws(ClientError) {
             return try await call(operation)
         } catch {
@@ -176,7 +176,7 @@ private struct Side {
         }
     }
 
-    private func call(_ operation: Operation) async throws(ClientError) -> Answer {
+    private func call(_ operation: Operation) async throws(ClientError) -> Response {
         switch operation {
         case .range(let request): return Self.answer(try await client.range(request))
         case .put(let request): return Self.answer(try await client.put(request))
@@ -214,7 +214,7 @@ private struct Side {
     /// Ignores the error of a stream that the server has ended. The recorder notes that end.
     private func ignoringEnd(_ body: () async throws -> Void) async { try? await body() }
 
-    private static func answer(_ response: some AnswerMessage) -> Answer {
+    private static func answer(_ response: some AnswerMessage) -> Response {
         var response = response
         let revision = response.header.revision
         response.header = .init()

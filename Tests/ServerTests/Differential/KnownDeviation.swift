@@ -3,7 +3,7 @@ import MartletEtcdAPI
 /// The known differences between etcd 3.5.1, which the tests compare with, and etcd 3.7, whose behaviour Martlet has.
 enum KnownDeviation {
     /// True if the difference between the answers to `operation` is a known one.
-    static func explains(_ operation: Operation, etcd: Answer, martlet: Answer) -> Bool {
+    static func explains(_ operation: Operation, etcd: Response, martlet: Response) -> Bool {
         switch operation {
         // `hash_revision` exists since etcd 3.6. Since then, compacted revisions can be hashed, too.
         case .hashKV(let revision):
@@ -20,29 +20,29 @@ enum KnownDeviation {
 
     /// A transaction with several errors may report a different one. Since etcd 3.6 a put checks its lease before its
     /// key, and operations are checked in their order. Version 3.5 checks all puts before all ranges.
-    private static func comesFromOrder(etcd: Answer, martlet: Answer) -> Bool {
+    private static func comesFromOrder(etcd: Response, martlet: Response) -> Bool {
         etcd == keyNotFound && martlet == leaseNotFound
             || [keyNotFound, leaseNotFound].contains(etcd) && [compacted, future].contains(martlet)
     }
 
-    private static let keyNotFound = Answer.failure(code: 3, message: "etcdserver: key not found")
-    private static let leaseNotFound = Answer.failure(code: 5, message: "etcdserver: requested lease not found")
+    private static let keyNotFound = Response.failure(code: 3, message: "etcdserver: key not found")
+    private static let leaseNotFound = Response.failure(code: 5, message: "etcdserver: requested lease not found")
 
-    private static let compacted = Answer.failure(
+    private static let compacted = Response.failure(
         code: 11, message: "etcdserver: mvcc: required revision has been compacted")
 
-    private static let future = Answer.failure(
+    private static let future = Response.failure(
         code: 11, message: "etcdserver: mvcc: required revision is a future revision")
 
     /// The answer without the lines of a field.
-    private static func without(_ field: String, _ answer: Answer) -> Answer {
+    private static func without(_ field: String, _ answer: Response) -> Response {
         guard case .reply(let revision, let text) = answer else { return answer }
         let lines = text.split(separator: "\n").filter { !$0.contains(field) }
         return .reply(revision: revision, text: lines.joined(separator: "\n"))
     }
 }
 
-extension Answer {
+extension Response {
     fileprivate var text: String {
         switch self {
         case .reply(_, let text): text

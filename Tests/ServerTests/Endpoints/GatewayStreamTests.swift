@@ -242,7 +242,7 @@ extension ServerTests {
 
 extension TestServer {
     /// Makes a call of the gateway.
-    func gateway(_ path: String, _ body: String, token: String? = nil) async throws -> HTTPProbe.Answer {
+    func gateway(_ path: String, _ body: String, token: String? = nil) async throws -> HTTPProbe.Response {
         var request = HTTPClient.Request(method: "POST", "/v3/" + path, body: Array(body.utf8))
         if let token { request.headers = [("Authorization", token)] }
         return try await HTTPProbe.send(port: clientPort, request)

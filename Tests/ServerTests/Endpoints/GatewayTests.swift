@@ -30,7 +30,7 @@ extension ServerTests {
             #"lease/keepalive {"ID":1} junk"#, #"kv/%72ange {"key":"Zm9v"}"#,
         ]
 
-        private func post(_ server: TestServer, _ path: String, _ body: String) async throws -> HTTPProbe.Answer {
+        private func post(_ server: TestServer, _ path: String, _ body: String) async throws -> HTTPProbe.Response {
             try await HTTPProbe.post(port: server.clientPort, path, body)
         }
 

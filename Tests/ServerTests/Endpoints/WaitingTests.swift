@@ -56,7 +56,7 @@ extension ServerTests {
         func order() async throws {
             let count = 60
             try await withServer { server in
-                try await withThrowingTaskGroup(of: (Int, HTTPProbe.Answer).self) { waiters in
+                try await withThrowingTaskGroup(of: (Int, HTTPProbe.Response).self) { waiters in
                     for id in 1...count {
                         _ = try await server.gateway("lease/grant", #"{"TTL":600,"ID":\#(100 - id)}"#)
                         waiters.addTask {

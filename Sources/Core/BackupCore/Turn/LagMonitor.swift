@@ -51,7 +51,7 @@ struct LagMonitor: Sendable {
     }
 
     /// Notes what the leader has said.
-    mutating func follow(_ answer: PeerSettings.Answer) {
+    mutating func follow(_ answer: PeerSettings.Response) {
         guard let leader = answer.announcement else {
             abandonedSince = nil
             return

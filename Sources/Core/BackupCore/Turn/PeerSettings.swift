@@ -17,7 +17,7 @@ struct PeerSettings: Sendable {
         var isDecided = true
     }
 
-    struct Answer {
+    struct Response {
         /// Nil for a member of a release that does not know the question.
         let announcement: BackupAnnouncement?
         let milliseconds: Int
@@ -39,7 +39,7 @@ struct PeerSettings: Sendable {
     /// The members about which an unreadable file may have told, until they answer.
     private var doubtful: [MemberID] = []
     /// The last answer of each member to this process.
-    private var answers: [MemberID: Answer] = [:]
+    private var answers: [MemberID: Response] = [:]
     private var askedMilliseconds: Int?
     private let startMilliseconds: Int
 
@@ -64,7 +64,7 @@ struct PeerSettings: Sendable {
     mutating func note(_ news: [PeerAnnouncement], _ member: BackupMember) {
         askedMilliseconds = member.milliseconds
         for answer in news {
-            answers[answer.id] = Answer(announcement: answer.announcement, milliseconds: member.milliseconds)
+            answers[answer.id] = Response(announcement: answer.announcement, milliseconds: member.milliseconds)
             record.rules.updateValue(answer.announcement?.rule, forKey: answer.id)
             if answer.announcement?.hasRecipient == true { record.encrypting.insert(answer.id) }
             if answer.announcement?.hasRecipient == false { record.encrypting.remove(answer.id) }
@@ -72,7 +72,7 @@ struct PeerSettings: Sendable {
         doubtful = doubtful.filter { id in answers[id] == nil && member.others.contains { $0.id == id } }
     }
 
-    func answer(of id: MemberID) -> Answer? { answers[id] }
+    func answer(of id: MemberID) -> Response? { answers[id] }
 
     /// Decides for a member without a recipient.
     func verdictOnClearText(_ member: BackupMember) -> Verdict {

@@ -4,7 +4,7 @@ import MartletRaftCore
 /// Remembers a leader's answers to forwarded proposals in its term, so that a duplicate message is not proposed again.
 struct TakenProposals {
     /// The number of messages of one member that are remembered. Further ones are ignored, and the member repeats them.
-    private static let answersMax = 1 << 16
+    private static let responsesMax = 1 << 16
 
     enum Verdict { case new, taken, refused, ignored }
 
@@ -25,7 +25,7 @@ struct TakenProposals {
                 answers = answers.filter { $0.key >= identity.lowestNumber }
             }
             if let isTaken = answers[identity.number] { return isTaken ? .taken : .refused }
-            return identity.number >= lowestNumber && answers.count < TakenProposals.answersMax ? .new : .ignored
+            return identity.number >= lowestNumber && answers.count < TakenProposals.responsesMax ? .new : .ignored
         }
     }
 

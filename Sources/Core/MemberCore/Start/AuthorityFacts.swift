@@ -26,7 +26,7 @@ package struct AuthorityFacts: Sendable, Equatable {
     }
 
     /// The result of `AuthorityStep.showToken`.
-    package enum Answer: Sendable, Equatable {
+    package enum Response: Sendable, Equatable {
         case notAsked, admitted
         /// Asking again would not help.
         case refused(String)
@@ -56,7 +56,7 @@ package struct AuthorityFacts: Sendable, Equatable {
     package var hasAuthorityKey = false
     package var peers = Peers.none
     package var administratorFolder = AdministratorFolder.empty
-    package var answer = Answer.notAsked
+    package var answer = Response.notAsked
     package var certificates = Certificates.unchecked
 
     package init() {}

@@ -134,7 +134,7 @@ package struct StartFacts: Sendable, Equatable {
     }
 
     /// The result of `StartQuestion.namedPeers` or `.callers`.
-    package struct Answers: Sendable, Equatable {
+    package struct Responses: Sendable, Equatable {
         /// What each peer that has answered knows.
         package var clusters: [Membership]
         /// Why a named peer has not answered, or why a caller could not be asked; empty if there was no such peer.
@@ -152,8 +152,8 @@ package struct StartFacts: Sendable, Equatable {
     package struct Peers: Sendable, Equatable {
         /// The cluster that the flags would found. It is known once the named peers were asked.
         package var proposed: Membership?
-        package var named = Answers()
-        package var callers: Answers?
+        package var named = Responses()
+        package var callers: Responses?
         package var ownAddress = Reply.notAsked
 
         package init() {}

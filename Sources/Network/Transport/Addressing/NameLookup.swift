@@ -41,7 +41,7 @@ package enum NameLookup {
         of host: String, port: Int, timeout: TimeAmount
     ) async throws(Failure) -> [SocketAddress] {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return [address] }
-        let answer = FirstAnswer()
+        let answer = FirstResponse()
         let timer = Task {
             try? await Task.pause(for: .nanoseconds(timeout.nanoseconds))
             answer.give(.failure(Failure(description: "lookup \(host): i/o timeout")))
@@ -116,24 +116,24 @@ package enum NameLookup {
     }
 
     /// Resumes a task with the first of several results. Any thread.
-    private final class FirstAnswer: Sendable {
-        typealias Answer = Result<[SocketAddress], Failure>
+    private final class FirstResponse: Sendable {
+        typealias Response = Result<[SocketAddress], Failure>
         private struct State {
-            var answer: Answer?
-            var continuation: CheckedContinuation<Answer, Never>?
+            var answer: Response?
+            var continuation: CheckedContinuation<Response, Never>?
         }
         private let state = NIOLockedValueBox(State())
 
-        func await(_ continuation: CheckedContinuation<Answer, Never>) {
-            let early = state.withLockedValue { state -> Answer? in
+        func await(_ continuation: CheckedContinuation<Response, Never>) {
+            let early = state.withLockedValue { state -> Response? in
                 if state.answer == nil { state.continuation = continuation }
                 return state.answer
             }
             if let early { continuation.resume(returning: early) }
         }
 
-        func give(_ answer: Answer) {
-            let waiting = state.withLockedValue { state -> CheckedContinuation<Answer, Never>? in
+        func give(_ answer: Response) {
+            let waiting = state.withLockedValue { state -> CheckedContinuation<Response, Never>? in
                 guard state.answer == nil else { return nil }
                 state.answer = answer
                 defer { state.continuation = nil }

@@ -39,7 +39,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     // The state of the answer.
     var headersSubmitted = false
     /// True if a part of the response has been passed to the socket.
-    var answerBegan = false
+    var responseBegan = false
     /// True if the outcome is decided. Later answers of the application are ignored.
     var isFinished = false
     var status = RPCStatus.ok
@@ -145,7 +145,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         holdsSince = 0
         if keptBytes != 0 { keptBytes = 0 }
         headersSubmitted = false
-        answerBegan = false
+        responseBegan = false
         isFinished = false
         if status.code != .ok { status = .ok }
         bodyBytesLeft = 0
@@ -223,7 +223,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
     }
 
     override func outboundSent(session: HTTP2Session) {
-        answerBegan = true
+        responseBegan = true
         // A client may send pings to measure the connection while it receives data (gRPC proposal A8).
         server?.payloadSent()
         guard isFull, let server,

@@ -53,7 +53,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     private var stalledSince: NIODeadline?
     private(set) var bufferedBytes = 0
     /// Produces the answer to the request being answered; nil for answers that come at once.
-    private var producer: (any HTTPAnswerProducer)?
+    private var producer: (any HTTPResponseProducer)?
     /// The body of the request being answered, if the responder reads it as it arrives.
     private var input: HTTPInput?
     /// True if the producer has been told to wait.
@@ -270,7 +270,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     static let lowWaterBytes = 32 << 10
 
     /// See `HTTPReply`.
-    func follow(with producer: any HTTPAnswerProducer, sequence number: Int) {
+    func follow(with producer: any HTTPResponseProducer, sequence number: Int) {
         guard serving != nil, number == sequence, context != nil else { return producer.cancelled() }
         self.producer = producer
         if isShuttingDown { producer.shuttingDown() }
@@ -371,13 +371,13 @@ final class HTTP1Handler: ChannelDuplexHandler {
         let sent = context.eventLoop.makePromise(of: Void.self)
         let me = NIOLoopBound(self, eventLoop: eventLoop)
         sendingSince = eventLoop.now
-        sent.futureResult.whenComplete { _ in me.value.answerSent() }
+        sent.futureResult.whenComplete { _ in me.value.responseSent() }
         context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: sent)
         if sendingSince != nil { transport.timersChanged() }
     }
 
     /// Called when the socket has taken the whole response.
-    private func answerSent() {
+    private func responseSent() {
         sendingSince = nil
         guard context != nil else { return }
         if case .ended = phase { return transport.closeAfterFlush() }
@@ -465,5 +465,5 @@ final class HTTP1Handler: ChannelDuplexHandler {
     }
 
     /// Asks a long-running answer to finish. The connection stays open.
-    func endAnswer() { producer?.shuttingDown() }
+    func endResponse() { producer?.shuttingDown() }
 }

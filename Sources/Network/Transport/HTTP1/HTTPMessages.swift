@@ -98,7 +98,7 @@ extension HTTPResponder {
 
 /// Produces a long-running answer, and receives events about the client's connection. Called on the connection's event
 /// loop.
-package protocol HTTPAnswerProducer: AnyObject {
+package protocol HTTPResponseProducer: AnyObject {
     /// Called when `HTTPReply.isWritable` becomes true again.
     func writable()
     /// Called when the client no longer waits for the answer. The producer may still end the answer.
@@ -199,7 +199,7 @@ package final class HTTPReply: @unchecked Sendable {
     }
 
     /// Registers `producer` for events about the client's connection, until the answer ends.
-    package func follow(with producer: any HTTPAnswerProducer) {
+    package func follow(with producer: any HTTPResponseProducer) {
         switch target {
         case .http1(let handler, let sequence): handler.follow(with: producer, sequence: sequence)
         case .http2(let call): call.watchEnd(with: StreamProducer(producer))
@@ -266,11 +266,11 @@ package final class HTTPReply: @unchecked Sendable {
     }
 }
 
-/// Forwards the events of an HTTP/2 stream to an `HTTPAnswerProducer`.
+/// Forwards the events of an HTTP/2 stream to an `HTTPResponseProducer`.
 private final class StreamProducer: RPCStreamHandler {
-    private let producer: any HTTPAnswerProducer
+    private let producer: any HTTPResponseProducer
 
-    init(_ producer: any HTTPAnswerProducer) { self.producer = producer }
+    init(_ producer: any HTTPResponseProducer) { self.producer = producer }
 
     func received(message: UnsafeRawBufferPointer) {}
     func halfClosed() {}

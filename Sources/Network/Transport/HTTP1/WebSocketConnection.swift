@@ -18,7 +18,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     private(set) var bufferedBytes = 0
     private let limits: HTTP2Limits
     private var context: ChannelHandlerContext?
-    private var producer: (any HTTPAnswerProducer)?
+    private var producer: (any HTTPResponseProducer)?
     /// The bytes that the decoder keeps until their frame is complete.
     private var undecodedBytes = 0
     /// True after the first fragment of a message of the response, until its last.
@@ -92,7 +92,7 @@ final class WebSocketConnection: ChannelInboundHandler {
     // MARK: The response
 
     /// See `HTTPReply`.
-    func follow(with producer: any HTTPAnswerProducer) {
+    func follow(with producer: any HTTPResponseProducer) {
         guard isLive else { return producer.cancelled() }
         self.producer = producer
         if transport.loop.isShuttingDown { producer.shuttingDown() }

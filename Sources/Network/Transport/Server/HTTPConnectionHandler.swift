@@ -331,8 +331,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     }
 
     /// Asks a long-running answer outside HTTP/2 to finish.
-    func endAnswer() {
-        if case .http1(let handler) = state { handler.endAnswer() }
+    func endResponse() {
+        if case .http1(let handler) = state { handler.endResponse() }
         if case .webSocket(let socket) = state { socket.beginShutdown() }
     }
 

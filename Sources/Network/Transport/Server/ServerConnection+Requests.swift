@@ -296,7 +296,7 @@ extension ServerConnection {
     /// Counts a reset by the peer. `call` is nil if the stream has already ended. See `HTTP2Limits.resetsBurst`.
     func countReset(of call: RPCCall?) {
         if let call {
-            if call.answerBegan { return }
+            if call.responseBegan { return }
             if !call.messageComplete { return countViolation() }
         }
         if !servedResets.take(now: now) { refuseResets() }

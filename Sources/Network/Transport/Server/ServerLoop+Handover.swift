@@ -3,7 +3,7 @@ extension ServerLoop {
     /// Ends the calls that the dispatcher has got. Their connections stay open.
     func endCalls(with status: RPCStatus) {
         for handler in Array(handlers.values) {
-            handler.endAnswer()
+            handler.endResponse()
             guard let connection = handler.http2 else { continue }
             for case let call as RPCCall in connection.streams where call.isLive {
                 // The request of this call is still arriving, and goes to the next dispatcher.

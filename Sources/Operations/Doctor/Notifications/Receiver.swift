@@ -59,7 +59,7 @@ package struct Receiver {
     }
 
     private func send(_ request: HTTPClient.Request) async throws(CommandError) {
-        let answer: HTTPClient.Answer
+        let answer: HTTPClient.Response
         do throws(ClientError) {
             answer = try await HTTPClient.send(request, to: endpoint, timeout: Self.timeout)
         } catch { throw CommandError(.badConnection, "\(flag): cannot reach \(endpoint): \(error)") }

@@ -53,11 +53,11 @@ struct GapProbe: Sendable {
     /// Writes for `seconds` and returns the longest time between two answers, seconds. Some writes may still succeed
     /// before the gap begins.
     func longestGap(seconds: Int64) async -> Double {
-        struct Answers {
+        struct Responses {
             var last = NIODeadline.now()
             var longest = TimeAmount.zero
         }
-        let answers = NIOLockedValueBox(Answers())
+        let answers = NIOLockedValueBox(Responses())
         let end = NIODeadline.now() + .seconds(seconds)
         await withDiscardingTaskGroup { group in
             while NIODeadline.now() < end {

@@ -25,7 +25,7 @@ final class HTTPSession {
     }
 
     /// An answer, which libcurl's callbacks fill.
-    final class Answer {
+    final class Response {
         fileprivate static let bytesMax = 16 << 20
         private static let entities: [Substring: String] = [
             "amp": "&", "lt": "<", "gt": ">", "quot": "\"", "apos": "'",
@@ -60,7 +60,7 @@ final class HTTPSession {
 
         /// Throws unless the request has succeeded.
         @discardableResult
-        func checked() throws -> Answer {
+        func checked() throws -> Response {
             if isSuccess { return self }
             var reasons = status == 0 ? [failure] : ["status \(status)"] + texts(of: "Code") + texts(of: "Message")
             if [301, 307, 400].contains(status),
@@ -94,7 +94,7 @@ final class HTTPSession {
             return result
         }
 
-        fileprivate static func at(_ context: UnsafeMutableRawPointer?) -> Answer {
+        fileprivate static func at(_ context: UnsafeMutableRawPointer?) -> Response {
             Unmanaged.fromOpaque(context!).takeUnretainedValue()
         }
     }
@@ -113,7 +113,7 @@ final class HTTPSession {
     deinit { martlet_curl_close(session) }
 
     /// Returns the answer of the last attempt, which may be a failure.
-    func send(_ request: Request) -> Answer {
+    func send(_ request: Request) -> Response {
         var pauses = Self.retryMilliseconds[...]
         while true {
             let answer = perform(request)
@@ -132,14 +132,14 @@ final class HTTPSession {
         }.joined()
     }
 
-    private func perform(_ asked: Request) -> Answer {
+    private func perform(_ asked: Request) -> Response {
         var strings: [UnsafeMutablePointer<CChar>?] = []
         defer { for string in strings { free(string) } }
         func copy(_ text: String) -> UnsafePointer<CChar>? {
             strings.append(strdup(text))
             return UnsafePointer(strings[strings.count - 1])
         }
-        let answer = Answer()
+        let answer = Response()
         answer.request = "\(asked.method) \(asked.url)"
         let grace = ContinuousClock.now + Self.grace
         answer.isCancelled = { [pause] in pause(0) && ContinuousClock.now > grace }
@@ -152,16 +152,16 @@ final class HTTPSession {
             (request.key_id, request.secret) = (copy(signing.key.id), copy(signing.key.secret))
         }
         request.context = Unmanaged.passUnretained(answer).toOpaque()
-        request.is_cancelled = { Answer.at($0).isCancelled() }
+        request.is_cancelled = { Response.at($0).isCancelled() }
         request.on_header = { bytes, _, count, context in
             let line = String(decoding: UnsafeRawBufferPointer(start: bytes, count: count), as: UTF8.self)
             let parts = line.split(separator: ":", maxSplits: 1)
-            if parts.count == 2 { Answer.at(context).headers[parts[0].lowercased()] = parts[1].trimmed }
+            if parts.count == 2 { Response.at(context).headers[parts[0].lowercased()] = parts[1].trimmed }
             return count
         }
         request.on_body = { bytes, _, count, context in
-            Answer.at(context).body.append(contentsOf: UnsafeRawBufferPointer(start: bytes, count: count))
-            return Answer.at(context).body.count <= Answer.bytesMax ? count : 0
+            Response.at(context).body.append(contentsOf: UnsafeRawBufferPointer(start: bytes, count: count))
+            return Response.at(context).body.count <= Response.bytesMax ? count : 0
         }
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(MARTLET_CURL_ERROR_CAPACITY)) { error in
             asked.body.withUnsafeBytes { body in

@@ -141,12 +141,12 @@ struct S3Bucket: BackupLocation {
     /// Sends a signed request. The answer may be a failure.
     private func send(
         _ method: String, _ url: String, headers: [String] = [], body: [UInt8] = [], stallSeconds: Int = 30
-    ) throws -> HTTPSession.Answer {
+    ) throws -> HTTPSession.Response {
         var headers = headers + ["x-amz-content-sha256: " + body.withUnsafeBytes(Digest.sha256).hex()]
         headers.append("content-type: application/octet-stream")
         // A bucket with Object Lock refuses data without a checksum, and this is the one that all servers know.
         if method == "PUT", let sum = Self.md5(body) { headers.append("content-md5: " + sum) }
-        func attempt() throws -> HTTPSession.Answer {
+        func attempt() throws -> HTTPSession.Response {
             let key = try credentials.key(using: session)
             return session.send(
                 HTTPSession.Request(

@@ -16,7 +16,7 @@ final class Joining {
     private static let timeout = TimeAmount.seconds(30)
 
     /// The member is not admitted.
-    private struct Failure: Error { let answer: AuthorityFacts.Answer }
+    private struct Failure: Error { let answer: AuthorityFacts.Response }
 
     let token: JoinToken
     let configuration: ServerConfiguration
@@ -35,7 +35,7 @@ final class Joining {
     /// Carries out `AuthorityStep.showToken`.
     ///
     /// - Throws: if a file cannot be read or written.
-    func run(isPatient: Bool) async throws -> AuthorityFacts.Answer {
+    func run(isPatient: Bool) async throws -> AuthorityFacts.Response {
         var tls = PeerTLS()
         let pinned = pki.folder + "/token-ca.crt"
         try pki.write(token.rootPEM, to: pinned)

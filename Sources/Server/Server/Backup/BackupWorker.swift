@@ -24,7 +24,7 @@ final class BackupWorker: @unchecked Sendable {
     }
 
     /// The answers to one question, which arrive on an event loop.
-    private final class Answers: Sendable {
+    private final class Responses: Sendable {
         let list = Mutex<[PeerAnnouncement]>([])
     }
 
@@ -105,7 +105,7 @@ final class BackupWorker: @unchecked Sendable {
     }
 
     private static func ask(_ members: [MemberID], _ peers: PeerNetwork) -> [PeerAnnouncement] {
-        let answers = Answers()
+        let answers = Responses()
         let calls = members.map { id in
             let isOver = Latch()
             peers.call(to: id, method: PeerCallKind.backupAnnouncement.number, body: Bytes(), timeout: .seconds(1)) {

@@ -34,7 +34,7 @@ struct Gateway {
         guard request.method == "POST" || isWebSocket else {
             return reply.send(GatewayError.response(RPCStatus(.unimplemented, "Method Not Allowed")))
         }
-        let answer = GatewayAnswer(reply, type: types.response, isStream: called.kind != .unary)
+        let answer = GatewayResponse(reply, type: types.response, isStream: called.kind != .unary)
         let call = LocalCall(
             called, to: dispatcher, eventLoop: reply.eventLoop, metadata: Self.metadata(request), connection: nil
         ) { answer.advance() }

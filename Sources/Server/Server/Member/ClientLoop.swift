@@ -31,7 +31,7 @@ struct LoopServices {
 final class ClientLoop {
     let requests: LoopRequests
     /// Answers requests that other members forward to this one as the leader.
-    let leaderAnswers: LeaderAnswers
+    let leaderResponses: LeaderResponses
     let watches: LoopWatches
     let dispatcher: LoopDispatcher
     let endpoints: HTTPEndpoints
@@ -48,7 +48,7 @@ final class ClientLoop {
     private let leaderWaiters: LeaderWaiters
     private let leaderBound: LeaderBoundStreams
     private let sweeps: SweepWaiters
-    let pinned = PinnedAnswers()
+    let pinned = PinnedResponses()
     private let store: Store
     /// Calls `tick`, and keeps the loop's services alive until `stop`.
     private var timer: Scheduled<Void>?
@@ -96,11 +96,11 @@ final class ClientLoop {
         let membership = MembershipChanges(
             requests: requests, settings: MembershipChanges.Settings(configuration), stateMachine: stateMachine,
             raft: raft, peers: peers, metrics: metrics)
-        leaderAnswers = LeaderAnswers(
-            requests: requests, leases: LeaseAnswers(lessor: stateMachine.lessor), membership: membership,
+        leaderResponses = LeaderResponses(
+            requests: requests, leases: LeaseResponses(lessor: stateMachine.lessor), membership: membership,
             headers: headers, raft: raft, applied: applied)
         let leader = LeaderRequests(
-            eventLoop: inbox.eventLoop, own: identity.memberID, raft: raft, peers: peers, answers: leaderAnswers,
+            eventLoop: inbox.eventLoop, own: identity.memberID, raft: raft, peers: peers, answers: leaderResponses,
             growth: GrowthGuard(configuration, stateMachine), timeout: requests.timeout)
         issuing = configuration.pki.map { IssuingEndpoints(pki: $0, stateMachine: stateMachine, logger: logger) }
         joins = configuration.pki.map { [requests] in

@@ -133,7 +133,7 @@ final class LoopSlot: RPCDispatcher {
     private func respond(to request: HTTPRequest, at listener: String, _ reply: HTTPReply) {
         let redirect = PathRedirect.response(to: request)
         if redirect == nil, let responder = current(listener) { return responder.respond(to: request, reply: reply) }
-        if let answer = redirect ?? answerWithoutServices(request) {
+        if let answer = redirect ?? respondWithoutServices(request) {
             if listener == ClientListeners.ListenerName.metrics || access.admits(request, reply) { reply.send(answer) }
             return
         }
@@ -144,7 +144,7 @@ final class LoopSlot: RPCDispatcher {
     }
 
     /// The member is alive but not ready. Returns nil for a request that waits for the services.
-    private func answerWithoutServices(_ request: HTTPRequest) -> HTTPResponse? {
+    private func respondWithoutServices(_ request: HTTPRequest) -> HTTPResponse? {
         let query = HTTPQuery(request.query)
         switch request.path.split(separator: "/").first {
         case "metrics":

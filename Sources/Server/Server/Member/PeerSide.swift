@@ -316,11 +316,11 @@ final class PeerSide: PeerDelegate {
         }
         guard let loop = loop.withLock({ $0 }) else { return reply(.failure(RPCStatus(.notLeader))) }
         loop.eventLoop.execute {
-            loop.value.leaderAnswers.answer(request, body) { reply($0.mapError { RPCStatus($0) }) }
+            loop.value.leaderResponses.answer(request, body) { reply($0.mapError { RPCStatus($0) }) }
         }
     }
 
-    func answerJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
+    func respondToJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
         guard let loop = loop.withLock({ $0 }) else { return reply(.failure(RPCStatus(.noLeader))) }
         loop.eventLoop.execute { loop.value.joins?.answer(body, then: reply) }
     }

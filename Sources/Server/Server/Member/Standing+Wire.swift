@@ -20,7 +20,7 @@ extension Standing {
     }
 
     /// Returns nil if the answer cannot be read.
-    init?(_ answer: MetPeer.Answer) {
+    init?(_ answer: MetPeer.Response) {
         switch answer {
         case .standing(let bytes): self.init(decoding: bytes)
         case .members(let fetched):

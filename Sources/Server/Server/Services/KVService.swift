@@ -25,7 +25,7 @@ final class KVService {
     private let applied: AppliedStatus
     private let ranges: Counter
     private let transactionOperationsMax: Int
-    let pinned: PinnedAnswers
+    let pinned: PinnedResponses
     let durations: LoopDurations
 
     /// - Parameters:
@@ -36,7 +36,7 @@ final class KVService {
         authorization: Authorization, reads: LoopReads, transactions: ReadOnlyTransactions, headers: ResponseHeaders,
         raft: RaftStatus,
         applied: AppliedStatus, ranges: Counter, transactionOperationsMax: Int,
-        pinned: PinnedAnswers, durations: LoopDurations
+        pinned: PinnedResponses, durations: LoopDurations
     ) {
         self.requests = requests
         self.admission = admission
@@ -97,10 +97,12 @@ final class KVService {
         guard isSmall, plan.prepareSlice(maxBytes: size) == rowBytes, plan.isSliceInMemory else {
             if !isSmall { pinned.add(call, revision: plan.queryRevision, length: size) }
             let planBytes = isSorted ? plan.rowCount * Self.sortedRowBytes : 0
-            let first = AnswerStep(fields: AnswerBody.header(header), plan: consume plan)
-            let trailer = AnswerBody.Rest.fields(AnswerReading.trailer(more: more, count: count))
-            return AnswerBody(for: call, length: size, planBytes: planBytes, reads: reads, first: first, rest: trailer)
-                .send()
+            let first = ResponseStep(fields: ResponseBody.header(header), plan: consume plan)
+            let trailer = ResponseBody.Rest.fields(ResponseReading.trailer(more: more, count: count))
+            return ResponseBody(
+                for: call, length: size, planBytes: planBytes, reads: reads, first: first, rest: trailer
+            )
+            .send()
         }
         var failure: StoreError?
         call.reply(size: size) { target in

@@ -19,7 +19,7 @@ final class LeaderRequests {
     private let own: MemberID
     private let raft: RaftStatus
     private let peers: PeerNetwork
-    private let answers: LeaderAnswers
+    private let answers: LeaderResponses
     private let growth: GrowthGuard
     private let timeout: TimeAmount
 
@@ -28,7 +28,7 @@ final class LeaderRequests {
     ///   - answers: answers the requests while this member leads.
     ///   - timeout: how long a request may take.
     init(
-        eventLoop: any EventLoop, own: MemberID, raft: RaftStatus, peers: PeerNetwork, answers: LeaderAnswers,
+        eventLoop: any EventLoop, own: MemberID, raft: RaftStatus, peers: PeerNetwork, answers: LeaderResponses,
         growth: GrowthGuard, timeout: TimeAmount
     ) {
         self.eventLoop = eventLoop

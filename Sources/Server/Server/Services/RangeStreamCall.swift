@@ -67,8 +67,8 @@ final class RangeStreamCall: RPCStreamHandler, RPCMessageSource {
     }
 
     private func stream(_ plan: consuming RangePlan) {
-        header = AnswerBody.header(headers.make(revision: plan.headerRevision))
-        trailer = AnswerReading.trailer(more: plan.more, count: plan.count)
+        header = ResponseBody.header(headers.make(revision: plan.headerRevision))
+        trailer = ResponseReading.trailer(more: plan.more, count: plan.count)
         bytesLeft = plan.rowBytes
         service.pinned.add(call, revision: plan.queryRevision, length: plan.rowBytes)
         self.plan = consume plan

@@ -12,7 +12,7 @@ struct ReadOnlyTransactions {
     let applied: AppliedStatus
     let headers: ResponseHeaders
     let reads: LoopReads
-    let pinned: PinnedAnswers
+    let pinned: PinnedResponses
     let work: LongWork
 
     func answer(_ call: RPCCall, _ request: Bytes) {
@@ -69,7 +69,7 @@ struct ReadOnlyTransactions {
         }
         switch outcome {
         case .response(let bytes): call.reply(bytes)
-        case .deferred(let answer): call.reply(AnswerReading(answer, with: reads.reader), pinned, work, reads)
+        case .deferred(let answer): call.reply(ResponseReading(answer, with: reads.reader), pinned, work, reads)
         case .refused(let error): call.fail(RPCStatus(error))
         case .nothing: invariantFailed("a transaction has no outcome")
         }

@@ -35,7 +35,7 @@ final class PeerQuestions: Sendable {
     /// Returns the cluster that the flags would found, and what its other members know.
     ///
     /// - Throws: `StartError`, `ConfigurationError`.
-    func askNamedPeers() async throws -> (proposed: Membership, answers: StartFacts.Answers) {
+    func askNamedPeers() async throws -> (proposed: Membership, answers: StartFacts.Responses) {
         let complete: ServerConfiguration = try await Discovery.complete(configuration, group: group, logger: logger)
         try await NIOThreadPool.singleton.runIfActive { try complete.validateFirstStart() }
         let cluster = try InitialCluster(parsing: complete.effectiveInitialCluster)
@@ -43,7 +43,7 @@ final class PeerQuestions: Sendable {
         let others: [ServerURL] = cluster.urls(except: complete.name)
         // Like etcd, compares the URLs in --initial-cluster. The advertised URLs may be defaults.
         let urls: [ServerURL] = cluster.urls(of: complete.name) ?? []
-        var answers = StartFacts.Answers()
+        var answers = StartFacts.Responses()
         if complete.initialClusterState == .existing {
             guard !others.isEmpty else {
                 throw StartError("--initial-cluster-state existing: --initial-cluster names no other member to ask")
@@ -66,7 +66,7 @@ final class PeerQuestions: Sendable {
     }
 
     /// Asks one URL after the other, until a member with data has answered. That answer comes first.
-    private func askInTurn(_ urls: [ServerURL]) async -> StartFacts.Answers {
+    private func askInTurn(_ urls: [ServerURL]) async -> StartFacts.Responses {
         var clusters: [Membership] = []
         var troubles: [String] = []
         for url in urls where clusters.first?.hasData != true {
@@ -74,7 +74,7 @@ final class PeerQuestions: Sendable {
                 troubles.append("\(error)")
             }
         }
-        return StartFacts.Answers(clusters, trouble: troubles.joined(separator: "; "))
+        return StartFacts.Responses(clusters, trouble: troubles.joined(separator: "; "))
     }
 
     static func proposal(
@@ -108,10 +108,10 @@ final class PeerQuestions: Sendable {
     // MARK: StartQuestion.callers
 
     /// Listens at the peer URLs, until a caller with data has answered or no caller can be expected any more.
-    func askCallers(as proposed: Membership) async throws -> StartFacts.Answers {
+    func askCallers(as proposed: Membership) async throws -> StartFacts.Responses {
         try await listening(as: proposed) { listener in
             let deadline: NIODeadline = .now() + Self.listeningTime
-            var answers = StartFacts.Answers()
+            var answers = StartFacts.Responses()
             while !answers.clusters.contains(where: \.hasData), .now() < deadline {
                 try? await Task.pause(for: .milliseconds(Self.pollMilliseconds))
                 for caller in listener.takeCallers() {

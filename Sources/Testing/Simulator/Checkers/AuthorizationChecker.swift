@@ -5,7 +5,8 @@ import MartletStateMachine
 /// Checks that a user reads and writes exactly what the user's roles allow in the state that gives the answer.
 enum AuthorizationChecker {
     /// Checks the answer to an entry against the model's.
-    static func check(_ given: Answer, expected: Answer, to request: Request, at index: LogIndex) throws(Violation) {
+    static func check(_ given: Response, expected: Response, to request: Request, at index: LogIndex) throws(Violation)
+    {
         guard given.authError != expected.authError else { return }
         throw complaint("entry \(index.rawValue), \(request), was answered \(given) instead of \(expected)")
     }
@@ -32,7 +33,7 @@ enum AuthorizationChecker {
     private static func complaint(_ message: String) -> Violation { Violation("authorization", message) }
 }
 
-extension Answer {
+extension Response {
     var authError: AuthError? {
         if case .refused(.auth(let error)) = result { error } else { nil }
     }

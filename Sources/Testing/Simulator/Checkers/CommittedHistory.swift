@@ -25,7 +25,7 @@ package final class CommittedHistory {
         package let payload: Bytes
         package let kind: EntryKind
         /// The right answer to the entry's request.
-        package let answer: Answer
+        package let answer: Response
         /// The store's revision after the entry.
         package let revision: Int64
         /// The term of the member that applied the entry first. It is at least the term in which the entry was
@@ -94,10 +94,10 @@ package final class CommittedHistory {
     ///
     /// - Parameters:
     ///   - id: the request's identity as the state machine decoded it; 0 for none.
-    ///   - checksAnswer: false for a member whose state is known to be wrong, or that does not answer its client.
+    ///   - checksResponse: false for a member whose state is known to be wrong, or that does not answer its client.
     ///   - answer: returns the member's answer to the request.
     package func apply(
-        _ entry: Entry, id: UInt64, seenTerm: Term, checksAnswer: Bool = true, answer: (Request) -> Answer?
+        _ entry: Entry, id: UInt64, seenTerm: Term, checksResponse: Bool = true, answer: (Request) -> Response?
     ) throws(Violation) -> Bool {
         let isNew = entry.index == lastIndex.advanced(by: 1)
         if isNew { try append(entry, id: id, seenTerm: seenTerm) }
@@ -109,7 +109,7 @@ package final class CommittedHistory {
                 "entry \(entry.index.rawValue) of term \(entry.term.rawValue) is applied where another member has "
                     + "applied one of term \(item.term.rawValue)")
         }
-        guard checksAnswer, let request = proposed[id]?.request, entry.kind == .normal, !entry.payload.isEmpty else {
+        guard checksResponse, let request = proposed[id]?.request, entry.kind == .normal, !entry.payload.isEmpty else {
             return isNew
         }
         guard let given = answer(request) else {
@@ -127,7 +127,7 @@ package final class CommittedHistory {
     package func removed(_ member: MemberID) { model.forget(member) }
 
     private func append(_ entry: Entry, id: UInt64, seenTerm: Term) throws(Violation) {
-        var answer = Answer(.done, revision: 0)
+        var answer = Response(.done, revision: 0)
         if entry.kind == .normal, !entry.payload.isEmpty, LogRecord(entry) == nil {
             guard let known = proposed[id], known.payload == entry.payload else {
                 throw complaint("entry \(entry.index.rawValue) was never proposed: request \(id), \(entry.payload)")
@@ -141,7 +141,7 @@ package final class CommittedHistory {
             proposed[id]?.index = entry.index
             var refusal = access.refusal(of: known.request, by: known.caller, keys: model)
             if refusal == nil, case .access(let change) = known.request { refusal = access.apply(change) }
-            answer = refusal.map { Answer(.refused(.auth($0)), revision: 0) } ?? model.apply(known.request)
+            answer = refusal.map { Response(.refused(.auth($0)), revision: 0) } ?? model.apply(known.request)
         }
         items.append(
             Item(

@@ -26,7 +26,7 @@ package struct LinearizabilityChecker {
     package mutating func abandon(_ id: UInt64) { pending[id] = nil }
 
     /// Checks the answer to a request that went through the log.
-    package mutating func complete(_ id: UInt64, _ answer: Answer, in history: CommittedHistory) throws(Violation) {
+    package mutating func complete(_ id: UInt64, _ answer: Response, in history: CommittedHistory) throws(Violation) {
         guard let asked = pending.removeValue(forKey: id) else { throw complaint("request \(id) is answered twice") }
         guard let index = history.index(ofRequest: id), let item = history[index] else {
             throw complaint("request \(id) is answered, but has not taken effect")

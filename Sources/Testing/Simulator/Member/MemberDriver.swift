@@ -69,7 +69,7 @@ package final class MemberDriver {
         /// The time between two checks of all stored records, nanoseconds.
         var scrubPeriod = ScrubPacing.passPeriod
         /// True to skip the turns of an idle owner, and to let the replica sleep on unless `ApplyActions` or
-        /// `LeaseAnswers` ask to wake it, as production does. Scripted tests want every turn at once.
+        /// `LeaseResponses` ask to wake it, as production does. Scripted tests want every turn at once.
         var rests = false
         /// The replica's inbox refuses requests from this number of events on.
         var replicaEventsMax = Int.max

@@ -54,8 +54,8 @@ extension MemberParts {
         let start = MemberStart(options, flags: flags.findings, after: .none, fileSystem: fileSystem)
         start.findings.layout = .ours
         start.findings.peers.proposed = flags.proposed
-        start.findings.peers.named = StartFacts.Answers(flags.findings.joins ? [flags.proposed] : [])
-        start.findings.peers.callers = StartFacts.Answers()
+        start.findings.peers.named = StartFacts.Responses(flags.findings.joins ? [flags.proposed] : [])
+        start.findings.peers.callers = StartFacts.Responses()
         start.findings.peers.ownAddress = .silent
         while true {
             switch start.next() {

@@ -68,44 +68,44 @@ package struct KeyValueModel: Sendable {
     // MARK: Applying
 
     /// Applies one committed request and returns the expected answer.
-    package mutating func apply(_ request: Request) -> Answer {
+    package mutating func apply(_ request: Request) -> Response {
         switch request {
         case .single(let operation):
-            if let refusal = refusal([operation]) { return Answer(.refused(refusal), revision: 0) }
+            if let refusal = refusal([operation]) { return Response(.refused(refusal), revision: 0) }
             let result = perform([operation])[0]
-            return Answer(.single(result), revision: revision)
+            return Response(.single(result), revision: revision)
         case .txn(let compares, let success, let failure):
             let succeeded = compares.allSatisfy { holds($0) }
             let operations = succeeded ? success : failure
-            if let refusal = refusal(operations) { return Answer(.refused(refusal), revision: 0) }
+            if let refusal = refusal(operations) { return Response(.refused(refusal), revision: 0) }
             let results = perform(operations)
-            return Answer(.txn(succeeded: succeeded, results), revision: revision)
+            return Response(.txn(succeeded: succeeded, results), revision: revision)
         case .compact(let target):
-            if target <= compactRevision { return Answer(.refused(.compacted), revision: 0) }
-            if target > revision { return Answer(.refused(.futureRevision), revision: 0) }
+            if target <= compactRevision { return Response(.refused(.compacted), revision: 0) }
+            if target > revision { return Response(.refused(.futureRevision), revision: 0) }
             compactRevision = target
-            return Answer(.done, revision: revision)
+            return Response(.done, revision: revision)
         case .grant(let id, let ttlSeconds):
-            if isFull { return Answer(.refused(.noSpace), revision: 0) }
-            if leases[id] != nil { return Answer(.refused(.leaseExists), revision: 0) }
+            if isFull { return Response(.refused(.noSpace), revision: 0) }
+            if leases[id] != nil { return Response(.refused(.leaseExists), revision: 0) }
             leases[id] = max(ttlSeconds, ttlSecondsMin)
-            return Answer(.lease(id: id, ttlSeconds: leases[id]!), revision: revision)
+            return Response(.lease(id: id, ttlSeconds: leases[id]!), revision: revision)
         case .revoke(let id):
-            if leases[id] == nil { return Answer(.refused(.leaseNotFound), revision: 0) }
+            if leases[id] == nil { return Response(.refused(.leaseNotFound), revision: 0) }
             let attached = keys(ofLease: id)
             leases[id] = nil
             _ = perform(attached.map { .delete(KeyRange(key: $0), wantsPrevious: false) })
-            return Answer(.done, revision: revision)
+            return Response(.done, revision: revision)
         case .alarm(let action, let member, let kind): return alarm(action, Alarm(member: member, kind: kind))
-        case .access: return Answer(.done, revision: revision)
-        case .checkpoint, .other: return Answer(.done, revision: 0)
+        case .access: return Response(.done, revision: revision)
+        case .checkpoint, .other: return Response(.done, revision: 0)
         }
     }
 
     /// True while any member has the alarm NOSPACE. Requests must not grow the store then.
     private var isFull: Bool { alarms.contains { $0.kind == .noSpace } }
 
-    private mutating func alarm(_ action: Int32, _ alarm: Alarm) -> Answer {
+    private mutating func alarm(_ action: Int32, _ alarm: Alarm) -> Response {
         var concerned: [Alarm] = []
         switch action {
         case StateMachine.AlarmAction.activate:
@@ -124,7 +124,7 @@ package struct KeyValueModel: Sendable {
         }
         // Clients see both reasons as NOSPACE.
         let shown = concerned.map { Alarm(member: $0.member, kind: $0.kind == .diskFull ? .noSpace : $0.kind) }
-        return Answer(.alarms(shown), revision: revision)
+        return Response(.alarms(shown), revision: revision)
     }
 
     /// Removes the alarms of a member that was removed from the cluster.

@@ -66,7 +66,7 @@ extension Request {
     }
 }
 
-extension Answer {
+extension Response {
     /// Decodes the state machine's answer to `request`. Returns nil if the answer does not belong to the request.
     package init?(_ outcome: ApplyOutcome, to request: Request) {
         switch outcome {
@@ -74,7 +74,7 @@ extension Answer {
         case .refused(let error): self.init(.refused(error), revision: 0)
         case .deferred: return nil
         case .response(let bytes):
-            let answer = bytes.withUnsafeBytes { try? Answer(decoding: $0, to: request) }
+            let answer = bytes.withUnsafeBytes { try? Response(decoding: $0, to: request) }
             guard let answer else { return nil }
             self = answer
         }
@@ -105,9 +105,9 @@ extension Answer {
                 }
             }
             self.init(.txn(succeeded: view.succeeded, results), revision: view.header.revision)
-        case .grant: self = try Answer(lease: bytes)
+        case .grant: self = try Response(lease: bytes)
         case .compact, .revoke, .access: self.init(.done, revision: try Self.revision(bytes))
-        case .alarm: self = try Answer(alarms: bytes)
+        case .alarm: self = try Response(alarms: bytes)
         case .checkpoint, .other: self.init(.done, revision: 0)
         }
     }

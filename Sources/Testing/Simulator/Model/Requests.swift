@@ -113,7 +113,7 @@ package enum RequestResult: Hashable, Sendable {
 }
 
 /// The result of a request, with the revision in the answer's header.
-package struct Answer: Hashable, Sendable {
+package struct Response: Hashable, Sendable {
     package var result: RequestResult
     /// 0 for an answer without a revision.
     package var revision: Int64

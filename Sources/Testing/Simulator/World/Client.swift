@@ -147,7 +147,7 @@ extension Client {
     }
 
     /// Remembers the revisions and leases of an answer.
-    mutating func learn(_ answer: Answer, of request: Request, key: Int?) {
+    mutating func learn(_ answer: Response, of request: Request, key: Int?) {
         latestRevision = max(latestRevision, answer.revision)
         switch answer.result {
         case .lease(let id, _): leases.append(id)

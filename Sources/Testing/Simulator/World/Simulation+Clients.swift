@@ -67,7 +67,7 @@ extension Simulation {
         // Some clients wait longer than the member's own time limit.
         let patience = time(2_000_000_000..<16_000_000_000)
         queue.add(
-            .client(index, request: clients[index].request), at: now + (isHealthy ? AnswerChecker.limit : patience))
+            .client(index, request: clients[index].request), at: now + (isHealthy ? ResponseChecker.limit : patience))
         linearizability.invoke(id)
         waiting[id] = Waiting(
             client: index, kind: kind, member: machine.index, askedAt: now, jumped: leases.jumpedNanoseconds,
@@ -81,7 +81,7 @@ extension Simulation {
     func answer(_ id: UInt64, _ outcome: ApplyOutcome, at machine: Machine) throws(Violation) {
         guard let asked = waiting[id], case .write(let request, let key) = asked.kind else { return }
         waiting[id] = nil
-        guard let answer = Answer(outcome, to: request) else {
+        guard let answer = Response(outcome, to: request) else {
             throw Violation("answers", "the answer to \(request) cannot be decoded")
         }
         try linearizability.complete(id, answer, in: history)
@@ -106,7 +106,7 @@ extension Simulation {
     /// Gives a client an error. Some errors promise that the request has no effect, now or later.
     func fail(_ id: UInt64, _ error: RequestError) throws(Violation) {
         guard let asked = waiting[id] else { return }
-        guard AnswerChecker.isFinal(error) else { return abandon(id) }
+        guard ResponseChecker.isFinal(error) else { return abandon(id) }
         try history.refuse(id)
         waiting[id] = nil
         linearizability.abandon(id)
@@ -151,7 +151,7 @@ extension Simulation {
     }
 
     /// Answers a linearizable read, or continues a request that waited for one.
-    func answerRead(_ context: UInt64, at machine: Machine, _ driver: MemberDriver) throws(Violation) {
+    func respondToRead(_ context: UInt64, at machine: Machine, _ driver: MemberDriver) throws(Violation) {
         guard let asked = waiting.removeValue(forKey: context) else { return }
         // The alarm may have taken effect while the read waited.
         if !driver.isCorrupt { try checkServing(machine) }
@@ -188,7 +188,7 @@ extension Simulation {
     }
 
     /// Gives a client the result of a keep-alive: the time to live of the lease, or an error.
-    func answerKeepAlive(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
+    func respondToKeepAlive(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
         guard let asked = waiting[id], case .keepAlive(let lease) = asked.kind else { return }
         guard case .success(let bytes) = result, let ttl = LeaderRequest.unpack(bytes)?.first else {
             if case .failure(let error) = result { try fail(id, error) }
@@ -208,7 +208,7 @@ extension Simulation {
     }
 
     /// Gives a client the remaining time of a lease whose grant it has seen, or the list of all leases.
-    func answerLeaseQuestion(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
+    func respondToLeaseQuery(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
         guard let asked = waiting[id] else { return }
         let answer: Bytes
         do { answer = try result.get() } catch { return try fail(id, error) }

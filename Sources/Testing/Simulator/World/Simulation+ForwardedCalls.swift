@@ -156,9 +156,9 @@ extension Simulation {
     private func finish(_ call: ForwardedCall, _ result: Result<Bytes, RequestError>) throws(Violation) {
         forwardedCalls[call.id] = nil
         switch call.body {
-        case .leases where call.call.request == .leaseRenew: try answerKeepAlive(call.id, result)
-        case .leases: try answerLeaseQuestion(call.id, result)
-        case .change: try answerChange(call.id, result)
+        case .leases where call.call.request == .leaseRenew: try respondToKeepAlive(call.id, result)
+        case .leases: try respondToLeaseQuery(call.id, result)
+        case .change: try respondToChange(call.id, result)
         }
     }
 
@@ -172,7 +172,7 @@ extension Simulation {
         driver.now = machine.clock.now(at: now)
         if case .leases(let ids) = call.body {
             do throws(RequestError) {
-                try leaseAnswers(driver).begin(
+                try leaseResponses(driver).begin(
                     call.call.request, ids, isCorrupt: driver.isCorrupt, isAlone: driver.answersReadsAlone,
                     now: driver.now)
             } catch {
@@ -191,8 +191,8 @@ extension Simulation {
         schedule(machine)
     }
 
-    private func leaseAnswers(_ driver: MemberDriver) -> LeaseAnswers {
-        LeaseAnswers(lessor: driver.core.lessor)
+    private func leaseResponses(_ driver: MemberDriver) -> LeaseResponses {
+        LeaseResponses(lessor: driver.core.lessor)
     }
 
     /// Continues a request at the leader when its read or its proposal has ended.
@@ -208,10 +208,11 @@ extension Simulation {
             let result: Result<Bytes, RequestError>
             do throws(RequestError) {
                 result = .success(
-                    try leaseAnswers(driver).finish(call.call.request, ids, header: Self.leaseHeader, now: driver.now))
+                    try leaseResponses(driver).finish(call.call.request, ids, header: Self.leaseHeader, now: driver.now)
+                )
             } catch { result = .failure(error) }
             respond(to: call, result, from: machine)
-            if driver.answersReadsAlone, leaseAnswers(driver).needsReplica {
+            if driver.answersReadsAlone, leaseResponses(driver).needsReplica {
                 driver.isWoken = true
                 schedule(machine)
             }

@@ -278,9 +278,9 @@ extension Simulation {
         let isSecret = applied.isSecret
         if isSecret { try consistency.kept(machine.id) }
         let isNew = try history.apply(
-            entry, id: id, seenTerm: driver.core.replica.term, checksAnswer: !isSecret && machine.wrongSince == nil
+            entry, id: id, seenTerm: driver.core.replica.term, checksResponse: !isSecret && machine.wrongSince == nil
         ) { request in
-            Answer(applied.result.outcome, to: request)
+            Response(applied.result.outcome, to: request)
         }
         if isNew {
             try durability.committed(entry, configurations.suffix(3), counts: recovery.counts)

@@ -46,7 +46,7 @@ extension Simulation {
         let proposal = MembershipProposal(request, message, addresses: Self.addresses)
         if driver.raft.leader == .none, let error = proposal.refusalWithoutLeader(membershipSituation(machine, driver))
         {
-            return try answerChange(nextRequestID, .failure(error))
+            return try respondToChange(nextRequestID, .failure(error))
         }
         let call = LeaderCall(request, deadline: driver.now + SimulatedRequests.timeoutNanoseconds)
         try begin(ForwardedCall(nextRequestID, call, .change(message), from: machine))
@@ -77,7 +77,7 @@ extension Simulation {
     }
 
     /// Gives the operator the answer to a membership change.
-    func answerChange(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
+    func respondToChange(_ id: UInt64, _ result: Result<Bytes, RequestError>) throws(Violation) {
         if case .failure(let error) = result { try answers.changeFailed(id, error) }
         if case .failure(.membership(.unhealthy)) = result { counters.strictRefusals += 1 }
         if pendingChange?.id == id { pendingChange = nil }

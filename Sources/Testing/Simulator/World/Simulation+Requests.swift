@@ -30,10 +30,10 @@ extension Simulation {
                 now: driver.now)
             if let error { return try fail(id, error) }
             watchBacklog(machine)
-        case .read where options.bug == .readWithoutIndex: try answerRead(id, at: machine, driver)
+        case .read where options.bug == .readWithoutIndex: try respondToRead(id, at: machine, driver)
         case .read:
             switch machine.front?.pending.read(for: .client(id), through: OwnerPath(driver: driver), now: driver.now) {
-            case .now: try answerRead(id, at: machine, driver)
+            case .now: try respondToRead(id, at: machine, driver)
             case .refused(let error): try fail(id, error)
             case .waits, nil: break
             }
@@ -129,7 +129,7 @@ extension Simulation {
     }
 
     /// Ends the requests whose time is over, at every tick of the member. Does nothing while there are no faults and a
-    /// leader is known, so that `AnswerChecker` sees whether the owners answer by themselves. An election can outlast a
+    /// leader is known, so that `ResponseChecker` sees whether the owners answer by themselves. An election can outlast a
     /// request even without faults, and then only the timeout ends a write that the old leader has received.
     func expireRequests(_ machine: Machine) throws(Violation) {
         guard let driver = machine.driver, !isHealthy || driver.raft.leader == .none
@@ -158,7 +158,7 @@ extension Simulation {
         guard let driver = machine.driver else { return }
         switch (waiter, end) {
         case (.client(let id), .failed(let error)): try fail(id, error)
-        case (.client(let id), .readable): try answerRead(id, at: machine, driver)
+        case (.client(let id), .readable): try respondToRead(id, at: machine, driver)
         case (.client(let id), .applied(let outcome)): try answer(id, outcome, at: machine)
         case (.admission, _): for id in machine.front?.admission.takeWaiting() ?? [] { try fail(id, .noSpace) }
         case (.publication(let step), let end): try continuePublication(machine, step: step, end)

@@ -83,10 +83,10 @@ extension Simulation {
                 machine.flags.findings.joins || proposed.members.contains { $0.id == other.id }
             }
             peers.proposed = proposed
-            peers.named = StartFacts.Answers(named.compactMap { $0.membership(of: machine.id) })
+            peers.named = StartFacts.Responses(named.compactMap { $0.membership(of: machine.id) })
         case .callers:
             let callers: [Membership] = reachable.compactMap { $0.membership(of: machine.id) }.filter { $0.own != nil }
-            peers.callers = StartFacts.Answers(options.bug == .foundUnasked ? [] : callers)
+            peers.callers = StartFacts.Responses(options.bug == .foundUnasked ? [] : callers)
         case .ownAddress:
             let isTaken: Bool = machines[machine.index] !== machine && machines[machine.index].isUp
             peers.ownAddress = isTaken && options.bug != .trustClone ? .answered : .silent

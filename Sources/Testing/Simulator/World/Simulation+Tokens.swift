@@ -60,7 +60,7 @@ extension Simulation {
     }
 
     /// The leader adds the member that the token names, unless that ID has existed.
-    private func showToken(of machine: Machine, key: [UInt8]) -> AuthorityFacts.Answer {
+    private func showToken(of machine: Machine, key: [UInt8]) -> AuthorityFacts.Response {
         guard let id = machine.flags.token,
             let leader = reachable(from: machine).first(where: { $0.driver?.core.replica.isReadyLeader == true }),
             let table = leader.driver?.core.stateMachine.published.withLock({ $0.table })

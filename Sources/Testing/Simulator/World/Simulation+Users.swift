@@ -32,7 +32,7 @@ extension Simulation {
     }
 
     /// Counts the answer to a client's write.
-    func countAccess(_ request: Request, by user: Bytes, _ answer: Answer) {
+    func countAccess(_ request: Request, by user: Bytes, _ answer: Response) {
         switch (request, answer.authError) {
         case (_, .permissionDenied): counters.writesDenied += 1
         case (_, .oldRevision): counters.writesOvertaken += 1

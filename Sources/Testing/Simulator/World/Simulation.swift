@@ -51,7 +51,7 @@ package final class Simulation {
     var election = ElectionChecker()
     var leases: LeaseChecker
     var consistency = ConsistencyChecker()
-    var answers = AnswerChecker()
+    var answers = ResponseChecker()
     /// The time when the majority phase began. `hasProgressed` is true after a later write was acknowledged.
     var healedAt: UInt64?
     var hasProgressed = false

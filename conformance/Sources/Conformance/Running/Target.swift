@@ -80,14 +80,14 @@ package final class Target: Sendable {
     // MARK: HTTP
 
     /// Gets a page over HTTP/1.1. Throws `CaseFailure` if there is no whole answer in time.
-    package func http(_ path: String, endpoint: Int = 0) async throws(CaseFailure) -> HTTPClient.Answer {
+    package func http(_ path: String, endpoint: Int = 0) async throws(CaseFailure) -> HTTPClient.Response {
         try await http([.init(path)], endpoint: endpoint)[0]
     }
 
     /// Sends requests over HTTP/1.1, one after another on one connection.
     package func http(
         _ requests: [HTTPClient.Request], endpoint: Int
-    ) async throws(CaseFailure) -> [HTTPClient.Answer] {
+    ) async throws(CaseFailure) -> [HTTPClient.Response] {
         let endpoint = endpoints[endpoint % endpoints.count]
         do throws(ClientError) {
             return try await HTTPClient.send(requests, to: endpoint, tls: tls, timeout: .seconds(10).patient)

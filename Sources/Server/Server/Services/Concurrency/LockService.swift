@@ -40,7 +40,7 @@ struct LockService {
 final class ContestCall: RPCStreamHandler {
     /// Encodes the response. `entry` is the header of the transaction that created the key. `confirmation` is the
     /// header of the read that found the key to be the oldest after a wait; nil without a wait.
-    typealias Answer = (_ contender: Contender, _ entry: ResponseHeader, _ confirmation: ResponseHeader?) -> Bytes
+    typealias Response = (_ contender: Contender, _ entry: ResponseHeader, _ confirmation: ResponseHeader?) -> Bytes
 
     private let call: RPCCall
     private let client: ServiceClient
@@ -62,7 +62,7 @@ final class ContestCall: RPCStreamHandler {
         client = ServiceClient(for: call, dispatcher: dispatcher)
     }
 
-    func begin(lease: Int64, then answer: @escaping Answer) {
+    func begin(lease: Int64, then answer: @escaping Response) {
         call.watchEnd(with: self)
         client.lease(lease) { [self] result in
             guard let lease = succeed(result) else { return }

@@ -37,7 +37,7 @@ final class ServiceClient {
         _ method: MartletWire.RPCMethod, _ request: some WireEncodable,
         then action: @escaping (Result<Bytes, RPCStatus>) -> Void
     ) {
-        let answer = WholeAnswer(action)
+        let answer = WholeResponse(action)
         let call = open(method, [request.encoded()]) { answer.collect() }
         answer.call = call
     }
@@ -59,7 +59,7 @@ final class ServiceClient {
     }
 
     /// Collects the answer of a unary call.
-    private final class WholeAnswer {
+    private final class WholeResponse {
         var call: LocalCall?
         private var bytes: [UInt8] = []
         private let action: (Result<Bytes, RPCStatus>) -> Void

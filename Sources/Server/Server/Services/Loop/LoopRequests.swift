@@ -33,7 +33,7 @@ final class LoopRequests {
     private let authorization: Authorization
     private let slowReads: Counter
     private let logger: Logger
-    private let pinned: PinnedAnswers
+    private let pinned: PinnedResponses
     private let work: LongWork
     private let activity: LoopActivity?
     private var pending: PendingRequests<Waiter>
@@ -45,7 +45,7 @@ final class LoopRequests {
     init(
         eventLoop: any EventLoop, identities: RequestIdentities, limits: RequestLimits, backlog: ProposalBacklog,
         path: ReplicaPath, reads: LoopReads, authorization: Authorization, slowReads: Counter, logger: Logger,
-        pinned: PinnedAnswers, work: LongWork, activity: LoopActivity?
+        pinned: PinnedResponses, work: LongWork, activity: LoopActivity?
     ) {
         self.eventLoop = eventLoop
         self.path = path
@@ -146,7 +146,7 @@ final class LoopRequests {
         case .deferred(let answer):
             guard let waiter = pending.end(applied.requestID) else { return }
             guard case .call(let call) = waiter else { invariantFailed("an answer with rows that goes to no call") }
-            call.reply(AnswerReading(answer, with: reads.reader), pinned, work, reads)
+            call.reply(ResponseReading(answer, with: reads.reader), pinned, work, reads)
         case .refused(let error): end(applied.requestID, .failure(error))
         case .nothing: break
         }

@@ -3,7 +3,7 @@ import MartletPrimitives
 import MartletWire
 
 /// A step of an answer: encoded fields, and the rows that follow them.
-package struct AnswerStep: ~Copyable {
+package struct ResponseStep: ~Copyable {
     package let fields: [UInt8]
     /// The rows after the fields; nil if the answer ends with the fields.
     package var plan: RangePlan?
@@ -19,8 +19,8 @@ package struct AnswerStep: ~Copyable {
 /// with the number of ranges. Owner: the reader's thread.
 ///
 /// After `.wouldBlock`, plan `blockedRows` with another reader, `supply` the plan, and repeat the call.
-package final class AnswerReading {
-    private let answer: DeferredAnswer
+package final class ResponseReading {
+    private let answer: DeferredResponse
     private let reader: StoreReader
     /// The length of the message or of the rows of each mark that has been measured.
     private var lengths: [Int] = []
@@ -38,7 +38,7 @@ package final class AnswerReading {
     package private(set) var blockedRows: DeferredRows?
     private var supplied: MovedPlan?
 
-    package init(_ answer: DeferredAnswer, with reader: StoreReader) {
+    package init(_ answer: DeferredResponse, with reader: StoreReader) {
         self.answer = answer
         self.reader = reader
         lengths.reserveCapacity(answer.marks.count)
@@ -89,7 +89,7 @@ package final class AnswerReading {
     }
 
     /// Returns the next step of the answer; nil after the end. Everything must have been measured.
-    package func nextStep() throws(StoreError) -> AnswerStep? {
+    package func nextStep() throws(StoreError) -> ResponseStep? {
         let start = (next, offset)
         do throws(StoreError) { return try advance() } catch {
             (next, offset) = start
@@ -97,7 +97,7 @@ package final class AnswerReading {
         }
     }
 
-    private func advance() throws(StoreError) -> AnswerStep? {
+    private func advance() throws(StoreError) -> ResponseStep? {
         if next > answer.marks.count { return nil }
         var fields: [UInt8] = []
         // The rows of the previous step end here.
@@ -113,12 +113,12 @@ package final class AnswerReading {
             case .rows(let rows):
                 let plan = try plan(rows)
                 if rows.isRange { ending = Self.trailer(more: plan.more, count: plan.count) }
-                return AnswerStep(fields: fields, plan: plan)
+                return ResponseStep(fields: fields, plan: plan)
             }
         }
         fields += answer.fields[offset...]
         next += 1
-        return AnswerStep(fields: fields, plan: nil)
+        return ResponseStep(fields: fields, plan: nil)
     }
 
     private static func head(_ number: UInt32, _ count: Int) -> [UInt8] {
@@ -160,7 +160,7 @@ extension ApplyOutcome {
     /// Reads all rows, for callers that need the answer in one piece.
     package func complete(with makeReader: () throws(StoreError) -> StoreReader) throws(StoreError) -> ApplyOutcome {
         guard case .deferred(let answer) = self else { return self }
-        let reading = AnswerReading(answer, with: try makeReader())
+        let reading = ResponseReading(answer, with: try makeReader())
         while try reading.measureNext() {}
         return .response(
             try Bytes(count: reading.length) { (buffer) throws(StoreError) in try reading.writeAll(into: buffer) })

@@ -2,7 +2,7 @@ package import MartletStateMachine
 
 /// Checks the errors that clients receive. A request has no effect after an error that promises this. While there are
 /// no faults, every request is answered within `limit`.
-package struct AnswerChecker {
+package struct ResponseChecker {
     /// Time limit for an answer. It is longer than a member's own time limit, even if the member's clock is slow.
     package static let limit = 12 * Duration.second
 

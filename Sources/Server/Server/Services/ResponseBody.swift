@@ -10,7 +10,7 @@ extension RPCCall {
     private static let measuringTime = TimeAmount.milliseconds(2)
 
     /// Ends a unary call with an answer whose rows are still to be read.
-    func reply(_ answer: AnswerReading, _ pinned: PinnedAnswers, _ work: LongWork, _ reads: LoopReads) {
+    func reply(_ answer: ResponseReading, _ pinned: PinnedResponses, _ work: LongWork, _ reads: LoopReads) {
         let end = NIODeadline.now() + Self.measuringTime
         do throws(StoreError) {
             while try answer.measureNext() {
@@ -22,11 +22,11 @@ extension RPCCall {
             return answer.unblock(after: error, reads, for: self) { [self] in reply(answer, pinned, work, reads) }
         }
         if answer.length > KVService.wholeBytesMax { pinned.add(self, revision: 0, length: answer.length) }
-        AnswerBody(for: self, length: answer.length, reads: reads, rest: .reading(answer)).send()
+        ResponseBody(for: self, length: answer.length, reads: reads, rest: .reading(answer)).send()
     }
 }
 
-extension AnswerReading {
+extension ResponseReading {
     /// Has another thread plan the rows at which the last call failed, and then calls `resume`.
     fileprivate func unblock(
         after error: StoreError, _ reads: LoopReads, for call: RPCCall, resume: @escaping () -> Void
@@ -47,12 +47,12 @@ extension AnswerReading {
 
 /// An answer that is produced in slices, as the disk delivers the rows and the client reads them. Only one slice of a
 /// large answer is in memory at a time.
-final class AnswerBody: SlicedBody {
+final class ResponseBody: SlicedBody {
     /// The steps that follow the current one.
     enum Rest {
         case nothing
         case fields([UInt8])
-        case reading(AnswerReading)
+        case reading(ResponseReading)
     }
 
     private static let sliceBytes = 64 << 10
@@ -81,7 +81,7 @@ final class AnswerBody: SlicedBody {
     ///   - planBytes: memory that the plan takes until the answer ends.
     ///   - first: the step to send before those of `rest`.
     init(
-        for call: RPCCall, length: Int, planBytes: Int = 0, reads: LoopReads, first: consuming AnswerStep? = nil,
+        for call: RPCCall, length: Int, planBytes: Int = 0, reads: LoopReads, first: consuming ResponseStep? = nil,
         rest: Rest
     ) {
         self.call = call
@@ -116,7 +116,7 @@ final class AnswerBody: SlicedBody {
     /// The memory that the answer holds. It includes the whole of a row that is larger than a slice.
     var heldBytes: Int { planBytes + staged.capacity + fetchedBytes }
 
-    private func take(_ step: consuming AnswerStep) {
+    private func take(_ step: consuming ResponseStep) {
         staged.writeBytes(step.fields)
         plan = step.plan.take()
     }

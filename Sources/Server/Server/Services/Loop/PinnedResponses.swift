@@ -4,7 +4,7 @@ import MartletTransport
 import NIOCore
 
 /// An answer whose rows are read while the client takes it.
-protocol PinnedAnswer: AnyObject {
+protocol PinnedResponse: AnyObject {
     /// True while the answer is being sent.
     var isLive: Bool { get }
     /// The client's connection, if it is known.
@@ -13,7 +13,7 @@ protocol PinnedAnswer: AnyObject {
     func endCompacted()
 }
 
-extension RPCCall: PinnedAnswer {
+extension RPCCall: PinnedResponse {
     func endCompacted() { fail(RPCStatus(.compacted)) }
 }
 
@@ -24,9 +24,9 @@ extension RPCCall: PinnedAnswer {
 /// of its answer. The time begins when a compaction passes the revision of the answer.
 ///
 /// Owner: the event loop.
-final class PinnedAnswers {
+final class PinnedResponses {
     private struct Entry {
-        let answer: any PinnedAnswer
+        let answer: any PinnedResponse
         let revision: Int64
         let length: Int
         /// The time at which the answer is aborted; nil until a compaction passes its revision.
@@ -46,7 +46,7 @@ final class PinnedAnswers {
     ///   - revision: the revision at which the rows are read. If it is unknown, pass 0, and any compaction starts the
     ///     time limit.
     ///   - length: bytes of the whole answer.
-    func add(_ answer: any PinnedAnswer, revision: Int64, length: Int) {
+    func add(_ answer: any PinnedResponse, revision: Int64, length: Int) {
         entries.append(Entry(answer: answer, revision: revision, length: length))
     }
 

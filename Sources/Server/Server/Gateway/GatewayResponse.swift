@@ -6,7 +6,7 @@ import NIOCore
 
 /// Writes the answer of one call as JSON, at the client's pace: a message for a unary call, a line for each message of a
 /// stream. Owner: the event loop.
-final class GatewayAnswer: HTTPAnswerProducer {
+final class GatewayResponse: HTTPResponseProducer {
     private static let headers = [
         (name: "content-type", value: "application/json"),
         (name: "grpc-metadata-content-type", value: "application/grpc"),
@@ -111,7 +111,7 @@ final class GatewayAnswer: HTTPAnswerProducer {
         reply.end()
     }
 
-    // MARK: HTTPAnswerProducer
+    // MARK: HTTPResponseProducer
 
     func writable() { advance() }
 

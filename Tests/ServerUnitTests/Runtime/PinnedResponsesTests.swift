@@ -4,8 +4,8 @@ import Testing
 
 @testable import MartletServer
 
-@Suite struct PinnedAnswersTests {
-    private final class Answer: PinnedAnswer {
+@Suite struct PinnedResponsesTests {
+    private final class Response: PinnedResponse {
         var connection: ConnectionInfo? { nil }
         var isLive = true
         func endCompacted() { isLive = false }
@@ -13,8 +13,8 @@ import Testing
 
     @Test("an unread answer ends some time after a compaction, and only then")
     func ends() {
-        let pinned = PinnedAnswers()
-        let (old, large, new) = (Answer(), Answer(), Answer())
+        let pinned = PinnedResponses()
+        let (old, large, new) = (Response(), Response(), Response())
         pinned.add(old, revision: 5, length: 1 << 20)
         pinned.add(large, revision: 5, length: 1 << 30)
         pinned.add(new, revision: 6, length: 1 << 20)
@@ -24,11 +24,11 @@ import Testing
         #expect(old.isLive && large.isLive && new.isLive)
         let compacted = start + .hours(10)
         pinned.tick(compactRevision: 6, now: compacted)
-        pinned.tick(compactRevision: 6, now: compacted + PinnedAnswers.time)
+        pinned.tick(compactRevision: 6, now: compacted + PinnedResponses.time)
         #expect(old.isLive)
-        pinned.tick(compactRevision: 6, now: compacted + PinnedAnswers.time + .seconds(1))
+        pinned.tick(compactRevision: 6, now: compacted + PinnedResponses.time + .seconds(1))
         #expect(!old.isLive && large.isLive)
-        pinned.tick(compactRevision: 6, now: compacted + PinnedAnswers.time + .seconds(1024))
+        pinned.tick(compactRevision: 6, now: compacted + PinnedResponses.time + .seconds(1024))
         #expect(!large.isLive && new.isLive)
     }
 }

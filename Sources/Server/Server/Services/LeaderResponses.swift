@@ -8,9 +8,9 @@ import Synchronization
 /// Answers a `LeaderRequest` on the leader, whether a client of this member made it or another member forwarded it.
 ///
 /// Owner: the event loop.
-final class LeaderAnswers {
+final class LeaderResponses {
     private let requests: LoopRequests
-    private let leases: LeaseAnswers
+    private let leases: LeaseResponses
     private let membership: MembershipChanges
     private let headers: ResponseHeaders
     private let raft: RaftStatus
@@ -18,7 +18,7 @@ final class LeaderAnswers {
     private let clock = SystemClock()
 
     init(
-        requests: LoopRequests, leases: LeaseAnswers, membership: MembershipChanges, headers: ResponseHeaders,
+        requests: LoopRequests, leases: LeaseResponses, membership: MembershipChanges, headers: ResponseHeaders,
         raft: RaftStatus, applied: AppliedStatus
     ) {
         self.requests = requests

@@ -6,8 +6,8 @@ import MartletWire
 ///
 /// Every member applies each request, also when it replays the log. So applying a request does only the work of its
 /// writes. The rows of the answer are read only by the member that received the request, when it sends them
-/// (`AnswerReading`). They are read as of the moment of their operation.
-package struct DeferredAnswer: Sendable {
+/// (`ResponseReading`). They are read as of the moment of their operation.
+package struct DeferredResponse: Sendable {
     /// A place in the answer where rows belong, or where a message around rows begins or ends.
     struct Mark: Sendable {
         enum Kind: Sendable {
@@ -81,9 +81,9 @@ package struct DeferredRows: Sendable {
 }
 
 /// Builds an answer while its request is applied.
-struct AnswerBuilder {
+struct ResponseBuilder {
     private var fields: [UInt8] = []
-    private var marks: [DeferredAnswer.Mark] = []
+    private var marks: [DeferredResponse.Mark] = []
 
     /// Adds `size` bytes of encoded fields.
     private mutating func append(size: Int, _ write: (inout ProtoWriter) -> Void) {
@@ -96,8 +96,8 @@ struct AnswerBuilder {
         }
     }
 
-    private mutating func mark(_ kind: DeferredAnswer.Mark.Kind) {
-        marks.append(DeferredAnswer.Mark(offset: fields.count, kind: kind))
+    private mutating func mark(_ kind: DeferredResponse.Mark.Kind) {
+        marks.append(DeferredResponse.Mark(offset: fields.count, kind: kind))
     }
 
     mutating func bool(_ number: UInt32, _ value: Bool) {
@@ -130,7 +130,7 @@ struct AnswerBuilder {
     }
 
     /// Adds a `ResponseOp` whose response is built by `body`.
-    mutating func operation<E: Error>(_ number: UInt32, _ body: (inout AnswerBuilder) throws(E) -> Void) throws(E) {
+    mutating func operation<E: Error>(_ number: UInt32, _ body: (inout ResponseBuilder) throws(E) -> Void) throws(E) {
         mark(.begin(3))
         mark(.begin(number))
         try body(&self)
@@ -160,6 +160,6 @@ struct AnswerBuilder {
             if case .rows(let rows) = marks[index].kind { oldest = min(oldest, rows.point.wholeRevision) }
         }
         if marks.isEmpty { return .response(whole) }
-        return .deferred(DeferredAnswer(fields: whole.array, marks: marks, pin: try pin(oldest)))
+        return .deferred(DeferredResponse(fields: whole.array, marks: marks, pin: try pin(oldest)))
     }
 }

@@ -10,7 +10,7 @@ package import MartletWire
 /// revocation later than the member that acknowledged it.
 ///
 /// Run by the leader's event loop, and by the simulator.
-package struct LeaseAnswers {
+package struct LeaseResponses {
     package let lessor: Lessor
 
     package init(lessor: Lessor) { self.lessor = lessor }
