@@ -11,7 +11,7 @@ struct DirectoryFixture {
     let files = SystemFileSystem()
     /// `--wal-dir`, relative to the folder.
     var logFlag = ""
-    var canRenameAcrossFolders = true
+    var canRenameAcrossDirectories = true
     var canLinkAndExchange = true
 
     /// - Parameter entries: `PATH/` for a folder, `PATH>TARGET` for a link, `PATH=WORD` for a file.
@@ -43,7 +43,7 @@ struct DirectoryFixture {
 
     var directory: DataDirectory {
         var directory = DataDirectory(root.path("data"), logDirectory: logFlag.isEmpty ? "" : root.path(logFlag))
-        directory.steps.canRenameAcrossFolders = canRenameAcrossFolders
+        directory.steps.canRenameAcrossDirectories = canRenameAcrossDirectories
         directory.steps.canLinkAndExchange = canLinkAndExchange
         return directory
     }

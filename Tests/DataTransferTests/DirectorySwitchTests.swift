@@ -15,7 +15,7 @@ import Testing
             (place == .linksToOtherDisks ? links : [])
                 + ["data/member/snap/db=old", "data/member/snap/1.snap=old", log + "/1.wal=old", log + "/2.wal=old"])
         fixture.logFlag = place == .separateLog || place == .logSpelledOut ? log : ""
-        fixture.canRenameAcrossFolders = place != .linksToOtherDisks
+        fixture.canRenameAcrossDirectories = place != .linksToOtherDisks
         fixture.canLinkAndExchange = place != .linksToOtherDisks
         return (fixture, log)
     }

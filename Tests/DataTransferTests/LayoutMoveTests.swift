@@ -39,7 +39,7 @@ import Testing
             shape.entries + ["data/store/data.mdb=store", "data/store/data.mdb-lock=x", "data/store/damaged=x"]
                 + ["1.wal=first", "2.wal=second", "synced.mark=mark"].map { "\(shape.earlierLog)/\($0)" })
         fixture.logFlag = shape.logFlag
-        (fixture.canRenameAcrossFolders, fixture.canLinkAndExchange) = (!shape.isOtherDisk, !shape.isOtherDisk)
+        (fixture.canRenameAcrossDirectories, fixture.canLinkAndExchange) = (!shape.isOtherDisk, !shape.isOtherDisk)
         return fixture
     }
 

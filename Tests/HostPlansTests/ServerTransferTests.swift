@@ -117,7 +117,7 @@ import Testing
         (record.files, record.passedDirectories) = ([.init(.policy, tls + "/oidc.crt", [1])], ["/srv/a"])
         #expect(ServerRecord(text: record.text) == record)
         let steps = ServerTransfer(record: record, host: ModelHost.bare.found, takesManifests: true).steps
-        #expect(steps == [.makeFolder(tls), .makeFolder("/srv/a"), .install(path: tls + "/oidc.crt", [1])])
+        #expect(steps == [.makeDirectory(tls), .makeDirectory("/srv/a"), .install(path: tls + "/oidc.crt", [1])])
     }
 
     @Test func noFileIsOverwritten() throws {

@@ -34,7 +34,7 @@ import Testing
         vary(\.token, AuthorityFacts.Token.allCases)
         vary(\.content, AuthorityFacts.Content.allCases)
         vary(\.peers, AuthorityFacts.Peers.allCases)
-        vary(\.administratorFolder, AuthorityFacts.AdministratorFolder.allCases)
+        vary(\.administratorDirectory, AuthorityFacts.AdministratorDirectory.allCases)
         vary(\.keyFault, [nil, "damaged"])
         vary(\.answer, [.notAsked, .admitted, .refused("no"), .unanswered("silence")])
         vary(\.certificates, [.unchecked, .usable, .lost(file: "peer.crt")])
@@ -50,8 +50,8 @@ import Testing
             switch StartPlan.next(findings) {
             case .makeKey: findings.keyFault == nil || findings.hasCertificate && findings.peers != .none
             case .makeAuthority:
-                findings.isEnrolled || findings.token != .absent || findings.administratorFolder == .foreign
-                    || findings.content == .nothing && findings.administratorFolder == .own
+                findings.isEnrolled || findings.token != .absent || findings.administratorDirectory == .foreign
+                    || findings.content == .nothing && findings.administratorDirectory == .own
             case .showToken(let isPatient):
                 findings.token != .given || findings.answer != .notAsked
                     || isPatient && (findings.hasAuthorityKey || findings.content != .nothing)

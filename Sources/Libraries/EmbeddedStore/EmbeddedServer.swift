@@ -32,7 +32,7 @@ final class EmbeddedServer: Sendable {
 
     static func start(_ options: EmbeddedOptions) async throws(ObjectStoreError) -> EmbeddedServer {
         do {
-            let temporary = try TemporaryDirectory(in: options.storage == .memory ? memoryFolder : nil)
+            let temporary = try TemporaryDirectory(in: options.storage == .memory ? memoryDirectory : nil)
             let folder = temporary.path
             var configuration = MartletServer.ServerConfiguration()
             configuration.servesConsole = false
@@ -79,7 +79,7 @@ final class EmbeddedServer: Sendable {
     }
 
     /// The folder for data in memory; nil if the system has none.
-    private static var memoryFolder: String? {
+    private static var memoryDirectory: String? {
         let memory = "/dev/shm"
         return FileManager.default.isWritableFile(atPath: memory) ? memory : nil
     }

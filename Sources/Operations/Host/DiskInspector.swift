@@ -9,7 +9,7 @@ enum DiskInspector {
     /// These keep neither owners nor the order of writes, or are on another machine.
     private static let unfitSystems = ["vfat", "exfat", "ntfs", "fuse", "nfs", "cifs", "smb", "ceph", "9p", "virtiofs"]
     /// The unit hides these folders from the service, and people erase the last with k3s.
-    private static let unfitFolders = [
+    private static let unfitDirectories = [
         "/home", "/root", "/usr", "/etc", "/boot", "/run", "/tmp", "/var/tmp", "/var/lib/rancher",
     ]
 
@@ -26,14 +26,14 @@ enum DiskInspector {
             let mount = mount(of: k3sFolder), mount.point != "/"
         else { return disks }
         disks.k3sFolder = k3sFolder
-        let closed = unfitFolders + [HostFiles.resolved(layout.k3sData)]
+        let closed = unfitDirectories + [HostFiles.resolved(layout.k3sData)]
         guard !unfitSystems.contains(where: mount.system.hasPrefix), isOpenToAll(mount.point),
             !closed.contains(where: { (mount.point + "/").hasPrefix($0 + "/") }),
             mount.point.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.".contains($0) })
         else { return disks }
         // A folder with files may be the store of an earlier card.
         let candidates = (1...9).map { mount.point + "/martlet-store" + ($0 == 1 ? "" : "-\($0)") }
-        disks.folderBesideK3s = candidates.first { HostFiles.names(in: $0).isEmpty }
+        disks.directoryBesideK3s = candidates.first { HostFiles.names(in: $0).isEmpty }
         return disks
     }
 

@@ -63,7 +63,7 @@ package enum EtcdInspector {
         if HostFiles.exists(layout.etcd + "/tombstone") { etcd.isRemoved = true }
         etcd.sizeBytes = UInt64((try? SystemFileSystem().size(layout.etcd + "/member/snap/db")) ?? 0)
         etcd.freeBytes = DiskInspector.freeBytes(at: layout.k3sServer)
-        etcd.freeBytesForStore = DiskInspector.freeBytes(at: host.disks.folderBesideK3s ?? HostPath.data)
+        etcd.freeBytesForStore = DiskInspector.freeBytes(at: host.disks.directoryBesideK3s ?? HostPath.data)
         host.k3s.etcd = etcd
     }
 

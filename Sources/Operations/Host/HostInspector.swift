@@ -54,13 +54,13 @@ package enum HostInspector {
         let present = host.record?.backupLocation
         for case let path? in folders + [host.settings[Settings.location]].filter({ $0 != present })
         where path.hasPrefix("/") {
-            host.folders[path] = BackupFolders.findings(path)
+            host.folders[path] = BackupDirectories.findings(path)
         }
         if let path = host.recoveryFile(.inheritance)?.settings[Settings.location], path.hasPrefix("/"),
             path != present,
             host.state.progress == .restored, host.folders[path] == nil
         {
-            host.folders[path] = BackupFolders.findings(path)
+            host.folders[path] = BackupDirectories.findings(path)
             // Trouble with the next backups must not keep a restored cluster down.
             host.folders[path]?.problem = nil
         }

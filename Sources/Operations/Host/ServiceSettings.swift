@@ -6,7 +6,7 @@ import MartletHostPlans
 /// It reads files and does not ask systemd, so that it also works in a rescue system, and starts no process.
 package struct ServiceSettings {
     /// In the order of precedence. Source: systemd.unit(5).
-    private static let unitFolders = [
+    private static let unitDirectories = [
         "/etc/systemd/system", "/run/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system",
         "/lib/systemd/system",
     ]
@@ -30,7 +30,7 @@ package struct ServiceSettings {
     ///   - root: stands before every path; empty for this host.
     ///   - defaultFiles: the environment files that are read if the unit is not installed.
     init(_ unit: String, root: String, defaultFiles: [String] = []) {
-        let candidates: [String] = Self.unitFolders.map { "\(root)\($0)/\(unit)" }
+        let candidates: [String] = Self.unitDirectories.map { "\(root)\($0)/\(unit)" }
         let main: String? = candidates.first(where: HostFiles.exists)
         hasUnit = main.map { HostFiles.resolved($0) != "/dev/null" } ?? false
         var paths = hasUnit ? [] : defaultFiles
@@ -64,7 +64,7 @@ package struct ServiceSettings {
 
     /// True if a target or another unit pulls the unit in at boot.
     package static func isEnabled(_ unit: String, root: String) -> Bool {
-        let folder = root + unitFolders[0]
+        let folder = root + unitDirectories[0]
         return HostFiles.names(in: folder).contains { name in
             var status = stat()
             return (name.hasSuffix(".wants") || name.hasSuffix(".requires"))
@@ -75,7 +75,7 @@ package struct ServiceSettings {
     /// Drop-ins apply in the order of their names. One hides those of its name in the later folders.
     private static func dropIns(of unit: String, root: String) -> [String] {
         var paths: [String: String] = [:]
-        for folder in unitFolders.reversed().map({ "\(root)\($0)/\(unit).d" }) {
+        for folder in unitDirectories.reversed().map({ "\(root)\($0)/\(unit).d" }) {
             for name in HostFiles.names(in: folder) where name.hasSuffix(".conf") {
                 paths[name] = "\(folder)/\(name)"
             }

@@ -24,7 +24,7 @@ package enum StoreInspector {
         let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
         guard try directory.content() != .nothing else { return nil }
         var store = StoreFacts()
-        store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyFolder + $0) }
+        store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyDirectory + $0) }
         // A member that was set up by hand may have only one of the two.
         for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
             if let served = try? await StoreAccess.withClient([endpoint], { try await ask($0, store, k3sTokens, keys) })
@@ -39,7 +39,9 @@ package enum StoreInspector {
         store.list(members, ownID: ownID == 0 && members.count == 1 ? members[0].id : ownID)
         store.revision = ReplacedData(directory).revision
         // After a power cut, the store's file can be behind this one.
-        let peers = (try HostFiles.read(StoreAccess.keyFolder + "peers") ?? "").split(separator: ",").map { String($0) }
+        let peers = (try HostFiles.read(StoreAccess.keyDirectory + "peers") ?? "").split(separator: ",").map {
+            String($0)
+        }
         for url in peers where !members.contains(where: { $0.peerURL == url }) {
             store.others.append(StoreFacts.Member(id: 0, name: "", peerURL: url))
         }
@@ -123,7 +125,7 @@ package enum StoreInspector {
 
 /// Connects to the member of this host, or with its certificate to others.
 package enum StoreAccess {
-    package static let keyFolder = HostPath.data + "/member/pki/"
+    package static let keyDirectory = HostPath.data + "/member/pki/"
 
     /// - Parameter endpoints: Nil for this host's member. Until that has a CA, its socket is used.
     package static func withClient<Value>(

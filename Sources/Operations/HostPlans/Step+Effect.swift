@@ -14,14 +14,15 @@ extension Step {
     /// The switch has no default, so that every new step has to be classified.
     var effect: Effect {
         switch self {
-        case .tryFolder, .prepareFolder, .checkBucket, .sendTestMessage, .tryJoin:
+        case .tryDirectory, .prepareDirectory, .checkBucket, .sendTestMessage, .tryJoin:
             .probes
         case .start(.k3s), .retireK3s, .blockSQLite, .blockEtcd, .exportEtcd, .removeFromEtcd:
             .irreversible
         case .startMember(.join), .startMember(.forceNewCluster), .startMemberAtNewAddress, .findMembers, .awaitVote,
             .removeMember, .removeStoreOnly, .restore, .setUp:
             .irreversible
-        case .mark, .write, .remove, .takeOver, .install, .makeFolder, .writeAttachment, .fetchSecrets, .put, .delete:
+        case .mark, .write, .remove, .takeOver, .install, .makeDirectory, .writeAttachment, .fetchSecrets, .put,
+            .delete:
             .reversible
         case .enable, .disable, .keepFromBoot, .stop, .start, .startMember, .startVolatileStore, .claimRestore:
             .reversible

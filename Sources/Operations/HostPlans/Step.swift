@@ -40,7 +40,7 @@ package enum Step: Equatable, Sendable {
     case setAsideManifests([String])
     /// Writes a file for root alone, unless the path has one.
     case install(path: String, [UInt8])
-    case makeFolder(String)
+    case makeDirectory(String)
     /// Brings this server's record in the store up to date.
     case recordServer
     case importSQLite
@@ -63,13 +63,13 @@ package enum Step: Equatable, Sendable {
     case removeFromEtcd(UInt64, through: [String])
     /// Removes the finalizers of the controllers of k3s' etcd.
     case releaseFinalizers
-    /// As `prepareFolder`, but leaves no new folder.
-    case tryFolder(String)
+    /// As `prepareDirectory`, but leaves no new folder.
+    case tryDirectory(String)
     /// Fails if a member or another restore answers at one of these peer URLs, and lets other restores see this one.
     case claimRestore(against: [String])
     case restore(RestoreOrder)
     /// Makes the folder, and writes a file there as the service's user.
-    case prepareFolder(String, mayFail: Bool = false)
+    case prepareDirectory(String, mayFail: Bool = false)
     /// Writes a small file to the bucket that the settings name, and removes it.
     case checkBucket(Settings, mayFail: Bool)
     /// Writes a file that a setting names, for the service's user.
@@ -123,7 +123,7 @@ extension Step {
         case .setAsideK3sKeys(let kept): "set db, cred and tls in \(layout.k3sServer) aside" + Self.except(kept)
         case .setAsideManifests(let names): "set \(names.joined(separator: ", ")) in \(layout.manifests) aside"
         case .install(let path, _): "write \(path)"
-        case .makeFolder(let path): "make the folder \(path)"
+        case .makeDirectory(let path): "make the folder \(path)"
         case .recordServer: "check that the store has k3s' settings and files, for the backups"
         case .importSQLite: "import \(layout.sqlite)"
         case .exportSQLite: "export the store to \(layout.sqlite)"
@@ -136,10 +136,10 @@ extension Step {
         case .saveEtcd: "save a snapshot of etcd as \(layout.etcdSnapshot)"
         case .removeFromEtcd: "remove this server from etcd"
         case .releaseFinalizers: "remove etcd's finalizers from the Nodes and the records of snapshots"
-        case .tryFolder(let path): "check that the service can write to \(path)"
+        case .tryDirectory(let path): "check that the service can write to \(path)"
         case .claimRestore: "make sure that only this host is restored"
         case .restore: "restore the backup into \(HostPath.data)"
-        case .prepareFolder(let path, _): "let the service write to \(path)"
+        case .prepareDirectory(let path, _): "let the service write to \(path)"
         case .checkBucket: "check that the bucket takes a file"
         case .writeAttachment(let path, _): "write \(path)"
         case .put(let key, _): "write the key \(key)"

@@ -105,7 +105,7 @@ package struct HostCommand {
     private static func addFindings(for backup: BackupFacts, to host: inout HostFacts) throws {
         try HostInspector.addFiles(of: backup.server, to: &host)
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
-            host.folders[path] = BackupFolders.findings(path)
+            host.folders[path] = BackupDirectories.findings(path)
         }
     }
 

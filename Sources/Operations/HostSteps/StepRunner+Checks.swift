@@ -62,7 +62,7 @@ extension StepRunner {
             }
             throw CommandError.failure("\(reason). All else is set up. `martletctl doctor` says why backups fail")
         }
-        let isOnStoreDisk = !settings.hasBucket && BackupFolders.findings(location).isOnStoreDisk
+        let isOnStoreDisk = !settings.hasBucket && BackupDirectories.findings(location).isOnStoreDisk
         let disk = settings.hasBucket ? "in a bucket" : isOnStoreDisk ? "in \(location)" : "on another disk"
         Line(
             "backups",

@@ -84,8 +84,8 @@ extension StepRunner {
         }
         for warning in outcome.warnings { Output.error("Warning: \(warning)") }
         Line("store", outcome.report).print()
-        if !outcome.keptFolders.isEmpty {
-            Line("store", "The old data are in \(outcome.keptFolders.joined(separator: " and "))").print()
+        if !outcome.keptDirectories.isEmpty {
+            Line("store", "The old data are in \(outcome.keptDirectories.joined(separator: " and "))").print()
         }
     }
 

@@ -166,13 +166,13 @@ extension StepRunner {
     }
 
     /// Checks that the service could write to a folder, and leaves no new one behind.
-    func tryFolder(_ path: String) throws {
+    func tryDirectory(_ path: String) throws {
         var missing = [path].filter { !HostFiles.exists($0) }
         while let last = missing.last, !HostFiles.exists(parentDirectory(of: last)) {
             missing.append(parentDirectory(of: last))
         }
         defer { if !missing.isEmpty { _ = try? Program.attempt(["rmdir"] + missing) } }
-        _ = try BackupFolders.prepare(path)
+        _ = try BackupDirectories.prepare(path)
     }
 }
 

@@ -31,7 +31,7 @@ extension StepRunner {
             invitation.settings = Settings(
                 settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
             // Beside a store on an SSD, the system's disk is still none that the new host would have to mount.
-            let found: DirectoryFacts = BackupFolders.findings(folder)
+            let found: DirectoryFacts = BackupDirectories.findings(folder)
             invitation.hasBackupsElsewhere = !found.isOnStoreDisk && found.mountPoint != ""
         }
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))
@@ -103,10 +103,10 @@ extension StepRunner {
                     "it has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
             }
             try watch.look()
-            guard HostFiles.exists(StoreAccess.keyFolder + "ca.key"), HostFiles.exists(HostRecord().certificateFile),
+            guard HostFiles.exists(StoreAccess.keyDirectory + "ca.key"), HostFiles.exists(HostRecord().certificateFile),
                 let list = try? await StoreAccess.withClient(nil, { try await $0.memberList() }),
                 list.members.contains(where: { $0.id == list.header.memberID && !$0.isLearner }),
-                !HostFiles.exists(StoreAccess.keyFolder + "replaces")
+                !HostFiles.exists(StoreAccess.keyDirectory + "replaces")
             else { return nil }
             return list.members.count
         }

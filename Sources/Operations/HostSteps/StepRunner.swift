@@ -120,7 +120,7 @@ final class StepRunner {
         case .setAsideManifests(let names): try setAside(layout.manifests, names: names, topic: "k3s")
         case .install(let path, let content):
             if !HostFiles.exists(path) { try HostFiles.write(content, to: path, isSecret: true) }
-        case .makeFolder(let path): try Program.run(["mkdir", "-p", "-m", "0700", path])
+        case .makeDirectory(let path): try Program.run(["mkdir", "-p", "-m", "0700", path])
         case .recordServer: try await ServerUpkeep.record(try HostInspector.files())
         case .importSQLite: try importSQLite()
         case .giveUpHistories(let settings): giveUpHistories(alsoAt: settings)
@@ -140,12 +140,14 @@ final class StepRunner {
         case .saveEtcd(let endpoints): try await saveEtcd(through: endpoints)
         case .removeFromEtcd(let id, let endpoints): try await removeFromEtcd(id, through: endpoints)
         case .releaseFinalizers: try await releaseFinalizers()
-        case .tryFolder(let path): try tryFolder(path)
+        case .tryDirectory(let path): try tryDirectory(path)
         case .claimRestore(let peerURLs): try claimRestore(against: peerURLs)
         case .restore(let order):
             do { try restore(order) } catch { throw WithoutEffect(error) }
-        case .prepareFolder(let path, let mayFail):
-            do { try BackupFolders.prepare(path)?.print() } catch  where mayFail { Line("warning", "\(error)").print() }
+        case .prepareDirectory(let path, let mayFail):
+            do { try BackupDirectories.prepare(path)?.print() } catch  where mayFail {
+                Line("warning", "\(error)").print()
+            }
         case .checkBucket(let settings, let mayFail):
             do { try BackupInspector(settings, keys: []).checkWriting() } catch  where mayFail {
                 Line("warning", "this host cannot write the backups when it leads: \(error)").print()
@@ -217,7 +219,7 @@ final class StepRunner {
         do { try await startMember(.join(token: token)) } catch {
             let failure = CommandError.failure("\(error)\nFor a new code, run `martletctl invite` on a member.")
             // With its certificate, it is a member.
-            if HostFiles.exists(StoreAccess.keyFolder + "peer.crt") { throw failure }
+            if HostFiles.exists(StoreAccess.keyDirectory + "peer.crt") { throw failure }
             throw WithoutEffect(failure)
         }
     }

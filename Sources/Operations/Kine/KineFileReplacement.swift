@@ -13,7 +13,7 @@ struct KineFileReplacement {
     /// The absolute path of the database. It is no link, because SQLite keeps its other files beside a link's target.
     let path: String
     private let files: SystemFileSystem = SystemFileSystem()
-    private let lock: FolderLock
+    private let lock: AdvisoryLock
 
     var folder: String { parentDirectory(of: path) }
     /// The new file, until it is whole.
@@ -36,7 +36,7 @@ struct KineFileReplacement {
         guard stat(path, &about) != 0 || about.st_mode & S_IFMT == S_IFREG else {
             throw TransferError("\(path) exists and is not a regular file")
         }
-        lock = try FolderLock(folder)
+        lock = try AdvisoryLock(folder)
     }
 
     /// Makes `part` an empty file that only the folder's owner can read.

@@ -71,10 +71,10 @@ extension SnapshotRestore {
         let lacksLog = old.lacksLog && plan.walDirectory.isEmpty
         outcome.warnings = [
             outcome.isNewestOfLocation ? succession.warning(ofNewestBackup: backupRevision) : nil,
-            lacksLog ? warningOfMissingLog(keptIn: replacement.keptFolders.first) : nil,
+            lacksLog ? warningOfMissingLog(keptIn: replacement.keptDirectories.first) : nil,
             succession.warning(restoredRevision: outcome.result.currentRevision),
         ].compactMap { $0 }
-        outcome.keptFolders = replacement.keptFolders
+        outcome.keptDirectories = replacement.keptDirectories
         outcome.memberID = plan.memberID
         outcome.notes = notes(plan, stored, replacement) + (noteOfOthers.map { [$0] } ?? [])
         return outcome
@@ -163,9 +163,9 @@ extension SnapshotRestore {
             "The member is \($0.name) at \($0.peerURLs.joined(separator: ","))"
         }
         notes.append(
-            replacement.keptFolders.isEmpty
+            replacement.keptDirectories.isEmpty
                 ? "Nothing was replaced: \(plan.dataDirectory) held no data. Check that it is the member's directory"
-                : "The old data are in \(replacement.keptFolders.joined(separator: " and "))")
+                : "The old data are in \(replacement.keptDirectories.joined(separator: " and "))")
         let all = stored?.all ?? []
         guard plan.members.count == 1, replacement.hasAuthority || all.contains(where: { !$0.key.isEmpty }) else {
             return notes

@@ -31,7 +31,7 @@ package struct SnapshotRestore {
         package var replacement: String?
         package var warnings: [String] = []
         /// The folders with the replaced data.
-        package var keptFolders: [String] = []
+        package var keptDirectories: [String] = []
         /// True if the source is the newest state of a backup location, and the operator has named no moment.
         var isNewestOfLocation = false
     }
@@ -215,7 +215,7 @@ package struct SnapshotRestore {
 extension LocationSettings {
     /// Opens the location for a command, which may sleep between its attempts.
     package func openWaiting() throws -> any BackupLocation {
-        try open(createsFolder: false) { milliseconds in
+        try open(createsDirectory: false) { milliseconds in
             usleep(UInt32(milliseconds) * 1000)
             return false
         }

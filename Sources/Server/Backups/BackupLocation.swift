@@ -88,7 +88,7 @@ package struct LocationSettings: Sendable {
     /// True if the bucket is a part of the host's name, and not of the path.
     package var s3UsesVirtualHost = false
     /// The folders of the store and of its log. Backups on the same disk leave room for them.
-    package var sparedFolders: [String] = []
+    package var sparedDirectories: [String] = []
 
     package init() {}
 
@@ -114,11 +114,11 @@ package struct LocationSettings: Sendable {
 
     /// Checks the settings, but does not contact the place: an outage there must not keep a member from starting.
     ///
-    /// - Parameter createsFolder: True to create a missing folder whose parent exists.
-    package func open(createsFolder: Bool, pause: @escaping BackupPause) throws -> any BackupLocation {
+    /// - Parameter createsDirectory: True to create a missing folder whose parent exists.
+    package func open(createsDirectory: Bool, pause: @escaping BackupPause) throws -> any BackupLocation {
         if isBucket { return try S3Bucket(self, pause: pause) }
         guard !isURL else { throw TransferError("the backup location must be a folder or s3://BUCKET/PREFIX") }
-        return BackupFolder(path: address, isCreated: createsFolder, sparedFolders: sparedFolders)
+        return BackupDirectory(path: address, isCreated: createsDirectory, sparedDirectories: sparedDirectories)
     }
 
     /// The address of a service of Amazon in the region.
@@ -128,7 +128,7 @@ package struct LocationSettings: Sendable {
 }
 
 /// Backups in a folder.
-struct BackupFolder: BackupLocation {
+struct BackupDirectory: BackupLocation {
     /// The store's own disk keeps a quarter of its size free, or this much if that is less.
     private static let reserveBytesMax = 512 << 20
     /// With less than this, a folder is full whatever the error says.
@@ -136,7 +136,7 @@ struct BackupFolder: BackupLocation {
 
     let path: String
     let isCreated: Bool
-    let sparedFolders: [String]
+    let sparedDirectories: [String]
     private let files = SystemFileSystem()
 
     func names() throws -> [String] {
@@ -162,7 +162,7 @@ struct BackupFolder: BackupLocation {
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
         let file = try explaining { try SnapshotFile(partOf: "\(path)/\(name)", checksHash: false) }
         var folder = stat()
-        if stat(path, &folder) == 0, let mode = SharedFolder.mode(of: name, inFolderWith: folder.st_mode) {
+        if stat(path, &folder) == 0, let mode = SharedDirectory.mode(of: name, inDirectoryWith: folder.st_mode) {
             chmod("\(path)/\(name)\(SnapshotFile.partSuffix)", mode)
         }
         while let chunk = try next() {
@@ -187,7 +187,8 @@ struct BackupFolder: BackupLocation {
             return stat(path, &about) == 0 ? about.st_dev : nil
         }
         var disk = statvfs()
-        guard let own = device(path), sparedFolders.contains(where: { device($0) == own }), statvfs(path, &disk) == 0
+        guard let own = device(path), sparedDirectories.contains(where: { device($0) == own }),
+            statvfs(path, &disk) == 0
         else { return 0 }
         return min(Self.reserveBytesMax, Int(clamping: disk.f_blocks) * Int(disk.f_frsize) / 4)
     }
@@ -231,7 +232,7 @@ struct BackupFolder: BackupLocation {
         -> Result
     {
         do { return try body() } catch {
-            guard error.errno == EACCES, let owner = SharedFolder.owner(of: item) else { throw error }
+            guard error.errno == EACCES, let owner = SharedDirectory.owner(of: item) else { throw error }
             return try owner.act(body)
         }
     }

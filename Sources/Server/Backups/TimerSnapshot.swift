@@ -9,12 +9,13 @@ package final class TimerSnapshot: SnapshotTarget {
 
     /// Set if the file was given up.
     package private(set) var full: LocationFull?
-    private let folder: BackupFolder
+    private let folder: BackupDirectory
     private let scan = SnapshotIdentity.Scan()
     private var file: SnapshotFile?
 
     package init(in settings: LocationSettings) throws {
-        folder = BackupFolder(path: settings.address, isCreated: false, sparedFolders: settings.sparedFolders)
+        folder = BackupDirectory(
+            path: settings.address, isCreated: false, sparedDirectories: settings.sparedDirectories)
         try unlessFull { file = try SnapshotFile(partOf: "\(folder.path)/\(Self.uncheckedName)") }
     }
 

@@ -9,7 +9,7 @@ import Synchronization
 package final class DirectoryLock: FileLock {
     private let layout: DataLayout
     private let file: any FileLock
-    private let folder = Mutex<FolderLock?>(nil)
+    private let folder = Mutex<AdvisoryLock?>(nil)
 
     init(_ layout: DataLayout) throws(IOError) {
         self.layout = layout
@@ -20,7 +20,7 @@ package final class DirectoryLock: FileLock {
     /// Locks the store's folder, if it exists and is not locked yet.
     package func coverStore() throws(IOError) {
         guard folder.withLock({ $0 == nil }), try SystemFileSystem().isDirectory(layout.snap) else { return }
-        let lock = try FolderLock(layout.snap)
+        let lock = try AdvisoryLock(layout.snap)
         folder.withLock { $0 = lock }
     }
 
@@ -31,7 +31,7 @@ package final class DirectoryLock: FileLock {
 }
 
 /// The lock on a folder itself. It leaves no file, and ends with the object.
-package final class FolderLock: Sendable {
+package final class AdvisoryLock: Sendable {
     private let descriptor: Int32
 
     /// - Parameter isShared: for a reader; other readers may hold the lock too.

@@ -20,7 +20,7 @@ package final class DirectoryReplacement {
     package private(set) var newData = ""
     package private(set) var newLog = ""
     /// The folders with the old files: one, unless some of them are on other disks.
-    package private(set) var keptFolders: [String] = []
+    package private(set) var keptDirectories: [String] = []
     /// True if the old files of an interrupted replacement were put back first.
     package private(set) var hasRolledBack = false
     /// Called before each change. Tests let the work fail here.
@@ -71,13 +71,13 @@ package final class DirectoryReplacement {
         }
         let name = unusedName(Self.keptPrefix + stamp)
         for (path, place) in old { try setAside(path, as: place, in: name) }
-        for folder in [layout.member, layout.snap, directory.log] { try createFolder(folder) }
+        for folder in [layout.member, layout.snap, directory.log] { try createDirectory(folder) }
         for file in try files.list(newLog).sorted() { try install("\(newLog)/\(file)", as: "\(directory.log)/\(file)") }
         try install(DataLayout(newData).store, as: layout.store)
         try beforeChange()
         try files.remove(marker)
         undo = []
-        removeNewFolders()
+        removeNewDirectories()
         try files.syncDirectory(layout.directory)
     }
 
@@ -94,8 +94,8 @@ package final class DirectoryReplacement {
             guard let target = files.linkTarget(path), try !files.isReachable(path) else { continue }
             throw TransferError("\(path) is a link to \(target), which does not exist")
         }
-        try refuseFolderOfMember()
-        try createFolder(layout.directory)
+        try refuseDirectoryOfMember()
+        try createDirectory(layout.directory)
         let hadLock = isPresent(layout.lock)
         let holder = try? files.contents(layout.lock)
         let running = TransferError("a member runs in \(layout.directory): stop it first")
@@ -109,7 +109,7 @@ package final class DirectoryReplacement {
             try? holder.withUnsafeBytes { try file.write($0, at: 0) }
         }
         if isLockedByEtcd { throw running }
-        if directory.hasSeparateLog { try createFolder(directory.log) }
+        if directory.hasSeparateLog { try createDirectory(directory.log) }
         hasRolledBack = try ReplacementJournal(layout).rollBack(log: directory.log)
         func nearest(_ folders: String...) -> String {
             folders.first { (try? files.isDirectory($0)) == true } ?? layout.directory
@@ -118,12 +118,12 @@ package final class DirectoryReplacement {
         newLog =
             (directory.hasSeparateLog ? directory.log : nearest(directory.log, layout.member)) + "/" + Self.newLogName
         // An interrupted attempt may have left them.
-        removeNewFolders()
-        undo.append { [unowned self] in removeNewFolders() }
+        removeNewDirectories()
+        undo.append { [unowned self] in removeNewDirectories() }
     }
 
     /// The paths `wal` and `store` of earlier versions would make `member` pass for a data directory.
-    private func refuseFolderOfMember() throws {
+    private func refuseDirectoryOfMember() throws {
         guard !isPresent(layout.member) else { return }
         let path = files.resolved(layout.directory)
         let member = [path, parentDirectory(of: path)].first {
@@ -141,7 +141,7 @@ package final class DirectoryReplacement {
         return flock(descriptor, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
     }
 
-    private func removeNewFolders() { for path in [newData, newLog] { files.removeTree(path) } }
+    private func removeNewDirectories() { for path in [newData, newLog] { files.removeTree(path) } }
 
     // MARK: The old files
 
@@ -190,23 +190,23 @@ package final class DirectoryReplacement {
         var folder = "\(layout.directory)/\(name)"
         let count = undo.count
         do {
-            try createFolder(parentDirectory(of: "\(folder)/\(place)"))
+            try createDirectory(parentDirectory(of: "\(folder)/\(place)"))
             try keep(path, as: "\(folder)/\(place)")
         } catch let error as IOError where error.errno == EXDEV {
             while undo.count > count { undo.removeLast()() }
             folder = "\(parentDirectory(of: path))/\(name)"
-            try createFolder(folder)
+            try createDirectory(folder)
             try keep(path, as: "\(folder)/\(path.split(separator: "/").last ?? "")")
         }
-        if !keptFolders.contains(folder) { keptFolders.append(folder) }
+        if !keptDirectories.contains(folder) { keptDirectories.append(folder) }
     }
 
     // MARK: Steps
 
-    private func createFolder(_ path: String) throws {
+    private func createDirectory(_ path: String) throws {
         guard try !files.isReachable(path) else { return }
-        try createFolder(parentDirectory(of: path))
-        try journal?.noteFolder(path)
+        try createDirectory(parentDirectory(of: path))
+        try journal?.noteDirectory(path)
         try change(path) {
             try files.createDirectory(path)
         } undo: {

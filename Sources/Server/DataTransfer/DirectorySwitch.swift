@@ -145,11 +145,11 @@ struct DirectorySwitch {
         if try files.isReachable(done) {
             for path in [collection, member] { try steps.createDirectory(path) }
             if try files.exists(logWork),
-                try directory.hasSeparateLog || !steps.renameAcrossFolders(logWork, to: member + "/wal")
+                try directory.hasSeparateLog || !steps.renameAcrossDirectories(logWork, to: member + "/wal")
             {
                 places.append(try keep(logWork))
             }
-            if try !steps.renameAcrossFolders(work, to: member + "/snap") {
+            if try !steps.renameAcrossDirectories(work, to: member + "/snap") {
                 let place = try keep(work)
                 try steps.remove(place + "/done")
                 places.append(place)

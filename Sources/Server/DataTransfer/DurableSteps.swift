@@ -13,7 +13,7 @@ struct DurableSteps {
     /// Called before each change. Tests interrupt the work here.
     var beforeChange: () throws -> Void = {}
     /// Tests turn these off, to play folders on different disks, and file systems with few features.
-    var canRenameAcrossFolders = true
+    var canRenameAcrossDirectories = true
     var canLinkAndExchange = true
 
     func createDirectory(_ path: String) throws {
@@ -58,15 +58,15 @@ struct DurableSteps {
     }
 
     /// Returns false, without a change, if the new path is on another mount.
-    func renameAcrossFolders(_ path: String, to newPath: String) throws -> Bool {
-        guard canRenameAcrossFolders else { return false }
+    func renameAcrossDirectories(_ path: String, to newPath: String) throws -> Bool {
+        guard canRenameAcrossDirectories else { return false }
         do { try rename(path, to: newPath) } catch let error as IOError where error.errno == EXDEV { return false }
         return true
     }
 
     /// Moves a file, also to another disk.
     func move(_ path: String, to newPath: String, keepsHoles: Bool) throws {
-        guard try files.kind(of: path) != nil, try !renameAcrossFolders(path, to: newPath) else { return }
+        guard try files.kind(of: path) != nil, try !renameAcrossDirectories(path, to: newPath) else { return }
         try copy(path, to: newPath, keepsHoles: keepsHoles)
         try remove(path)
     }

@@ -55,7 +55,7 @@ package enum GivenUpHistories {
     }
 
     private static func write(_ ancestors: Bytes, to layout: DataLayout) throws {
-        let lock = try FolderLock(layout.snap, isShared: false)
+        let lock = try AdvisoryLock(layout.snap, isShared: false)
         let backend = try LMDBBackend.open(path: layout.store)
         defer { withExtendedLifetime(lock) { backend.close() } }
         var batch = PersistBatch()

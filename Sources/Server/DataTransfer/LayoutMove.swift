@@ -63,7 +63,7 @@ struct LayoutMove {
         if try hasNotice() { try steps.remove(layout.member) }
         guard isPlaced(layout.earlierSnap) || movesLog && isPlaced(layout.earlierLog) else { return }
         try steps.createDirectory(layout.member)
-        try linkPlacedFolders(in: layout.member)
+        try linkPlacedDirectories(in: layout.member)
     }
 
     private func hasNotice() throws -> Bool {
@@ -95,7 +95,7 @@ struct LayoutMove {
     }
 
     private func fill(_ member: String) throws {
-        try linkPlacedFolders(in: member)
+        try linkPlacedDirectories(in: member)
         let folders =
             [member + "/snap"] + (try movesLog && files.isDirectory(layout.earlierLog) ? [member + "/wal"] : [])
         for folder in folders where try !files.isDirectory(folder) {
@@ -109,7 +109,7 @@ struct LayoutMove {
 
     private func isPlaced(_ path: String) -> Bool { files.linkTarget(path) != nil || files.isMountPoint(path) }
 
-    private func linkPlacedFolders(in member: String) throws {
+    private func linkPlacedDirectories(in member: String) throws {
         for (name, path) in [("snap", layout.earlierSnap)] + (movesLog ? [("wal", layout.earlierLog)] : [])
         where isPlaced(path) {
             // A relative link stays right when the data directory is mounted at another path.

@@ -29,7 +29,7 @@ struct ReplacementJournal {
 
     func noteNew(_ path: String) throws { try append("new\t\(stored(path))") }
 
-    func noteFolder(_ path: String) throws { try append("folder\t\(stored(path))") }
+    func noteDirectory(_ path: String) throws { try append("folder\t\(stored(path))") }
 
     /// Ends the use of a journal that could not be followed, before other renames make it wrong.
     func spoil() throws { if isTrusted { try append("\nmixed") } }

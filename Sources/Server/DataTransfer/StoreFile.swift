@@ -21,7 +21,7 @@ struct StoreFile {
         let files = SystemFileSystem()
         let ends = [path, files.resolved(path)]
         if let own = ends.first(where: { $0.hasSuffix("/" + SnapshotInstall.storeFileName) }) {
-            lock = try FolderLock(parentDirectory(of: own), isShared: true)
+            lock = try AdvisoryLock(parentDirectory(of: own), isShared: true)
         } else if let own = ends.first(where: { $0.hasSuffix("/" + Self.earlierEnd) }),
             case let layout = DataLayout(parentDirectory(of: parentDirectory(of: own))), try files.exists(layout.lock)
         {

@@ -20,7 +20,7 @@ final class LMDBFiles {
     private let descriptor: Int32
 
     private init(path: String, hasLockFile: Bool) {
-        let made = hasLockFile ? Self.makeFolder() : nil
+        let made = hasLockFile ? Self.makeDirectory() : nil
         self.path = path
         folder = made
         descriptor = made.map(LMDBFiles.lock) ?? -1
@@ -56,8 +56,8 @@ final class LMDBFiles {
         return Unmanaged<LMDBFiles>.fromOpaque(context).takeUnretainedValue().path
     }
 
-    private static func makeFolder() -> String? {
-        removeStaleFolders()
+    private static func makeDirectory() -> String? {
+        removeStaleDirectories()
         var room: UInt64 = 0
         guard martlet_free_bytes(memory, &room) == 0, room >= freeBytesMin else { return nil }
         var template = Array("\(memory)/\(folderName)-XXXXXX".utf8CString)
@@ -66,7 +66,7 @@ final class LMDBFiles {
         }
     }
 
-    private static func removeStaleFolders() {
+    private static func removeStaleDirectories() {
         var names: [String] = []
         _ = withUnsafeMutablePointer(to: &names) { pointer in
             martlet_list(

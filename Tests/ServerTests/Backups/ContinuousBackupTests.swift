@@ -29,7 +29,7 @@ extension ServerTests {
             var settings = LocationSettings()
             settings.address = folder
             let archive = try BackupArchive(
-                try settings.open(createsFolder: false) { _ in false }, address: folder, identities: [],
+                try settings.open(createsDirectory: false) { _ in false }, address: folder, identities: [],
                 history: history)
             return try archive.withState(at: target, warn: warn) { saved, _, _ in
                 try saved.withStore(in: nil) { store in

@@ -49,7 +49,7 @@ extension ServerTests {
                     var settings = LocationSettings()
                     (settings.address, settings.s3Endpoint) = ("s3://b", "http://localhost:\(bucket.port)")
                     (settings.s3CredentialsFile, settings.s3UsesVirtualHost) = (bucket.folder.path("keys"), true)
-                    let place = try settings.open(createsFolder: false) { _ in false }
+                    let place = try settings.open(createsDirectory: false) { _ in false }
                     let upload = BackupUpload(
                         BackupName(member: MemberID(12), seconds: 0, isEncrypted: false), to: place)
                     var rest: Bytes? = content

@@ -161,7 +161,7 @@ extension ServerTests {
             let (folder, logs) = (try TemporaryFolder("timer"), try TemporaryFolder("logs"))
             defer { for one in [folder, logs] { one.remove() } }
             try await withServer { server in
-                var lock: FolderLock? = try FolderLock(folder.root)
+                var lock: AdvisoryLock? = try AdvisoryLock(folder.root)
                 let log = logs.path("log")
                 let process = try ChildProcess(
                     [try Binaries.martlet() + "ctl", "--endpoints", server.endpoint, "backup", "save", folder.root],

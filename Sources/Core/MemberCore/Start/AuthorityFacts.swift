@@ -11,7 +11,7 @@ package struct AuthorityFacts: Sendable, Equatable {
     }
 
     /// The folder with the administrator's certificate.
-    package enum AdministratorFolder: Sendable, CaseIterable {
+    package enum AdministratorDirectory: Sendable, CaseIterable {
         case empty
         /// It has the root of a cluster with join tokens.
         case own
@@ -55,7 +55,7 @@ package struct AuthorityFacts: Sendable, Equatable {
     package var isAddressCertified = false
     package var hasAuthorityKey = false
     package var peers = Peers.none
-    package var administratorFolder = AdministratorFolder.empty
+    package var administratorDirectory = AdministratorDirectory.empty
     package var answer = Response.notAsked
     package var certificates = Certificates.unchecked
 

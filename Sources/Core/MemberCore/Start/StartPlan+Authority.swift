@@ -43,7 +43,7 @@ extension StartPlan {
         }
         if joins, findings.content != .nothing { return .joinOnData }
         if findings.content == .etcd { return .authorityOnEtcd }
-        if findings.administratorFolder == .foreign { return .foreignCertificates }
-        return !joins && findings.content == .nothing && findings.administratorFolder == .own ? .lostMember : nil
+        if findings.administratorDirectory == .foreign { return .foreignCertificates }
+        return !joins && findings.content == .nothing && findings.administratorDirectory == .own ? .lostMember : nil
     }
 }

@@ -12,8 +12,8 @@ import MartletTransportSecurity
 /// The whole ledger is in memory, below /run, so that a quiet run writes nothing to the card, and a card that has turned
 /// read-only is still reported. Its lasting part has a copy on the disk, which is read after a reboot.
 package final class LedgerFiles {
-    private static let memoryFolder = "/run/martlet-doctor"
-    private static let diskFolder = "/var/lib/martlet-doctor"
+    private static let memoryDirectory = "/run/martlet-doctor"
+    private static let diskDirectory = "/var/lib/martlet-doctor"
 
     var ledger: NotificationLedger
     private let path: String
@@ -29,14 +29,14 @@ package final class LedgerFiles {
     ///   - subject: the receiver and the endpoints. Each subject has a ledger of its own.
     init(folder: String?, subject: String) throws(CommandError) {
         let name = Array(Array(subject.utf8).withUnsafeBytes(Digest.sha256).prefix(8)).hex() + ".json"
-        let working = folder ?? Self.memoryFolder
+        let working = folder ?? Self.memoryDirectory
         mkdir(working, 0o700)
         let descriptor = open(working + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0, lockf(descriptor, F_LOCK, 0) == 0 else {
             let problem = "cannot keep the state of the messages in \(working): \(errorText(errno))"
             throw CommandError(.io, problem + ". Run the command as root, or give --state-dir")
         }
-        let paths = (working: "\(working)/\(name)", copy: folder == nil ? "\(Self.diskFolder)/\(name)" : nil)
+        let paths = (working: "\(working)/\(name)", copy: folder == nil ? "\(Self.diskDirectory)/\(name)" : nil)
         lock = descriptor
         path = paths.working
         copyPath = paths.copy
@@ -57,9 +57,9 @@ package final class LedgerFiles {
         }
         guard let copyPath, Self.read(copyPath) ?? NotificationLedger() != ledger.lasting else { return }
         do {
-            mkdir(Self.diskFolder, 0o700)
+            mkdir(Self.diskDirectory, 0o700)
             try SecretFile.write(ledger.lasting.json, to: copyPath, isSecret: true)
-            try SystemFileSystem().syncDirectory(Self.diskFolder)
+            try SystemFileSystem().syncDirectory(Self.diskDirectory)
         } catch { Output.error("Warning: a reboot may repeat or lose messages: \(error)") }
     }
 

@@ -54,7 +54,7 @@ extension HostPlan {
             if invitation.hasBackupsElsewhere, host.folders[folder]?.isOnStoreDisk == true {
                 throw Refusal("the cluster's backups go to \(folder), which is not mounted on this host: mount it")
             }
-            plan.steps.append(.prepareFolder(folder))
+            plan.steps.append(.prepareDirectory(folder))
             plan.tellOfSplitBackups(in: folder, on: host)
         } else {
             try host.checkCurlLibrary()

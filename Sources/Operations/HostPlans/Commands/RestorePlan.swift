@@ -117,7 +117,7 @@ extension HostPlan {
         where host.attachments[path] == nil {
             plan.steps.append(.writeAttachment(path: path, text: text))
         }
-        if let transfer, !isNewServer, !transfer.differing.isEmpty { plan.steps += transfer.folderSteps }
+        if let transfer, !isNewServer, !transfer.differing.isEmpty { plan.steps += transfer.directorySteps }
         plan.steps.append(.write(.inheritance, inheritance.text))
         plan.steps += marking
         plan.steps += host.stopping([.k3s, .volatileStore, .martlet])
@@ -263,9 +263,9 @@ extension HostPlan {
         var isDoubtful = backup.hasSeveralHistories
         let isNewest = backup.revision >= backup.newestRevision
         let isSilent = host.now - backup.newestSeconds > Self.staleSeconds
-        let mayBeOwnFolder = host.folders[backup.location]?.isOnNetwork == false
+        let mayBeOwnDirectory = host.folders[backup.location]?.isOnNetwork == false
         let hadOthers = backup.members.count > 1 || host.store?.others.isEmpty == false
-        if isNewest, isSilent, hadOthers, revision.map({ $0 > backup.newestRevision }) ?? mayBeOwnFolder {
+        if isNewest, isSilent, hadOthers, revision.map({ $0 > backup.newestRevision }) ?? mayBeOwnDirectory {
             tell(
                 "warning",
                 "only the leader makes backups, and this folder may end where another member began to lead. Compare "

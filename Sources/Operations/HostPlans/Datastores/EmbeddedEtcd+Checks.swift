@@ -18,7 +18,7 @@ extension HostFacts {
         // An interrupted import may keep k3s restarting. The step itself refuses several members.
         if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
         let needed = Self.importFactor * etcd.sizeBytes + Self.logBytes
-        let room = Self.lackOfRoom(etcd.freeBytesForStore, needed, on: disks.folderBesideK3s ?? HostPath.data)
+        let room = Self.lackOfRoom(etcd.freeBytesForStore, needed, on: disks.directoryBesideK3s ?? HostPath.data)
         try Self.check(obstacles(in: etcd) + room)
         guard !etcd.others.isEmpty else { return }
         let names = etcd.others.map(\.nodeName).sorted()

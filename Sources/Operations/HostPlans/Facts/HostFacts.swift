@@ -244,7 +244,7 @@ package struct DiskFacts: Sendable {
     /// k3s' folder, if that is on another disk than the system and the store.
     package var k3sFolder: String?
     /// An unused folder on that disk, outside of k3s' own, that the service can use.
-    package var folderBesideK3s: String?
+    package var directoryBesideK3s: String?
 
     package init() {}
 }

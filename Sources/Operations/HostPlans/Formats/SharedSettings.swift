@@ -63,7 +63,7 @@ package struct SharedSettings: Equatable, Sendable {
     }
 
     /// The folder of the audit log, without which an older API server does not start.
-    var auditFolder: String? {
+    var auditDirectory: String? {
         guard let path = entries[Self.auditLog], path.hasPrefix("/") else { return nil }
         return "/" + path.split(separator: "/").dropLast().joined(separator: "/")
     }

@@ -22,7 +22,7 @@ struct SampleObjects: Sendable {
     }
 
     /// The default folder, which may be missing.
-    static let defaultFolder = "manifests/samples"
+    static let defaultDirectory = "manifests/samples"
     private static let nameDigits = 8
     private static let namespaceDigits = 2
     private static let namespaces = 20
@@ -177,7 +177,7 @@ struct SampleOptions: ParsableArguments {
     func load() throws(CommandError) -> SampleObjects? {
         let prefixes = KubeSource.prefixes.map { String(decoding: $0, as: UTF8.self) }
         if let samples { return samples.isEmpty ? nil : try SampleObjects(folder: samples, prefixes: prefixes) }
-        let folder = SampleObjects.defaultFolder
+        let folder = SampleObjects.defaultDirectory
         guard FileManager.default.fileExists(atPath: folder) else { return nil }
         do throws(CommandError) { return try SampleObjects(folder: folder, prefixes: prefixes) } catch {
             Output.error("\(folder) cannot be used, values are synthetic: \(error.message)")

@@ -44,7 +44,7 @@ struct ClientFiles {
         for end in folder.indices.dropFirst() where folder[end] == "/" && !folder[end...].allSatisfy({ $0 == "/" }) {
             mkdir(String(folder[..<end]), 0o755)
         }
-        let madeFolder = mkdir(folder, 0o700) == 0
+        let madeDirectory = mkdir(folder, 0o700) == 0
         let hadKey = access(key, F_OK) == 0
         do {
             let publicKey = String(decoding: Base64.url.encode(try KeyFile.ensure(key)), as: UTF8.self)
@@ -64,7 +64,7 @@ struct ClientFiles {
             return nil
         } catch {
             if !hadKey { unlink(key) }
-            if madeFolder { rmdir(folder) }
+            if madeDirectory { rmdir(folder) }
             throw (error as? TLSError).map { CommandError(.io, $0.message) } ?? error
         }
     }

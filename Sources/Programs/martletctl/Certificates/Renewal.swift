@@ -9,7 +9,7 @@ import MartletTransportSecurity
 /// The record of a certificate that was issued with `--renew`: all that is needed to issue it again. It is a JSON file
 /// that has paths and no secret.
 struct Renewal: Report {
-    static let defaultFolder = "/etc/martlet/renewals"
+    static let defaultDirectory = "/etc/martlet/renewals"
     static let enabledTimer = "/etc/systemd/system/timers.target.wants/martlet-renew.timer"
 
     private var name = ""
@@ -93,7 +93,7 @@ struct Renewal: Report {
     }
 
     static func records(in folder: String) throws -> [String] {
-        if access(folder, F_OK) != 0, errno == ENOENT, folder == defaultFolder { return [] }
+        if access(folder, F_OK) != 0, errno == ENOENT, folder == defaultDirectory { return [] }
         return try failingCommand { try SystemFileSystem().list(folder) }.filter { $0.hasSuffix(".json") }.sorted()
             .map { "\(folder)/\($0)" }
     }

@@ -129,7 +129,7 @@ struct CertificateIssueCommand: AsyncParsableCommand {
     var renew = false
 
     @Option(help: "The folder of the records.", completion: .directory)
-    var renewalsDir = Renewal.defaultFolder
+    var renewalsDir = Renewal.defaultDirectory
 
     @OptionGroup var global: GlobalOptions
 
@@ -150,7 +150,7 @@ struct CertificateIssueCommand: AsyncParsableCommand {
             text: "Wrote \(files.certificate), \(files.key) and \(files.root). The certificate is valid for \(ttl).\n")
         guard renew else { return }
         try Renewal(files, ttl: ttl, global).write(into: renewalsDir)
-        let isTimed = renewalsDir == Renewal.defaultFolder && access(Renewal.enabledTimer, F_OK) == 0
+        let isTimed = renewalsDir == Renewal.defaultDirectory && access(Renewal.enabledTimer, F_OK) == 0
         Output.write(
             text: isTimed
                 ? "martlet-renew.timer renews it when half of its time has passed.\n"
@@ -168,7 +168,7 @@ struct CertificateRenewCommand: AsyncParsableCommand {
             """)
 
     @Option(help: "The folder of the records.", completion: .directory)
-    var renewalsDir = Renewal.defaultFolder
+    var renewalsDir = Renewal.defaultDirectory
 
     @OptionGroup var global: GlobalOptions
 

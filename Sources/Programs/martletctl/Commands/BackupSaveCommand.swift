@@ -51,9 +51,9 @@ struct BackupSaveCommand: AsyncParsableCommand {
         var settings = LocationSettings()
         settings.address = folder
         guard !settings.isURL else { throw CommandError.badArguments("backup save needs a folder") }
-        settings.sparedFolders = spare.map { [$0] } ?? []
-        let place = try failingCommand { try settings.open(createsFolder: false) { _ in false } }
-        let lock = try await lockFolder()
+        settings.sparedDirectories = spare.map { [$0] } ?? []
+        let place = try failingCommand { try settings.open(createsDirectory: false) { _ in false } }
+        let lock = try await lockDirectory()
         defer {
             withExtendedLifetime(lock) {
                 _ = try? SystemFileSystem().remove("\(folder)/\(TimerSnapshot.uncheckedName)")
@@ -78,10 +78,10 @@ struct BackupSaveCommand: AsyncParsableCommand {
     }
 
     /// Waits for other runs on this folder, because all of them write the same unchecked file.
-    private func lockFolder() async throws -> FolderLock {
+    private func lockDirectory() async throws -> AdvisoryLock {
         var hasTold = false
         while true {
-            do { return try FolderLock(folder) } catch {
+            do { return try AdvisoryLock(folder) } catch {
                 guard error.errno == EWOULDBLOCK else { throw CommandError.failure("\(error)") }
             }
             if !hasTold { Output.error("Waiting for another process that has locked \(folder)") }

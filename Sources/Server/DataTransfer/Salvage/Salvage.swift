@@ -24,7 +24,7 @@ package final class Salvage {
     private let source: LMDBSalvage
     /// True if nothing of the store can be used, so that the log is applied to an empty one.
     private var isStoreLost = false
-    private let lock: FolderLock?
+    private let lock: AdvisoryLock?
     private let progress: TransferProgress
     /// The newest record of each key.
     private var newest: [Bytes: LMDBSalvage.Record] = [:]
@@ -56,7 +56,7 @@ package final class Salvage {
         }
         self.logDirectory = places.log
         self.progress = progress
-        lock = try !isInPlace && files.isDirectory(folder) ? try FolderLock(folder, isShared: true) : nil
+        lock = try !isInPlace && files.isDirectory(folder) ? try AdvisoryLock(folder, isShared: true) : nil
         let file = try files.isReachable(places.store) ? try files.openSkippingDamage(places.store) : nil
         self.file = file
         progress("examining the store", 0, nil)

@@ -88,7 +88,7 @@ struct CertificateRenewal: Sendable {
         let key = try KeyFile.publicKey(pki.key)
         let server = try renew(.server, pki.serverCertificate, under: root, hosts: serverHosts, key: key)
         let peer = try renew(.peer, pki.peerCertificate, under: peerRoot, hosts: peerHosts, key: key)
-        try SystemFileSystem().createDirectoryAndParents(pki.administratorFolder)
+        try SystemFileSystem().createDirectoryAndParents(pki.administratorDirectory)
         let client = try renew(
             .client, pki.administratorCertificate, under: root, hosts: [],
             key: try pki.renewKeyIfDamaged(pki.administratorKey, logger))

@@ -68,14 +68,14 @@ struct ManagedStart {
             (try? PeerCertificate(file: pki.peerCertificate))?.names(all: renewal.peerHosts) == true
         findings.hasAuthorityKey = MemberPKI.exists(pki.authorityKey)
         findings.peers = pki.peersState
-        findings.administratorFolder = administratorFolder
+        findings.administratorDirectory = administratorDirectory
         findings.token = try token
         // An enrolled member's store is opened later, by code that can repair it.
         let stored: StoredMembers? = findings.isEnrolled ? nil : StoredMembers(given.directory)
         findings.stored = stored.map { Membership(clusterID: 0, memberID: $0.ownID, members: $0.all) }
     }
 
-    private var administratorFolder: AuthorityFacts.AdministratorFolder {
+    private var administratorDirectory: AuthorityFacts.AdministratorDirectory {
         let paths: [String] = [pki.administratorRoot, pki.administratorKey, pki.administratorCertificate]
         guard paths.contains(where: MemberPKI.exists) else { return .empty }
         return (try? PeerCertificate(file: pki.administratorRoot))?.commonName == MemberPKI.rootName ? .own : .foreign
@@ -108,7 +108,7 @@ struct ManagedStart {
             level: isEmpty ? .info : .warning,
             isEmpty
                 ? "made a new CA" : "made a new CA for existing data: earlier certificates and tokens are not valid",
-            metadata: ["administrator-files": "\(pki.administratorFolder)"])
+            metadata: ["administrator-files": "\(pki.administratorDirectory)"])
     }
 
     private mutating func showToken(isPatient: Bool) async throws {

@@ -22,7 +22,7 @@ struct MemberPKI: Sendable {
     static var now: Int64 { Int64(WallClock.nanoseconds() / 1_000_000_000) }
 
     let folder: String
-    let administratorFolder: String
+    let administratorDirectory: String
     /// True if the operator has chosen the advertised peer URLs. A member that is alone then records them.
     var hasOwnPeerURLs = false
     /// The digest of the member's public key. Set by `ManagedStart`.
@@ -34,7 +34,7 @@ struct MemberPKI: Sendable {
 
     init(dataDirectory: String) {
         folder = dataDirectory + "/member/pki"
-        administratorFolder = dataDirectory + "/pki"
+        administratorDirectory = dataDirectory + "/pki"
     }
 
     var authorityKey: String { folder + "/ca.key" }
@@ -43,9 +43,9 @@ struct MemberPKI: Sendable {
     var key: String { folder + "/member.key" }
     var serverCertificate: String { folder + "/server.crt" }
     var peerCertificate: String { folder + "/peer.crt" }
-    var administratorRoot: String { administratorFolder + "/ca.crt" }
-    var administratorKey: String { administratorFolder + "/client.key" }
-    var administratorCertificate: String { administratorFolder + "/client.crt" }
+    var administratorRoot: String { administratorDirectory + "/ca.crt" }
+    var administratorKey: String { administratorDirectory + "/client.key" }
+    var administratorCertificate: String { administratorDirectory + "/client.crt" }
     private var peersFile: String { folder + "/peers" }
     /// Holds the ID of the member whose place this one takes, until that member is removed.
     var replacedFile: String { folder + "/replaces" }
@@ -142,7 +142,7 @@ struct MemberPKI: Sendable {
     func discard() {
         let paths = [
             peerCertificate, authorityKey, root, peerRoot, key, serverCertificate, administratorKey,
-            administratorCertificate, administratorRoot, folder, administratorFolder,
+            administratorCertificate, administratorRoot, folder, administratorDirectory,
         ]
         for path in paths { remove(path) }
     }

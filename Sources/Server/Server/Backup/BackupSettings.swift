@@ -96,8 +96,8 @@ package struct BackupSettings: Sendable {
     /// Opens the place for one thread.
     func openLocation(pause: @escaping BackupPause) throws(ConfigurationError) -> any BackupLocation {
         do {
-            let opened = try place.open(createsFolder: true, pause: pause)
-            return place.isBucket ? opened : GuardedFolder(opened, path: place.address, pause: pause)
+            let opened = try place.open(createsDirectory: true, pause: pause)
+            return place.isBucket ? opened : GuardedDirectory(opened, path: place.address, pause: pause)
         } catch {
             throw ConfigurationError("--backup-to: \(error)")
         }

@@ -28,7 +28,7 @@ final class BackupThread: Sendable {
     /// Returns nil if the settings ask for no backups.
     init?(_ configuration: ServerConfiguration, logger: Logger) throws(ConfigurationError) {
         var settings = configuration.backup
-        settings.place.sparedFolders = [configuration.layout.snap, configuration.directory.log]
+        settings.place.sparedDirectories = [configuration.layout.snap, configuration.directory.log]
         guard settings.isOn else {
             guard settings.isContinuous || settings.recipients.contains(where: \.isLetter) else { return nil }
             throw ConfigurationError("--backup-changes-interval and --backup-recipient need --backup-to")

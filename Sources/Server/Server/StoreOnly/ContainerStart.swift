@@ -34,7 +34,7 @@ struct ContainerStart {
         let aside: String = "\(configuration.effectiveDataDirectory)/set-aside-\(token.member)"
         try files.createDirectoryAndParents(aside)
         // The member's files go last, so that an interrupted start repeats this.
-        for (path, name) in [(pki.administratorFolder, "pki"), (configuration.layout.member, "member")]
+        for (path, name) in [(pki.administratorDirectory, "pki"), (configuration.layout.member, "member")]
         where try files.exists(path) {
             try files.rename(path, to: "\(aside)/\(name)")
         }

@@ -125,7 +125,8 @@ struct HostGoal {
         if situation == .onSQLite { try host.checkSQLiteLibrary() }
         if situation == .onEtcd {
             let settings = member.effective
-            let trial: Step = settings.hasBucket ? .checkBucket(settings.shared, mayFail: false) : .tryFolder(location)
+            let trial: Step =
+                settings.hasBucket ? .checkBucket(settings.shared, mayFail: false) : .tryDirectory(location)
             try host.checkImportOfEtcd(request, probes: (newAttachments.isEmpty ? [trial] : []) + testMessage)
         }
         if situation.keepsStore, host.hasK3sOwnData, recovery.k3sToken.isEmpty,
@@ -196,7 +197,7 @@ struct HostGoal {
     }
 
     /// Once k3s has the token in its folder, the token's file would only undo a rotation.
-    func tokenSteps(keepingFolder: Bool) -> [Step] {
+    func tokenSteps(keepingDirectory: Bool) -> [Step] {
         // Such a k3s does not get as far as SQLite, whose block has the remedy in its error.
         let remedy =
             "ExecStartPre=-/bin/sh -c '[ -e \"\(host.layout.path(.k3sTLS))\" ] || echo k3s has lost its settings for "
@@ -204,7 +205,7 @@ struct HostGoal {
         let timers: String = isOneOfSeveral ? elections.variables : ""
         let unit = HostFile.k3sDropIn.fixedText + (host.k3s.asksForEtcd ? remedy : "") + timers
         let dropIn = servesK3s ? host.writing(.k3sDropIn, unit) : []
-        let isNeeded = servesK3s && (host.k3s.token == nil || !keepingFolder) && !recovery.k3sToken.isEmpty
+        let isNeeded = servesK3s && (host.k3s.token == nil || !keepingDirectory) && !recovery.k3sToken.isEmpty
         let text = Settings(["K3S_TOKEN": recovery.k3sToken]).text
         return dropIn + (isNeeded ? host.writing(.k3sToken, text) : host.removing([.k3sToken]))
             + host.removing([.k3sEarlierToken])

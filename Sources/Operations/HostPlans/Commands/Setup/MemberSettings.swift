@@ -75,7 +75,7 @@ struct MemberSettings {
     /// Returns the steps that put a new store on the disk of k3s' data, and says so in the plan.
     mutating func placeNewStore(in plan: inout HostPlan) -> [Step] {
         guard let k3sFolder = host.disks.k3sFolder else { return [] }
-        guard let folder = host.disks.folderBesideK3s else {
+        guard let folder = host.disks.directoryBesideK3s else {
             plan.tell(
                 "store",
                 "keep its data on this disk, although k3s has \(k3sFolder) on another. To use that disk, first make "

@@ -33,7 +33,7 @@ struct ServerTransfer {
             let names = ownManifests.joined(separator: ", ")
             plan.tell("k3s", "set its manifests aside, because it would apply them to the cluster: \(names)")
         }
-        if !folderFiles.isEmpty { plan.tell("file", "put what belongs to \(record.name) alone into \(folder)") }
+        if !directoryFiles.isEmpty { plan.tell("file", "put what belongs to \(record.name) alone into \(folder)") }
         if let versionAdvice { plan.tell("k3s", versionAdvice) }
     }
 
@@ -44,12 +44,12 @@ struct ServerTransfer {
         let secret = K3sServerFiles.ofCluster.map { "\(host.layout.k3sServer)/\($0)" }.filter { directory in
             paths.contains { $0.hasPrefix(directory + "/") }
         }
-        steps += (secret + (missing.isEmpty ? [] : record.passedDirectories)).map { .makeFolder($0) }
+        steps += (secret + (missing.isEmpty ? [] : record.passedDirectories)).map { .makeDirectory($0) }
         steps += zip(missing, paths).compactMap { file, path in file.content.map { .install(path: path, $0) } }
-        return steps + folderSteps + (record.shared.auditFolder.map { [.makeFolder($0)] } ?? [])
+        return steps + directorySteps + (record.shared.auditDirectory.map { [.makeDirectory($0)] } ?? [])
     }
 
-    var folderSteps: [Step] { folderFiles.map { .install(path: folder + "/" + $0.path, $0.content) } }
+    var directorySteps: [Step] { directoryFiles.map { .install(path: folder + "/" + $0.path, $0.content) } }
 
     /// What the user must know afterwards.
     var advice: [Line] {
@@ -102,7 +102,7 @@ struct ServerTransfer {
         host.k3s.manifests.filter { !$0.hasSuffix(".skip") }.map { String($0.prefix { $0 != "/" }) }.distinct
     }
 
-    private var folderFiles: [(path: String, content: [UInt8])] {
+    private var directoryFiles: [(path: String, content: [UInt8])] {
         let files = record.files.filter { $0.role == .machine } + differing
         var entries: [(path: String, content: [UInt8])] = files.compactMap { file in
             file.content.map { (file.role == .manifest ? "manifests/" + file.path : "files" + file.path, $0) }

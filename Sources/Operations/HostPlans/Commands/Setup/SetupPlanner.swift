@@ -153,7 +153,7 @@ struct SetupPlanner {
         let (settings, isInherited) = (goal.member.effective, goal.situation.isInherited)
         if goal.isNewLocation || isInherited, !settings.hasBucket {
             // Trouble with the next backups must not keep a restored cluster down.
-            steps.append(.prepareFolder(goal.location, mayFail: isInherited))
+            steps.append(.prepareDirectory(goal.location, mayFail: isInherited))
         }
         if goal.isNewLocation, settings.hasBucket, goal.newAttachments.isEmpty, !isInherited {
             steps.append(.checkBucket(settings.shared, mayFail: false))
@@ -184,7 +184,7 @@ struct SetupPlanner {
         case .setAside: steps.append(.setAsideK3s(keeping: host.k3s.usersFiles))
         }
         steps += goal.transfer?.steps ?? []
-        return steps + goal.tokenSteps(keepingFolder: k3sDirectory != .setAside) + goal.k3sConnection
+        return steps + goal.tokenSteps(keepingDirectory: k3sDirectory != .setAside) + goal.k3sConnection
     }
 
     var configuringMember: [Step] {

@@ -10,7 +10,7 @@ import MartletToolSupport
 /// The user `martlet` has another number on each host. So a folder belongs to a group whose number is the same on all.
 /// An NFS server may ignore that group, and the folder is then opened to all users. It also treats root as nobody, so
 /// root reads and changes files as their owner.
-package enum BackupFolders {
+package enum BackupDirectories {
     private static let group = "martlet-backups"
     private static let groupID: gid_t = 52379
     /// The beginnings of the names that file systems, NAS systems and desktops add to any folder.
@@ -123,7 +123,8 @@ package enum BackupFolders {
         guard let folder = status(of: path) else { return }
         for name in names(in: path) where name.hasPrefix("martlet-") {
             let file = "\(path)/\(name)"
-            guard let mode = SharedFolder.mode(of: name, inFolderWith: folder.st_mode), let about = status(of: file),
+            guard let mode = SharedDirectory.mode(of: name, inDirectoryWith: folder.st_mode),
+                let about = status(of: file),
                 about.st_mode & mode != mode || mode & S_IROTH == 0 && about.st_gid != folder.st_gid
             else { continue }
             change(plainFile: file) {
@@ -174,13 +175,13 @@ package enum BackupFolders {
 
     private static func names(in path: String) -> [String] {
         func list() -> [String]? { try? SystemFileSystem().list(path) }
-        return list() ?? SharedFolder.owner(of: path)?.act(list) ?? []
+        return list() ?? SharedDirectory.owner(of: path)?.act(list) ?? []
     }
 
     private static func status(of path: String) -> stat? {
         var about = stat()
         if stat(path, &about) == 0 { return about }
-        guard errno == EACCES, let owner = SharedFolder.owner(of: parentDirectory(of: path)) else { return nil }
+        guard errno == EACCES, let owner = SharedDirectory.owner(of: parentDirectory(of: path)) else { return nil }
         return owner.act { stat(path, &about) } == 0 ? about : nil
     }
 
@@ -189,7 +190,7 @@ package enum BackupFolders {
     private static func change(_ path: String, _ call: () -> Int32) -> Bool {
         if call() == 0 { return true }
         let reason = errno
-        if let owner = status(of: path), SharedFolder.Account(user: owner.st_uid, group: groupID).act(call) == 0 {
+        if let owner = status(of: path), SharedDirectory.Account(user: owner.st_uid, group: groupID).act(call) == 0 {
             return true
         }
         errno = reason

@@ -2,7 +2,7 @@ import Glibc
 import MartletIOInterfaces
 
 /// The rules of access in a folder that several hosts use, whose users have different numbers.
-package enum SharedFolder {
+package enum SharedDirectory {
     /// A user and a group, as a file system sees them.
     package struct Account {
         private typealias Exchange = @convention(c) (UInt32) -> UInt32
@@ -34,10 +34,10 @@ package enum SharedFolder {
     /// The mode that lets the other hosts read a backup; nil if it stays private, as every file in clear text does.
     ///
     /// A folder is shared through its group, or with everybody if its server ignores further groups.
-    package static func mode(of name: String, inFolderWith folderMode: UInt32) -> UInt32? {
+    package static func mode(of name: String, inDirectoryWith directoryMode: UInt32) -> UInt32? {
         guard name.hasSuffix(".age") else { return nil }
-        if folderMode & S_IWOTH != 0 { return 0o644 }
-        return folderMode & S_ISGID != 0 ? 0o640 : nil
+        if directoryMode & S_IWOTH != 0 { return 0o644 }
+        return directoryMode & S_ISGID != 0 ? 0o640 : nil
     }
 
     /// The owner of a file or a folder. Nil if it is unknown, or if this process cannot act for another.

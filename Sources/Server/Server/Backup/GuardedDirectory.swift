@@ -7,7 +7,7 @@ import Synchronization
 
 /// A folder whose calls run on another thread. A network folder can hold a system call for ever, and the caller must
 /// still be able to close the store's image and to stop. Used by one thread at a time.
-final class GuardedFolder: BackupLocation {
+final class GuardedDirectory: BackupLocation {
     private static let pollMilliseconds = 100
     /// A call is given up after this time without progress.
     private static let patienceSeconds: UInt64 = 120
