@@ -136,7 +136,7 @@ import Testing
 
     @Test func etcdComesBackAfterAFailureUntilK3sStarts() throws {
         let plan = try HostPlan.setup(SetupRequest(), on: ModelHost.onEtcd.found)
-        #expect(plan.change.contains(.setAsideEtcd) && plan.change.contains(.startMember(.clusterInit)))
+        #expect(plan.change.contains(.moveAsideEtcd) && plan.change.contains(.startMember(.clusterInit)))
         #expect(plan.verify.contains(.releaseFinalizers) && plan.verify.contains(.checkK3s(uid: "cluster own")))
     }
 

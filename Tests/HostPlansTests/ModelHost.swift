@@ -189,7 +189,7 @@ struct ModelHost: Sendable {
                 for name in names { found.handMade[index].settings[name] = nil }
             }
         case .importEtcd: replaceStore(by: etcd)
-        case .setAsideEtcd: giveEtcd(nil)
+        case .moveAsideEtcd: giveEtcd(nil)
         case .exportEtcd: giveEtcd(stored)
         case .blockEtcd: found.k3s.isEtcdBlocked = etcd == nil
         case .unblockEtcd: found.k3s.isEtcdBlocked = false
@@ -212,11 +212,11 @@ struct ModelHost: Sendable {
             found.running.insert(.volatileStore)
             found.store?.contents?.hasVolatileMark = true
         case .delete(HostKey.volatileMark): found.store?.contents?.hasVolatileMark = false
-        case .setAsideStore: replaceStore(by: nil)
-        case .setAsideK3s, .setAsideK3sKeys:
+        case .moveAsideStore: replaceStore(by: nil)
+        case .moveAsideK3s, .moveAsideK3sKeys:
             aside += [sqlite.take()].compactMap { $0 }
             giveEtcd(nil)
-            if case .setAsideK3s = step { found.k3s.token = nil }
+            if case .moveAsideK3s = step { found.k3s.token = nil }
             found.k3s.hasSQLite = false
             found.k3s.isSQLiteBlocked = false
         case .importSQLite: replaceStore(by: sqlite)

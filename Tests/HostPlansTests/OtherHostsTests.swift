@@ -25,7 +25,7 @@ import Testing
 
     @Test func leaveOnACopyClearsOnlyTheCopy() throws {
         let plan = try HostPlan.leave(on: Self.copy.found)
-        #expect(!removesMember(plan) && plan.steps.contains(.setAsideStore) && plan.question != nil)
+        #expect(!removesMember(plan) && plan.steps.contains(.moveAsideStore) && plan.question != nil)
         #expect(removesMember(try .leave(on: Self.member.found)))
         // The original may only be switched off.
         #expect(throws: Refusal.self) { try HostPlan.leave(on: Self.elsewhere.found) }

@@ -324,8 +324,8 @@ struct Situation: Sendable, CustomTestStringConvertible {
         for (command, isExpected) in [(Situation.Command.restore { $0.k3sToken = "own" }, true), (.setup(), false)] {
             var host = ModelHost.single
             try host.run(try Situation("", host, command).plan(on: host.found).steps)
-            #expect(host.done.contains(.setAsideK3sKeys(keeping: [])) == isExpected)
-            #expect(!host.done.contains(.setAsideK3s(keeping: [])))
+            #expect(host.done.contains(.moveAsideK3sKeys(keeping: [])) == isExpected)
+            #expect(!host.done.contains(.moveAsideK3s(keeping: [])))
         }
     }
 

@@ -111,7 +111,7 @@ import Testing
 
     @Test func theUsersFilesInTheDirectoriesOfK3sStayAndComeBack() throws {
         let host = ModelHost.onSQLite.changed { $0.found.k3s.usersFiles = ["tls/oidc.crt"] }
-        #expect(try run(try restore(on: host), on: host).done.contains(.setAsideK3s(keeping: ["tls/oidc.crt"])))
+        #expect(try run(try restore(on: host), on: host).done.contains(.moveAsideK3s(keeping: ["tls/oidc.crt"])))
         let tls = HostLayout().k3sServer + "/tls"
         var record = ServerRecord()
         (record.files, record.passedDirectories) = ([.init(.policy, tls + "/oidc.crt", [1])], ["/srv/a"])
@@ -150,7 +150,7 @@ import Testing
             $0.secrets.server = Self.record
         }
         let joined = try run(try .join(invitation, SetupRequest(), on: host.found), on: host)
-        #expect(joined.done.contains(.setAsideManifests(["mine"])))
+        #expect(joined.done.contains(.moveAsideManifests(["mine"])))
         #expect(
             joined.installed.keys.filter { $0.hasPrefix(Self.manifests) } == [Self.manifests + "/traefik.yaml.skip"])
         #expect(joined.found.k3s.list("service-cidr") == ["10.96.0.0/16"])

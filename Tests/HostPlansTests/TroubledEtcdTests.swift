@@ -64,7 +64,7 @@ import Testing
         let copy = EtcdTests.three { $0.whereabouts = .elsewhere }
         let steps = try HostPlan.leave(on: copy.found).steps
         #expect(
-            steps.contains(.setAsideEtcd) && !steps.contains { if case .removeFromEtcd = $0 { true } else { false } })
+            steps.contains(.moveAsideEtcd) && !steps.contains { if case .removeFromEtcd = $0 { true } else { false } })
         let cleared = copy.after { try .leave(on: $0) }
         #expect(cleared.served == nil && cleared.found.state.holder == .formerEtcdPeers)
         #expect(refusal(copy).contains("is a copy"))

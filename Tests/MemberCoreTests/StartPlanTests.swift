@@ -121,7 +121,7 @@ import Testing
         case .fetchStore: return mayRepair && hasOthers && disk.log != .lost("log") && disk.log != .missing
         case .replaceLog: return mayRepair && hasOthers && disk.store == .sound && !isWhole
         // Only a store that has never had a leader is set aside although it is sound.
-        case .setAside: return isWhole ? flags.repairs && disk.log == .untouched && findings.origin != nil : mayRepair
+        case .moveAside: return isWhole ? flags.repairs && disk.log == .untouched && findings.origin != nil : mayRepair
         case .beginRecovery: return flags.repairs && isWhole
         case .beginAnew: return disk.store == .empty && disk.log == .waiting && findings.previousRun == .nobodyHasData
         case .giveWay(.superseded): return findings.previousRun == .superseded
@@ -237,7 +237,7 @@ import Testing
             (disk.store, disk.log, disk.foundedAt) = (.sound, .untouched, ["p1"])
             (disk.stored, findings.previousRun) = (Self.cluster(2, served: false), .met(partner))
         }
-        #expect(step == .setAside(partner, reason: "cluster 2 knows this member from before"))
+        #expect(step == .moveAside(partner, reason: "cluster 2 knows this member from before"))
     }
 
     @Test func onlyAMemberWithDataSaysThatAnotherHasServed() {

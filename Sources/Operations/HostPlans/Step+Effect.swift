@@ -26,7 +26,8 @@ extension Step {
             .reversible
         case .enable, .disable, .keepFromBoot, .stop, .start, .startMember, .startVolatileStore, .claimRestore:
             .reversible
-        case .setAsideStore, .placeStore, .setAsideK3s, .setAsideK3sKeys, .setAsideManifests, .setAsideEtcd, .saveEtcd,
+        case .moveAsideStore, .placeStore, .moveAsideK3s, .moveAsideK3sKeys, .moveAsideManifests, .moveAsideEtcd,
+            .saveEtcd,
             .importSQLite, .importEtcd, .exportSQLite, .unblockSQLite, .unblockEtcd, .giveUpHistories:
             .reversible
         case .checkClosed, .checkK3s, .releaseFinalizers, .recordServer, .trialRestore, .invite, .inviteStoreOnly,

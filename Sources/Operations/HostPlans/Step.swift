@@ -29,15 +29,15 @@ package enum Step: Equatable, Sendable {
     /// Restarts the member, and fails with the advice if it finds no majority soon. It then keeps running.
     case findMembers(advice: String)
     case startVolatileStore
-    case setAsideStore
+    case moveAsideStore
     /// Makes `HostPath.data` a link to this folder.
     case placeStore(String)
     /// Moves k3s' data, keys and tokens, except these files of the user's.
-    case setAsideK3s(keeping: [String])
+    case moveAsideK3s(keeping: [String])
     /// k3s then takes its keys from the store. It exits if its own are newer, as after a restore to before a rotation.
-    case setAsideK3sKeys(keeping: [String])
+    case moveAsideK3sKeys(keeping: [String])
     /// Names in k3s' folder `manifests`.
-    case setAsideManifests([String])
+    case moveAsideManifests([String])
     /// Writes a file for root alone, unless the path has one.
     case install(path: String, [UInt8])
     case makeDirectory(String)
@@ -52,7 +52,7 @@ package enum Step: Equatable, Sendable {
     case exportSQLite
     /// Reads the store and the log of k3s' etcd, and changes neither.
     case importEtcd
-    case setAsideEtcd
+    case moveAsideEtcd
     /// Keeps k3s from founding an empty etcd.
     case blockEtcd
     case unblockEtcd
@@ -115,13 +115,14 @@ extension Step {
         case .startMember(.forceNewCluster): "start the member, which removes the other"
         case .findMembers: "reach the other members"
         case .startVolatileStore: "start the store for the Leases"
-        case .setAsideStore: "set \(HostPath.data) aside"
+        case .moveAsideStore: "set \(HostPath.data) aside"
         case .placeStore(let folder): "make \(HostPath.data) a link to \(folder)"
-        case .setAsideK3s(let kept): "set db, cred, tls and the tokens in \(layout.k3sServer) aside" + Self.except(kept)
+        case .moveAsideK3s(let kept):
+            "set db, cred, tls and the tokens in \(layout.k3sServer) aside" + Self.except(kept)
         case .blockSQLite: "keep k3s from starting on \(layout.sqlite)"
         case .unblockSQLite: "let k3s start on \(layout.sqlite) again"
-        case .setAsideK3sKeys(let kept): "set db, cred and tls in \(layout.k3sServer) aside" + Self.except(kept)
-        case .setAsideManifests(let names): "set \(names.joined(separator: ", ")) in \(layout.manifests) aside"
+        case .moveAsideK3sKeys(let kept): "set db, cred and tls in \(layout.k3sServer) aside" + Self.except(kept)
+        case .moveAsideManifests(let names): "set \(names.joined(separator: ", ")) in \(layout.manifests) aside"
         case .install(let path, _): "write \(path)"
         case .makeDirectory(let path): "make the folder \(path)"
         case .recordServer: "check that the store has k3s' settings and files, for the backups"
@@ -129,7 +130,7 @@ extension Step {
         case .exportSQLite: "export the store to \(layout.sqlite)"
         case .keepFromBoot(let unit): "disable \(unit.rawValue)"
         case .importEtcd: "import \(layout.etcd)"
-        case .setAsideEtcd: "set \(layout.etcd) aside"
+        case .moveAsideEtcd: "set \(layout.etcd) aside"
         case .blockEtcd: "keep k3s from founding an empty etcd"
         case .unblockEtcd: "let k3s found an etcd again"
         case .exportEtcd: "export the store to \(layout.etcd)"

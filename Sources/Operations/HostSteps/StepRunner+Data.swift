@@ -10,29 +10,30 @@ import MartletToolSupport
 
 /// The steps that move data.
 extension StepRunner {
-    func setAsideStore() throws {
-        for folder in [HostPath.data, layout.log] where !folder.isEmpty { try setAside(folder, topic: "store") }
+    func moveAsideStore() throws {
+        for folder in [HostPath.data, layout.log] where !folder.isEmpty { try moveAside(folder, topic: "store") }
         // Its Leases are those of the old data.
         SystemFileSystem().removeTree("/run/martlet-volatile")
     }
 
-    func setAside(_ folder: String, names: [String]? = nil, topic: String) throws {
-        note(try SetAside(folder, names: names), topic: topic)
+    func moveAside(_ folder: String, names: [String]? = nil, topic: String) throws {
+        note(try MovedFiles(folder, names: names), topic: topic)
     }
 
     /// - Parameters:
     ///   - directory: Relative to k3s' directory `server`.
     ///   - topic: Nil to say nothing.
-    func setAsideOfK3s(_ names: [String], in directory: String = "", keeping kept: [String] = [], topic: String?) throws
+    func moveAsideOfK3s(_ names: [String], in directory: String = "", keeping kept: [String] = [], topic: String?)
+        throws
     {
         // The store and its backups may be on a disk that one of k3s' directories leads to.
         let mounts = MountTable().points + [HostPath.data, layout.log].map(HostFiles.resolved) + backupDirectories
         note(
-            try SetAside(server: layout.k3sServer, directory: directory, names: names, kept: kept, mounts: mounts),
+            try MovedFiles(server: layout.k3sServer, directory: directory, names: names, kept: kept, mounts: mounts),
             topic: topic)
     }
 
-    private func note(_ aside: SetAside, topic: String?) {
+    private func note(_ aside: MovedFiles, topic: String?) {
         onFailure(aside.undo)
         guard let topic, !aside.targets.isEmpty else { return }
         Line(topic, "the old data are in \(aside.targets.joined(separator: " and "))").print()

@@ -73,7 +73,7 @@ extension StepRunner {
         try HostFiles.remove(folder + "/tombstone")
         try EtcdBlock.lift(on: layout)
         onFailure { [layout] in try EtcdBlock.place(on: layout) }
-        try setAsideOfK3s(["member"], in: "db/etcd", topic: "k3s")
+        try moveAsideOfK3s(["member"], in: "db/etcd", topic: "k3s")
         try Program.run(["sync", "--file-system", part])
         try files.rename(part + "/member", to: folder + "/member")
         try files.syncDirectory(folder)

@@ -112,12 +112,12 @@ final class StepRunner {
         case .startVolatileStore:
             try Program.run(["systemctl", "stop", Unit.volatileStore.rawValue])
             try await startAndWait(.volatileStore, seconds: Self.startSeconds)
-        case .setAsideStore: try setAsideStore()
+        case .moveAsideStore: try moveAsideStore()
         case .placeStore(let folder): try placeStore(in: folder)
-        case .setAsideK3s(let kept):
-            try setAsideOfK3s(K3sServerFiles.ofCluster + K3sServerFiles.tokens, keeping: kept, topic: "k3s")
-        case .setAsideK3sKeys(let kept): try setAsideOfK3s(K3sServerFiles.ofCluster, keeping: kept, topic: nil)
-        case .setAsideManifests(let names): try setAside(layout.manifests, names: names, topic: "k3s")
+        case .moveAsideK3s(let kept):
+            try moveAsideOfK3s(K3sServerFiles.ofCluster + K3sServerFiles.tokens, keeping: kept, topic: "k3s")
+        case .moveAsideK3sKeys(let kept): try moveAsideOfK3s(K3sServerFiles.ofCluster, keeping: kept, topic: nil)
+        case .moveAsideManifests(let names): try moveAside(layout.manifests, names: names, topic: "k3s")
         case .install(let path, let content):
             if !HostFiles.exists(path) { try HostFiles.write(content, to: path, isSecret: true) }
         case .makeDirectory(let path): try Program.run(["mkdir", "-p", "-m", "0700", path])
@@ -132,7 +132,7 @@ final class StepRunner {
             do { try importEtcd() } catch {
                 throw CommandError.failure("\(error). If etcd's files are damaged, see \(HostPath.etcdTrouble)")
             }
-        case .setAsideEtcd: try setAsideOfK3s(["etcd"], in: "db", topic: "etcd")
+        case .moveAsideEtcd: try moveAsideOfK3s(["etcd"], in: "db", topic: "etcd")
         case .blockEtcd: try EtcdBlock.place(on: layout)
         case .unblockEtcd: try EtcdBlock.lift(on: layout)
         case .exportEtcd(let name, let peerURL):

@@ -57,13 +57,13 @@ struct KineFileReplacement {
         try file.syncData()
         try file.close()
         try KineFile.checkUnused(path)
-        let kept: String? = KineBlock.isBlock(path) ? nil : try setAside()
+        let kept: String? = KineBlock.isBlock(path) ? nil : try moveAside()
         try files.rename(part, to: path)
         try files.syncDirectory(folder)
         return kept
     }
 
-    private func setAside() throws -> String? {
+    private func moveAside() throws -> String? {
         let name: String = String(path.dropFirst(folder.count).drop { $0 == "/" })
         let names: [String] = try KineFile.endings.filter { try files.exists(path + $0) }.map { name + $0 }
         guard !names.isEmpty else { return nil }

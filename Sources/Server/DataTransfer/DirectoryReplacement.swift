@@ -70,7 +70,7 @@ package final class DirectoryReplacement {
             journal = ReplacementJournal(layout)
         }
         let name = unusedName(Self.keptPrefix + stamp)
-        for (path, place) in old { try setAside(path, as: place, in: name) }
+        for (path, place) in old { try moveAside(path, as: place, in: name) }
         for folder in [layout.member, layout.snap, directory.log] { try createDirectory(folder) }
         for file in try files.list(newLog).sorted() { try install("\(newLog)/\(file)", as: "\(directory.log)/\(file)") }
         try install(DataLayout(newData).store, as: layout.store)
@@ -186,7 +186,7 @@ package final class DirectoryReplacement {
         return folders.contains { isPresent("\($0)/\(name)") } ? unusedName(name + "+") : name
     }
 
-    private func setAside(_ path: String, as place: String, in name: String) throws {
+    private func moveAside(_ path: String, as place: String, in name: String) throws {
         var folder = "\(layout.directory)/\(name)"
         let count = undo.count
         do {

@@ -43,7 +43,7 @@ package struct LostLog {
 
     /// Begins the recovery, and moves the log out of the way. It replaces the log of an earlier recovery only if that one
     /// was completed, because until then no other copy may exist.
-    package func setAside(wasEmpty: Bool = false) throws(IOError) {
+    package func moveAside(wasEmpty: Bool = false) throws(IOError) {
         if try !isRecovering(), try fileSystem.exists(directory) { try removeOldLog() }
         try beginRecovery(wasEmpty: wasEmpty)
         let names = try fileSystem.list(directory)

@@ -86,7 +86,7 @@ final class Opening {
 
     /// Sets a lost log aside, and begins a new one after the store's last entry.
     func replaceLog(for cluster: Membership, _ random: inout PRNG) throws(StartError) {
-        try orStop { () throws(IOError) in try lostLog.setAside() }
+        try orStop { () throws(IOError) in try lostLog.moveAside() }
         try createLog(for: cluster, after: applied, &random)
     }
 

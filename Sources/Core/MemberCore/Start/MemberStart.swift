@@ -84,9 +84,9 @@ package final class MemberStart {
         case .replaceLog(let cluster, let reason):
             try opened.replaceLog(for: cluster, &random)
             recovery.lossOfLog = reason
-        case .setAside(_, let reason):
+        case .moveAside(_, let reason):
             try close()
-            try orStop { () throws(IOError) in try lostLog.setAside(wasEmpty: hasNoPast) }
+            try orStop { () throws(IOError) in try lostLog.moveAside(wasEmpty: hasNoPast) }
             recovery.lossOfLog = reason
             if findings.previousRun != .none { findings.previousRun = .handled }
         case .beginRecovery:
@@ -95,7 +95,7 @@ package final class MemberStart {
         case .beginAnew:
             try close()
             try orStop { () throws(IOError) in
-                try lostLog.setAside()
+                try lostLog.moveAside()
                 try lostLog.endRecovery()
             }
             findings.previousRun = .handled
@@ -136,7 +136,7 @@ package final class MemberStart {
         let log: StartFacts.Log? = findings.disk?.log
         if log == .untouched {
             try opened.closeLog()
-            try orStop { () throws(IOError) in try lostLog.setAside(wasEmpty: true) }
+            try orStop { () throws(IOError) in try lostLog.moveAside(wasEmpty: true) }
         } else if recovers {
             try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: true) }
         }

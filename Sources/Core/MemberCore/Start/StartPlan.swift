@@ -110,8 +110,8 @@ package struct StartPlan {
     private func withoutStore(_ text: String) -> StartStep {
         if let obstacle = obstacle(hasDonors: hasOthers) { return refuse(.loss(text, obstacle)) }
         switch disk.log {
-        case .lost(let other): return .setAside(known, reason: "\(text); \(other)")
-        case .missing: return .setAside(known, reason: text)
+        case .lost(let other): return .moveAside(known, reason: "\(text); \(other)")
+        case .missing: return .moveAside(known, reason: text)
         default:
             // The log has the member's promises, so the store must come from the cluster that they were made to.
             guard disk.logOwner == known?.owner else { return refuse(.loss(text, .unknownPeers)) }
@@ -130,7 +130,7 @@ package struct StartPlan {
     /// A member that waits for its first snapshot may have voted already.
     private func emptyWithoutLog(_ text: String) -> StartStep {
         if let obstacle = obstacle(hasDonors: hasOthers || flags.joins) { return refuse(.loss(text, obstacle)) }
-        return .setAside(known, reason: text)
+        return .moveAside(known, reason: text)
     }
 
     // MARK: A sound store and log
@@ -140,7 +140,7 @@ package struct StartPlan {
         case .met(let cluster) where findings.origin != nil:
             // A sole founder may have taken writes, which only the operator can give up.
             guard hasOthers, flags.repairs else { return .giveWay(.displaced) }
-            return .setAside(cluster, reason: "cluster \(cluster.clusterID.hex()) knows this member from before")
+            return .moveAside(cluster, reason: "cluster \(cluster.clusterID.hex()) knows this member from before")
         case .logLost(let text):
             return flags.repairs ? .beginRecovery(reason: text) : refuse(.loss(text, .switchedOff))
         case .storeDiffers where obstacle(hasDonors: hasOthers) == nil && disk.noted != nil:

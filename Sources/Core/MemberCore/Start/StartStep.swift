@@ -38,7 +38,7 @@ package enum StartStep: Sendable, Equatable {
     /// Sets the log aside, and begins a recovery with a new one after the store's last entry.
     case replaceLog(Membership, reason: String)
     /// Sets the log and the store aside, and begins a recovery in this cluster; nil if the flags must name it.
-    case setAside(Membership?, reason: String)
+    case moveAside(Membership?, reason: String)
     /// Begins a recovery with the present files.
     case beginRecovery(reason: String)
     /// Gives up waiting for a cluster whose members are all empty, so that the flags found theirs.
@@ -58,7 +58,7 @@ extension StartStep {
     /// The steps without their values. The raw value names a step in the log.
     package enum Kind: String, CaseIterable, Sendable {
         case settleLayout, convert, installSnapshot, look, askNamedPeers, askCallers, askOwnAddress, found, join
-        case fetchStore, replaceLog, setAside, beginRecovery, beginAnew, giveWay, forgetForce, ignoreForce, force
+        case fetchStore, replaceLog, moveAside, beginRecovery, beginAnew, giveWay, forgetForce, ignoreForce, force
         case serve, refuse
     }
 
@@ -75,7 +75,7 @@ extension StartStep {
         case .join: .join
         case .fetchStore: .fetchStore
         case .replaceLog: .replaceLog
-        case .setAside: .setAside
+        case .moveAside: .moveAside
         case .beginRecovery: .beginRecovery
         case .beginAnew: .beginAnew
         case .giveWay: .giveWay

@@ -71,7 +71,7 @@ extension HostPlan {
         if !isResumed {
             // While the mark names another command, a repetition sets the old data aside.
             plan.steps += [.mark(.joining(invitation: ""))] + (host.isK3sAttached ? host.stopping([.k3s]) : [])
-            plan.steps += host.disabling([.volatileStore, .martlet]) + [.setAsideStore]
+            plan.steps += host.disabling([.volatileStore, .martlet]) + [.moveAsideStore]
             if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
             let placing = member.placeNewStore(in: &plan)
             plan.steps += placing + [.mark(.joining(invitation: invitation.id))]

@@ -43,7 +43,7 @@ extension HostPlan {
         case (.joining, _) where host.store?.own?.isLearner != false:
             tell("store", "give up the join. The next one removes this host from `martletctl member list`")
             guard host.isK3sAttached else { return own }
-            steps = host.disabling([.k3s]) + [.setAsideK3s(keeping: host.k3s.usersFiles)]
+            steps = host.disabling([.k3s]) + [.moveAsideK3s(keeping: host.k3s.usersFiles)]
             return .nothing
         case (_, .copy):
             clearCopy(on: host)
@@ -75,7 +75,7 @@ extension HostPlan {
         if host.hasServerOnStore { tell("k3s", "stop and disable it") }
         question = "Go on?"
         steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
-        if !host.hasK3sOwnData { steps.append(.setAsideK3s(keeping: host.k3s.usersFiles)) }
+        if !host.hasK3sOwnData { steps.append(.moveAsideK3s(keeping: host.k3s.usersFiles)) }
     }
 
     private mutating func leaveOthers(on host: HostFacts) throws(Refusal) {
@@ -103,7 +103,7 @@ extension HostPlan {
         let endpoints: [String] = up.filter { !$0.isStoreOnly }.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
         steps += store.own.map { [.removeMember($0.id, through: endpoints)] } ?? []
         // With its directory, this k3s would start a second cluster with the keys of the first.
-        if !host.hasK3sOwnData { steps.append(.setAsideK3s(keeping: host.k3s.usersFiles)) }
+        if !host.hasK3sOwnData { steps.append(.moveAsideK3s(keeping: host.k3s.usersFiles)) }
     }
 
     private mutating func describeServer(leaving voters: [StoreFacts.Member], on host: HostFacts) {
@@ -166,7 +166,7 @@ extension HostPlan {
         if hasCluster, host.k3s.isEtcdBlocked { steps.append(.unblockEtcd) }
         // Beside the cluster that goes on without it, this server must not found another.
         if !hasCluster, host.k3s.foundsEtcd, !host.k3s.joinsEtcd { steps.append(.blockEtcd) }
-        steps += host.disabling([.doctorTimer, .volatileStore, .martlet]) + [.setAsideStore]
+        steps += host.disabling([.doctorTimer, .volatileStore, .martlet]) + [.moveAsideStore]
         steps += host.removingMetricsPort
         steps += host.removing([.dropIn, .settings, .inheritance, .invitation, .record])
         if host.installed.contains(.k3s) { steps += Self.outcomeForK3s(remainder, on: host) }

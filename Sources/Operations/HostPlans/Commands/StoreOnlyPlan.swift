@@ -100,7 +100,7 @@ extension HostPlan {
                 plan.tell("store", "set \(host.titleOfStore) aside")
                 plan.question = "Go on?"
             }
-            plan.steps += [.mark(.joining(invitation: ""))] + host.disabling([.martlet]) + [.setAsideStore]
+            plan.steps += [.mark(.joining(invitation: ""))] + host.disabling([.martlet]) + [.moveAsideStore]
             plan.steps.append(.mark(.joining(invitation: invitation.id)))
         }
         var record: HostRecord = host.recordOfStoreOnly(request)
@@ -177,7 +177,7 @@ extension HostPlan {
                     "", "If a cluster still lists it, run this on a server: martletctl member remove \(own.title)")
             }
         }
-        plan.steps += [.mark(.left)] + host.disabling([.doctorTimer, .martlet]) + [.setAsideStore]
+        plan.steps += [.mark(.left)] + host.disabling([.doctorTimer, .martlet]) + [.moveAsideStore]
         plan.steps += host.removing([.dropIn, .settings, .invitation, .record])
         plan.steps += [.report(Line("store", "stopped and disabled")), .mark(nil)]
         plan.save(SetupRequest(), on: host)

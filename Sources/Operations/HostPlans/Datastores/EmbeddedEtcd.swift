@@ -20,7 +20,7 @@ extension SetupPlanner {
         steps += stoppingK3s + goal.recoverySteps + host.disabling([.volatileStore, .martlet])
         steps += clearingStore() + [.importEtcd, succession]
         // Without Martlet's settings and without that directory, k3s would found an empty cluster.
-        steps += connectingK3s + [.setAsideEtcd]
+        steps += connectingK3s + [.moveAsideEtcd]
         steps += configuringMember + [.enable(.martlet), .startMember(.clusterInit)] + Self.notingImportOfEtcd
         return steps + startingServices(enabling: [.enable(.volatileStore)]) + startingK3s
     }
@@ -61,7 +61,7 @@ extension HostPlan {
             plan.tell("etcd", "finish an interrupted `martletctl leave`")
             plan.steps = [.retireK3s]
         }
-        plan.steps += [.setAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
+        plan.steps += [.moveAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
         let next =
             "stopped and disabled. Go on with the commands that `martletctl setup` prints on the server that stays. "
             + "The last is `martletctl invite`, whose command you run here"

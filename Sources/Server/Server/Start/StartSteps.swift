@@ -65,7 +65,7 @@ final class StartSteps {
     /// Writes the note before the log changes: a disk that cannot take the note must not get repairs without a limit.
     private func prepare(_ step: StartStep) throws {
         switch step {
-        case .replaceLog(let cluster, _), .setAside(let cluster?, _): try note(cluster, countsRepair: true)
+        case .replaceLog(let cluster, _), .moveAside(let cluster?, _): try note(cluster, countsRepair: true)
         // The flags may not lead to this cluster, and the next start must find it again.
         case .join(let cluster, recovers: true):
             try configuration.lostLog.beginRecovery(wasEmpty: true)
@@ -100,7 +100,7 @@ final class StartSteps {
                 return try await StoreRepair(configuration, logger: logger)
                     .run(reason: reason, patience: patience, tls: tls, ports)
             }
-        case .setAside: try setStoreAside()
+        case .moveAside: try moveStoreAside()
         // The note goes last. While it stays, a start that was interrupted waits for the old cluster again.
         case .beginAnew: try RepairNote.remove(configuration)
         case .ignoreForce(let reason): earlier.ports.metrics.start.noteIgnoredForce(because: reason.text)
@@ -155,7 +155,7 @@ final class StartSteps {
     }
 
     /// An empty store stays, so that it does not take the place of the one that an earlier repair has kept.
-    private func setStoreAside() throws {
+    private func moveStoreAside() throws {
         guard directory?.isEmpty != true else { return }
         directory = nil
         let files = SystemFileSystem()
@@ -187,7 +187,7 @@ final class StartSteps {
         logger.debug("start step", metadata: ["step": "\(step.kind.rawValue)"])
         switch step {
         case .replaceLog(_, let reason): logger.error("set a damaged log aside", metadata: ["reason": "\(reason)"])
-        case .setAside(_, let reason):
+        case .moveAside(_, let reason):
             logger.error("set a damaged store and log aside", metadata: ["reason": "\(reason)"])
         case .beginRecovery(let reason):
             logger.error("the other members know of entries that this one lacks", metadata: ["reason": "\(reason)"])

@@ -34,7 +34,7 @@ extension Simulation {
                 if case .nobodyAnswers = refusal.cause { return .waits }
                 if case .notAdded = refusal.cause { return .waits }
                 return .refuses(refusal)
-            case .join(let cluster, recovers: true), .setAside(let cluster?, _): machine.note = cluster
+            case .join(let cluster, recovers: true), .moveAside(let cluster?, _): machine.note = cluster
             default: break
             }
             try start.carryOut(step, random: &machine.random)
@@ -52,7 +52,7 @@ extension Simulation {
                 noted: machine.note, allowsRepair: true)
         case .ask(let question): ask(question, for: machine, &start.findings.peers)
         case .fetchStore: return try repair(machine)
-        case .setAside:
+        case .moveAside:
             machine.logDamage = nil
             machine.replaceStore(by: MemoryBackend())
             forget(machine)

@@ -38,7 +38,7 @@ struct ServerTransfer {
     }
 
     var steps: [Step] {
-        var steps: [Step] = takesManifests || ownManifests.isEmpty ? [] : [.setAsideManifests(ownManifests)]
+        var steps: [Step] = takesManifests || ownManifests.isEmpty ? [] : [.moveAsideManifests(ownManifests)]
         let paths = missing.map { $0.path(on: host.layout) }
         // k3s leaves the mode of a directory that exists, and these hold its keys.
         let secret = K3sServerFiles.ofCluster.map { "\(host.layout.k3sServer)/\($0)" }.filter { directory in

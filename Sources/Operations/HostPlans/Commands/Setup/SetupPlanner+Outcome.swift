@@ -98,7 +98,7 @@ extension SetupPlanner {
         if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, cluster?.uid != nil {
             plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners make them again")
         }
-        let replacesData = k3sDirectory == .setAside || !goal.situation.keepsStore && host.store != nil
+        let replacesData = k3sDirectory == .moveAside || !goal.situation.keepsStore && host.store != nil
         let closesPorts = host.record == nil && host.running.contains(.martlet)
         if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and go on?" : "Go on?" }
     }

@@ -24,9 +24,9 @@ struct SetupPlanner {
     enum K3sDirectory {
         case kept
         /// k3s takes its keys from the store again.
-        case keysSetAside
+        case keysMovedAside
         /// It belongs to another cluster.
-        case setAside
+        case moveAside
     }
 
     var goal: HostGoal
@@ -62,8 +62,10 @@ struct SetupPlanner {
     // MARK: The situations
 
     private mutating func beginEmpty() -> [Step] {
-        if host.k3s.token != nil || host.k3s.hasSQLite { k3sDirectory = .setAside }
-        if k3sDirectory == .setAside || host.k3s.hasRun { plan.tell("k3s", "begin an empty cluster. All its pods end") }
+        if host.k3s.token != nil || host.k3s.hasSQLite { k3sDirectory = .moveAside }
+        if k3sDirectory == .moveAside || host.k3s.hasRun {
+            plan.tell("k3s", "begin an empty cluster. All its pods end")
+        }
         var steps: [Step] = [.mark(.emptying)] + stoppingK3s + goal.recoverySteps
         steps += clearingStore() + [succession]
         steps += connectingK3s + [.mark(.founding)]
@@ -96,7 +98,7 @@ struct SetupPlanner {
 
     private mutating func takeInheritance() -> [Step] {
         keepStore()
-        if k3sDirectory == .kept, host.k3s.token != nil { k3sDirectory = .keysSetAside }
+        if k3sDirectory == .kept, host.k3s.token != nil { k3sDirectory = .keysMovedAside }
         restartsMember = memberNeedsStart
         guard case .joined(let invitation) = goal.state.progress else { return changingSettings(under: .restored) }
         return changingSettings(under: .joined(invitation: invitation))
@@ -108,10 +110,10 @@ struct SetupPlanner {
         let token = goal.recovery.k3sToken
         if host.hasK3sOwnData {
             plan.tell("k3s", "set \(host.titleOfK3sData) aside. Pods that the store's data lack end")
-            k3sDirectory = .setAside
+            k3sDirectory = .moveAside
         } else if let own = host.k3s.token, !token.isEmpty, own != token {
             plan.tell("k3s", "set its token and its keys aside, and give it those of the store's data")
-            k3sDirectory = .setAside
+            k3sDirectory = .moveAside
         }
     }
 
@@ -166,7 +168,7 @@ struct SetupPlanner {
 
     mutating func clearingStore() -> [Step] {
         if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
-        return host.stopping([.volatileStore, .martlet]) + [.setAsideStore] + goal.member.placeNewStore(in: &plan)
+        return host.stopping([.volatileStore, .martlet]) + [.moveAsideStore] + goal.member.placeNewStore(in: &plan)
     }
 
     /// Without the old store, only the location knows what `--afresh` gives up.
@@ -180,11 +182,11 @@ struct SetupPlanner {
         var steps: [Step] = goal.recordSteps
         switch k3sDirectory {
         case .kept: break
-        case .keysSetAside: steps.append(.setAsideK3sKeys(keeping: host.k3s.usersFiles))
-        case .setAside: steps.append(.setAsideK3s(keeping: host.k3s.usersFiles))
+        case .keysMovedAside: steps.append(.moveAsideK3sKeys(keeping: host.k3s.usersFiles))
+        case .moveAside: steps.append(.moveAsideK3s(keeping: host.k3s.usersFiles))
         }
         steps += goal.transfer?.steps ?? []
-        return steps + goal.tokenSteps(keepingDirectory: k3sDirectory != .setAside) + goal.k3sConnection
+        return steps + goal.tokenSteps(keepingDirectory: k3sDirectory != .moveAside) + goal.k3sConnection
     }
 
     var configuringMember: [Step] {

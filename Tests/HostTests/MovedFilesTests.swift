@@ -5,7 +5,7 @@ import Testing
 @testable import MartletHost
 
 /// k3s' directories can be mount points and symlinks, and can hold the user's files.
-@Suite struct SetAsideTests {
+@Suite struct MovedFilesTests {
     private let root = FakeRoot()
     private var server: String { root.path + "/server" }
 
@@ -31,7 +31,7 @@ import Testing
         try link("/server/tls/named", to: "/letsencrypt")
         try link("/server/tls/unnamed", to: "/letsencrypt")
         let before = try files()
-        let aside = try SetAside(
+        let aside = try MovedFiles(
             server: server, names: K3sServerFiles.ofCluster + K3sServerFiles.tokens,
             kept: ["tls/oidc/ca.crt", "cred/mine.yaml", "tls/named/cert.pem"],
             mounts: ["/db", "/db/snapshots"].map { HostFiles.resolved(server + $0) })
@@ -54,7 +54,8 @@ import Testing
     func etcd(mount: String) throws {
         try root.write("/server/db/etcd/member/wal/0.wal")
         try root.write("/server/db/state.db")
-        _ = try SetAside(server: server, directory: "db", names: ["etcd"], mounts: [HostFiles.resolved(server + mount)])
+        _ = try MovedFiles(
+            server: server, directory: "db", names: ["etcd"], mounts: [HostFiles.resolved(server + mount)])
         let places = [
             "": "db.before.TIME/etcd", "/db": "db/martlet.before.TIME/etcd", "/db/etcd": "db/etcd/martlet.before.TIME",
         ]

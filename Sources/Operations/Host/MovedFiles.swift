@@ -10,7 +10,7 @@ import MartletSystemIO
 /// disk.
 /// In k3s' directories, mount points, the symlinks to other disks and the user's files stay too. What a mounted disk
 /// contains goes to `martlet.before.TIME` on that disk, so that each move is one rename and needs no room.
-package struct SetAside {
+package struct MovedFiles {
     /// Some entries of one directory.
     private struct Move {
         let source: String
