@@ -17,7 +17,7 @@ import Testing
     private func member(voters: ClosedRange<UInt64>, commit: UInt64) throws -> StoppedMember {
         let backend = MemoryBackend()
         let store = try Store.open(backend: backend)
-        store.setMeta(MetaKeys.founding, Bytes(MetaKeys.bigEndian(0)))
+        store.setMeta(MetaKeys.bootstrap, Bytes(MetaKeys.bigEndian(0)))
         for id in voters.map({ MemberID($0) }) {
             store.setMeta(MetaKeys.member(id), MemberCodec.encode(ClusterMember(id: id, name: "", peerURLs: ["\(id)"])))
         }

@@ -6,7 +6,7 @@ import Testing
         var views = ["a", "b", "c"].map { name in
             var view = EndpointView(name)
             view.cluster = "1"
-            view.founding = "f"
+            view.bootstrap = "f"
             view.member = name
             view.startTime = 5
             view.leader = "a"
@@ -21,7 +21,7 @@ import Testing
     func oneCluster() {
         #expect(problem { $0.leader = "b" } == nil)
         #expect(problem { $0.leader = "" } == nil)
-        #expect(problem { $0.founding = "" } == nil)
+        #expect(problem { $0.bootstrap = "" } == nil)
         #expect(problem { $0.member = "a" } == nil)
         #expect(problem { $0.members.append("d") } == nil)
     }
@@ -29,7 +29,7 @@ import Testing
     @Test("another cluster, a restore, a clone and a forced member are")
     func twoClusters() {
         #expect(problem { $0.cluster = "2" }?.hasPrefix("The endpoints a and c belong to different clusters") == true)
-        #expect(problem { $0.founding = "g" }?.contains("restore") == true)
+        #expect(problem { $0.bootstrap = "g" }?.contains("restore") == true)
         #expect(problem { ($0.member, $0.startTime) = ("b", 6) }?.contains("copied disk") == true)
         #expect(problem { ($0.leader, $0.members) = ("c", ["c"]) }?.contains("--force-new-cluster") == true)
     }

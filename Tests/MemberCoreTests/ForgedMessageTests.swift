@@ -23,7 +23,7 @@ import Testing
         }
         var message = Message(
             type: type, to: target.id, from: sender, term: term(), logTerm: term(), index: index(), commit: index(),
-            founding: random.chance(oneIn: 4) ? 77 : 0, reject: random.chance(oneIn: 2), rejectHint: index(),
+            bootstrap: random.chance(oneIn: 4) ? 77 : 0, reject: random.chance(oneIn: 2), rejectHint: index(),
             context: random.chance(oneIn: 2) ? Message.transferContext : Bytes())
         if type == .propose || type == .readIndex { message.term = .zero }
         if type != .snapshot, random.chance(oneIn: 2) {

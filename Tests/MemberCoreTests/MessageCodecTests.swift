@@ -13,7 +13,7 @@ import Testing
         var message = Message(
             type: MessageType.allCases[random.next(in: 0..<MessageType.allCases.count)], to: MemberID(random.next()),
             from: MemberID(random.next()), term: Term(number()), logTerm: Term(number()), index: LogIndex(number()),
-            commit: LogIndex(number()), founding: random.next(), reject: random.chance(oneIn: 2),
+            commit: LogIndex(number()), bootstrap: random.next(), reject: random.chance(oneIn: 2),
             rejectHint: LogIndex(number()), context: bytes(20))
         if random.chance(oneIn: 2) { (message.nonce, message.echo) = (random.next(), random.next()) }
         let first = number()

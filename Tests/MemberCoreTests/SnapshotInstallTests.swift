@@ -47,16 +47,16 @@ import Testing
 
     @Test("A member needs a snapshot of its own cluster that is ahead of its state")
     func judge() {
-        var offer = Message(type: .snapshot, to: MemberID(1), from: MemberID(2), term: Term(3), founding: 5)
+        var offer = Message(type: .snapshot, to: MemberID(1), from: MemberID(2), term: Term(3), bootstrap: 5)
         offer.snapshot = SnapshotMetadata(
             configurationState: ConfigurationState(voters: []), index: LogIndex(258), term: Term(3))
-        func receiver(founding: UInt64 = 5, commit: UInt64 = 257, mayBeForged: Bool = false) -> SnapshotReceiver {
+        func receiver(bootstrap: UInt64 = 5, commit: UInt64 = 257, mayBeForged: Bool = false) -> SnapshotReceiver {
             SnapshotReceiver(
-                offer: offer, clusterID: 7, founding: founding,
+                offer: offer, clusterID: 7, bootstrap: bootstrap,
                 committed: EntryID(term: Term(3), index: LogIndex(commit)), mayBeForged: mayBeForged)
         }
-        #expect(receiver().needsImage && receiver(founding: 0).needsImage)
-        for other in [receiver(founding: 6), receiver(commit: 258), receiver(mayBeForged: true)] {
+        #expect(receiver().needsImage && receiver(bootstrap: 0).needsImage)
+        for other in [receiver(bootstrap: 6), receiver(commit: 258), receiver(mayBeForged: true)] {
             #expect(!other.needsImage)
         }
         #expect(receiver().refusal(clusterID: 7, appliedIndex: LogIndex(258)) == nil)

@@ -8,7 +8,7 @@ import Testing
         let members = (1...count).map {
             ClusterMember(id: MemberID($0), name: "m\($0)", peerURLs: ["p\($0)"], clientURLs: served ? ["c"] : [])
         }
-        return Membership(clusterID: id, memberID: MemberID(1), founding: 7, members: members)
+        return Membership(clusterID: id, memberID: MemberID(1), bootstrap: 7, members: members)
     }
 
     private static func findings(_ change: (inout StartFacts, inout StartFacts.Disk) -> Void) -> StartFacts {
@@ -71,7 +71,7 @@ import Testing
                 { findings in
                     findings.disk?.noted = known
                     findings.disk?.logOwner = founders.owner
-                    findings.disk?.foundedAt = ["p1"]
+                    findings.disk?.bootstrappedAt = ["p1"]
                     findings.flags.clusterID = 2
                     if findings.disk?.store == .sound { findings.disk?.stored = known ?? pair }
                 }
@@ -193,26 +193,28 @@ import Testing
     }
 
     @Test func aTokenIsRefusedOnAnotherMembersOrHistorysDisk() {
-        func cause(name: String, founding: UInt64) -> StartRefusal.Cause? {
+        func cause(name: String, bootstrap: UInt64) -> StartRefusal.Cause? {
             Self.cause { findings, disk in
                 (disk.store, disk.log, disk.stored) = (.sound, .sound, Self.cluster(1))
-                (findings.flags.name, findings.flags.tokenFounding) = (name, founding)
+                (findings.flags.name, findings.flags.tokenBootstrap) = (name, bootstrap)
             }
         }
-        #expect(cause(name: "m2", founding: 7) == .joinOnDisk(of: "m1"))
-        #expect(cause(name: "m1", founding: 8) == .tokenOfOtherHistory)
-        #expect(cause(name: "m1", founding: 7) == nil && cause(name: "m1", founding: 0) == nil)
+        #expect(cause(name: "m2", bootstrap: 7) == .joinOnDisk(of: "m1"))
+        #expect(cause(name: "m1", bootstrap: 8) == .tokenOfOtherHistory)
+        #expect(cause(name: "m1", bootstrap: 7) == nil && cause(name: "m1", bootstrap: 0) == nil)
     }
 
     @Test func onlyAMemberThatBeganEmptyIsDisplaced() {
-        func step(foundedAt: [String]) -> StartStep {
+        func step(bootstrappedAt: [String]) -> StartStep {
             Self.step { findings, disk in
-                (disk.store, disk.log, disk.stored, disk.foundedAt) = (.sound, .sound, Self.cluster(1), foundedAt)
+                (disk.store, disk.log, disk.stored, disk.bootstrappedAt) = (
+                    .sound, .sound, Self.cluster(1), bootstrappedAt
+                )
                 findings.previousRun = .met(Self.cluster(3))
             }
         }
-        #expect(step(foundedAt: ["p1"]) == .giveWay(.displaced))
-        #expect(step(foundedAt: []) == .serve)
+        #expect(step(bootstrappedAt: ["p1"]) == .giveWay(.displaced))
+        #expect(step(bootstrappedAt: []) == .serve)
     }
 
     @Test func anOutgrownMemberServesOnlyAfterAForce() {
@@ -234,7 +236,7 @@ import Testing
     @Test func aFounderWithoutALeaderBelievesAPartnerThatHasNone() {
         let partner = Self.cluster(2, id: 2)
         let step = Self.step { findings, disk in
-            (disk.store, disk.log, disk.foundedAt) = (.sound, .untouched, ["p1"])
+            (disk.store, disk.log, disk.bootstrappedAt) = (.sound, .untouched, ["p1"])
             (disk.stored, findings.previousRun) = (Self.cluster(2, served: false), .met(partner))
         }
         #expect(step == .moveAside(partner, reason: "cluster 2 knows this member from before"))

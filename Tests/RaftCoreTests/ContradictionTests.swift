@@ -62,10 +62,10 @@ import Testing
 
     @Test func anotherFoundingIsRefused() {
         let (cluster, node) = follower()
-        node.raft.founding = 7
-        let heartbeat = Message(type: .heartbeat, to: two, from: three, term: Term(2), founding: 8)
+        node.raft.bootstrap = 7
+        let heartbeat = Message(type: .heartbeat, to: two, from: three, term: Term(2), bootstrap: 8)
         #expect(refusal(node, heartbeat) == .otherFounding(three, isLeader: true))
-        let vote = Message(type: .vote, to: two, from: three, term: Term(2), founding: 8)
+        let vote = Message(type: .vote, to: two, from: three, term: Term(2), bootstrap: 8)
         #expect(refusal(node, vote) == .otherFounding(three, isLeader: false))
         #expect(node.raft.term == Term(1))
         _ = cluster

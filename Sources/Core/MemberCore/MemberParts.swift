@@ -20,7 +20,7 @@ package import MartletWriteAheadLog
 
 /// The founders of a cluster each create the same initial state. It has the position entry 1 of term 1, although no log
 /// contains such an entry.
-package enum Founding {
+package enum Bootstrap {
     /// The position at which the log of a founding member begins.
     package static let position = EntryID(term: Term(1), index: LogIndex(1))
 }

@@ -103,7 +103,7 @@ extension Raft {
     mutating func send(_ message: Message) {
         var message = message
         message.from = id
-        message.founding = founding
+        message.bootstrap = bootstrap
         message.recovery = role == .leader ? tracker.progress[message.to]?.recovery ?? 0 : recovery
         invariant(message.to != id && message.to != .none, "message to nobody or to itself")
         switch message.type {

@@ -73,7 +73,7 @@ extension Raft {
     private func validate(_ message: Message, isConfirmed: Bool) throws(RaftError) {
         if message.to != id || message.from == .none { throw .misaddressed }
         if message.from == id, message.type != .transferLeader { throw .misaddressed }
-        if isOtherFounding(message.founding) {
+        if isOtherBootstrap(message.bootstrap) {
             throw .otherFounding(message.from, isLeader: message.type.isFromLeader)
         }
         try checkPlausible(message, isConfirmed: isConfirmed)

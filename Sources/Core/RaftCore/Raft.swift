@@ -41,7 +41,7 @@ package struct Raft: ~Copyable {
     var log: RaftLog
     /// Distinguishes clusters that were founded separately with the same members; 0 until the caller knows it. Messages
     /// of another founding are refused.
-    package var founding: UInt64 = 0
+    package var bootstrap: UInt64 = 0
 
     // Volatile on all members.
     package internal(set) var role: Role = .follower
@@ -156,7 +156,7 @@ package struct Raft: ~Copyable {
     /// The last entry that a member is known to have; meaningful on a leader.
     package func match(of member: MemberID) -> LogIndex { tracker.progress[member]?.match ?? .zero }
     /// Returns whether both `other` and this member's founding are known, and differ.
-    package func isOtherFounding(_ other: UInt64) -> Bool { other != founding && other != 0 && founding != 0 }
+    package func isOtherBootstrap(_ other: UInt64) -> Bool { other != bootstrap && other != 0 && bootstrap != 0 }
     /// True on a voter of the current configuration (either half).
     package var isVoter: Bool { tracker.configuration.voters.contains(id) }
     /// Returns whether a voter or learner of the current configuration has this identity.

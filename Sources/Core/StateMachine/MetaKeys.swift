@@ -7,7 +7,7 @@ package enum MetaKeys {
     /// Distinguishes this cluster from another one that was founded with the same members: the ID of the first request
     /// that was ever applied, or 0 before that; 8 bytes big-endian. Missing in clusters that an earlier version
     /// founded.
-    package static let founding: Bytes = "founding"
+    package static let bootstrap: Bytes = "founding"
     /// See `TermHistory`. Absent in a store to which only an earlier version has applied entries.
     package static let terms: Bytes = "terms"
     /// The target version of a downgrade, as text. Absent unless one is enabled.

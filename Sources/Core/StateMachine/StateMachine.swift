@@ -115,8 +115,8 @@ package final class StateMachine: Sendable {
     nonisolated(unsafe) private var isCorrupt = false
     /// True if no request has been applied since the cluster was founded.
     nonisolated(unsafe) private var awaitsFirstRequest: Bool
-    /// See `MetaKeys.founding`; 0 while it is unknown. Any thread.
-    package let founding: Atomic<UInt64>
+    /// See `MetaKeys.bootstrap`; 0 while it is unknown. Any thread.
+    package let bootstrap: Atomic<UInt64>
 
     /// Restores leases, alarms, members, users and roles from the store.
     ///
@@ -127,8 +127,8 @@ package final class StateMachine: Sendable {
         hashes = StateHashes(stride: hashStride)
         // The stored state can be compared with that of other members before anything is applied.
         if store.appliedIndex > .zero { hashes.note(index: store.appliedIndex, hash: store.stateHash) }
-        let stored = Self.founding(in: store)
-        founding = Atomic(stored ?? 0)
+        let stored = Self.bootstrap(in: store)
+        bootstrap = Atomic(stored ?? 0)
         awaitsFirstRequest = stored == 0
         let storedTerms = store.meta(MetaKeys.terms).flatMap(TermHistory.init) ?? TermHistory()
         terms = storedTerms
@@ -160,9 +160,9 @@ package final class StateMachine: Sendable {
         }
     }
 
-    /// The value of `MetaKeys.founding` in the store; nil if an earlier version founded the cluster.
-    package static func founding(in store: Store) -> UInt64? {
-        store.meta(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian)
+    /// The value of `MetaKeys.bootstrap` in the store; nil if an earlier version founded the cluster.
+    package static func bootstrap(in store: Store) -> UInt64? {
+        store.meta(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian)
     }
 
     /// The ID of the request in an entry; 0 if there is none.
@@ -205,8 +205,8 @@ package final class StateMachine: Sendable {
         let result = try apply(payload, now: now)
         if awaitsFirstRequest, result.requestID != 0 {
             awaitsFirstRequest = false
-            store.setMeta(MetaKeys.founding, Bytes(MetaKeys.bigEndian(result.requestID)))
-            founding.store(result.requestID, ordering: .releasing)
+            store.setMeta(MetaKeys.bootstrap, Bytes(MetaKeys.bigEndian(result.requestID)))
+            bootstrap.store(result.requestID, ordering: .releasing)
         } else if awaitsFirstRequest, !payload.isEmpty {
             // Entries from etcd's log have no request ID. Each member has applied a different part of them, so hashes
             // can only be compared from the first request of this cluster on.

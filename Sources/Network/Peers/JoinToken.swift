@@ -23,7 +23,7 @@ package struct JoinToken: Sendable {
     /// The member that is removed at the join; `.none` if the cluster grows.
     package let replaced: MemberID
     /// The founding of the cluster's history; 0 if the token's maker did not know it, or ran 0.3.0.
-    package let founding: UInt64
+    package let bootstrap: UInt64
     /// True if the new member only votes and stores.
     package let isStoreOnly: Bool
     package let text: String
@@ -32,15 +32,15 @@ package struct JoinToken: Sendable {
 
     /// Makes the text of a token for a new member ID.
     package static func make(
-        urls: [String], root: PeerCertificate, expiry: Int64, replaced: MemberID, founding: UInt64,
+        urls: [String], root: PeerCertificate, expiry: Int64, replaced: MemberID, bootstrap: UInt64,
         isStoreOnly: Bool = false, authority: CertificateAuthority
     ) -> String {
         let member = UInt64.random(in: 1...UInt64.max)
         let texts = TextFields.encode(
             ["\(expiry)", "\(member)", "\(replaced.rawValue)", TextFields.text(root.der)] + urls)
-        let history = Bytes(count: ProtoSize.uint64(2, founding) + ProtoSize.bool(3, isStoreOnly)) { buffer in
+        let history = Bytes(count: ProtoSize.uint64(2, bootstrap) + ProtoSize.bool(3, isStoreOnly)) { buffer in
             var writer = ProtoWriter(buffer)
-            writer.uint64(2, founding)
+            writer.uint64(2, bootstrap)
             writer.bool(3, isStoreOnly)
             writer.finish()
         }
@@ -63,7 +63,7 @@ package struct JoinToken: Sendable {
         self.replaced = MemberID(replaced)
         self.text = text
         self.claims = claims
-        founding = (try? Self.number(2, in: Bytes(claims))) ?? 0
+        bootstrap = (try? Self.number(2, in: Bytes(claims))) ?? 0
         isStoreOnly = (try? Self.number(3, in: Bytes(claims))) == 1
         root = fields[3]
         seal = Array(sealed.suffix(Self.sealBytes))

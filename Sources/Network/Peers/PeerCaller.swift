@@ -7,7 +7,7 @@ package struct PeerCaller: Sendable {
 
     package let clusterID: UInt64
     /// 0 if the caller does not know or name it.
-    package let founding: UInt64
+    package let bootstrap: UInt64
     package let member: MemberID
     /// The member that the caller expects at this address.
     package let called: MemberID
@@ -22,7 +22,7 @@ package struct PeerCaller: Sendable {
             let called = PeerProtocol.number(call.metadata(Header.to))
         else { return nil }
         self.clusterID = clusterID
-        founding = PeerProtocol.number(call.metadata(Header.founding)) ?? 0
+        bootstrap = PeerProtocol.number(call.metadata(Header.bootstrap)) ?? 0
         self.member = MemberID(member)
         self.called = MemberID(called)
         let texts: [Substring] = (call.metadata(Header.urls) ?? "").split(separator: ",")

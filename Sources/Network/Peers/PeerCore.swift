@@ -57,7 +57,7 @@ final class PeerCore: Sendable {
     /// The metadata of a call to `member`.
     func metadata(to member: MemberID) -> [(name: String, value: String)] {
         PeerProtocol.metadata(cluster: configuration.clusterID, from: configuration.memberID, to: member) + [
-            ("\(PeerProtocol.Header.founding)", (delegate?.founding ?? 0).hex()),
+            ("\(PeerProtocol.Header.bootstrap)", (delegate?.bootstrap ?? 0).hex()),
             ("\(PeerProtocol.Header.urls)", state.withLockedValue { $0.ownURLs }),
         ]
     }
@@ -65,8 +65,8 @@ final class PeerCore: Sendable {
     /// The refusal of a caller whose ID this member knows as removed. IDs come from flags, so a caller of another
     /// founding is another member, and must not be told to stop.
     func removal(of call: RPCCall) -> RPCStatus {
-        let theirs: UInt64 = PeerProtocol.number(call.metadata(PeerProtocol.Header.founding)) ?? 0
-        let ours: UInt64 = delegate?.founding ?? 0
+        let theirs: UInt64 = PeerProtocol.number(call.metadata(PeerProtocol.Header.bootstrap)) ?? 0
+        let ours: UInt64 = delegate?.bootstrap ?? 0
         let isOther: Bool = theirs != ours && theirs != 0 && ours != 0
         let text: String = isOther ? "the caller belongs to another founding of the cluster" : PeerProtocol.removedText
         return RPCStatus(.failedPrecondition, text)

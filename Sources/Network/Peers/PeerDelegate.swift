@@ -71,7 +71,7 @@ package protocol PeerDelegate: AnyObject, Sendable {
     func hasMember(withKey digest: [UInt8]) -> Bool
 
     /// The founding of this member's cluster; 0 while it is unknown. Any thread.
-    var founding: UInt64 { get }
+    var bootstrap: UInt64 { get }
 
     /// True if this member has neither data nor entries, so that it cannot know who has served. Any thread.
     var isEmpty: Bool { get }
@@ -80,11 +80,11 @@ package protocol PeerDelegate: AnyObject, Sendable {
     var hasLeader: Bool { get }
 
     /// Returns whether this member's data are a restore that was meant to end that cluster. Called on an event loop.
-    func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool
+    func wasRestored(fromCluster clusterID: UInt64, bootstrap: UInt64) -> Bool
 
     /// Called on an event loop when this member has dialled `member`, and the holder of that member's key has answered
     /// that it was restored from a backup of this cluster.
-    func foundRestored(_ member: MemberID)
+    func bootstrapRestored(_ member: MemberID)
 
     /// The answer to every call but `Members`, `Join` and `Meet`; nil to take the calls. Read on an event loop.
     var refusal: RPCStatus? { get }
@@ -97,13 +97,13 @@ package protocol PeerDelegate: AnyObject, Sendable {
 }
 
 extension PeerDelegate {
-    package var founding: UInt64 { 0 }
+    package var bootstrap: UInt64 { 0 }
     package var refusal: RPCStatus? { nil }
     package func called(by caller: PeerCaller) {}
     package var isEmpty: Bool { false }
     package var hasLeader: Bool { false }
-    package func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool { false }
-    package func foundRestored(_ member: MemberID) {}
+    package func wasRestored(fromCluster clusterID: UInt64, bootstrap: UInt64) -> Bool { false }
+    package func bootstrapRestored(_ member: MemberID) {}
     package func distrusted(_ address: SocketAddress?, reason: String) {}
     package func hasMember(withKey digest: [UInt8]) -> Bool { false }
 

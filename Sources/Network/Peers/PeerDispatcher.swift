@@ -58,7 +58,7 @@ final class PeerDispatcher: RPCDispatcher {
         var answer = FetchedMembers(
             clusterID: core.configuration.clusterID, memberID: core.configuration.memberID,
             members: delegate.membersBytes())
-        answer.founding = delegate.founding
+        answer.bootstrap = delegate.bootstrap
         answer.process = FetchedMembers.thisProcess
         answer.isEmpty = delegate.isEmpty
         answer.hasLeader = delegate.hasLeader
@@ -135,8 +135,8 @@ final class PeerDispatcher: RPCDispatcher {
             let to = PeerProtocol.number(call.metadata(PeerProtocol.Header.to))
         else { throw RPCStatus(.invalidArgument, "not a call of a member") }
         guard cluster == ours.clusterID else {
-            let founding: UInt64 = PeerProtocol.number(call.metadata(PeerProtocol.Header.founding)) ?? 0
-            if core.keys != nil, core.delegate?.wasRestored(fromCluster: cluster, founding: founding) == true {
+            let bootstrap: UInt64 = PeerProtocol.number(call.metadata(PeerProtocol.Header.bootstrap)) ?? 0
+            if core.keys != nil, core.delegate?.wasRestored(fromCluster: cluster, bootstrap: bootstrap) == true {
                 throw PeerProtocol.restored
             }
             throw RPCStatus(

@@ -94,8 +94,8 @@ package struct FetchedMembers: Sendable, Equatable {
     package var memberID: MemberID
     /// The list of members, encoded by `PeerDelegate.membersBytes()`.
     package var members: Bytes
-    /// See `PeerDelegate.founding`.
-    package var founding: UInt64 = 0
+    /// See `PeerDelegate.bootstrap`.
+    package var bootstrap: UInt64 = 0
     /// A random number of the process that answered; 0 from version 0.3.
     var process: UInt64 = 0
     /// See `PeerDelegate.isEmpty`. False from version 0.4 and earlier, as is `hasLeader`.

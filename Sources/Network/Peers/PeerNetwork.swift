@@ -227,7 +227,8 @@ struct SharedEncoding {
     private static func areEqual(_ a: Message, _ b: Message) -> Bool {
         guard a.type == .append, b.type == .append, a.index == b.index, a.logTerm == b.logTerm, a.term == b.term,
             a.commit == b.commit, a.from == b.from, a.reject == b.reject, a.rejectHint == b.rejectHint,
-            a.founding == b.founding, a.recovery == b.recovery, a.knowsReceiver == b.knowsReceiver, a.fence == b.fence,
+            a.bootstrap == b.bootstrap, a.recovery == b.recovery, a.knowsReceiver == b.knowsReceiver,
+            a.fence == b.fence,
             a.context == b.context, a.entries.count == b.entries.count
         else { return false }
         guard let first = a.entries.first, let last = a.entries.last else { return true }

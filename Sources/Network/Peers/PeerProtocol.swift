@@ -59,7 +59,7 @@ enum PeerProtocol {
         static let to: StaticString = "martlet-to"
         static let version: StaticString = "martlet-peer-version"
         /// Version 0.3 sends neither of these two.
-        static let founding: StaticString = "martlet-founding"
+        static let bootstrap: StaticString = "martlet-founding"
         static let urls: StaticString = "martlet-peer-urls"
     }
 
@@ -175,7 +175,7 @@ extension FetchedMembers: WireEncodable {
             case .varint(1): clusterID = try reader.uint64()
             case .varint(2): memberID = MemberID(try reader.uint64())
             case .bytes(3): members = Bytes(copying: try reader.bytes())
-            case .varint(4): founding = try reader.uint64()
+            case .varint(4): bootstrap = try reader.uint64()
             case .varint(5): process = try reader.uint64()
             case .varint(6): isEmpty = try reader.bool()
             case .varint(7): hasLeader = try reader.bool()
@@ -186,7 +186,7 @@ extension FetchedMembers: WireEncodable {
 
     var encodedSize: Int {
         ProtoSize.uint64(1, clusterID) + ProtoSize.uint64(2, memberID.rawValue)
-            + ProtoSize.bytes(3, count: members.count) + ProtoSize.uint64(4, founding) + ProtoSize.uint64(5, process)
+            + ProtoSize.bytes(3, count: members.count) + ProtoSize.uint64(4, bootstrap) + ProtoSize.uint64(5, process)
             + ProtoSize.bool(6, isEmpty) + ProtoSize.bool(7, hasLeader)
     }
 
@@ -194,7 +194,7 @@ extension FetchedMembers: WireEncodable {
         writer.uint64(1, clusterID)
         writer.uint64(2, memberID.rawValue)
         writer.bytes(3, members)
-        writer.uint64(4, founding)
+        writer.uint64(4, bootstrap)
         writer.uint64(5, process)
         writer.bool(6, isEmpty)
         writer.bool(7, hasLeader)

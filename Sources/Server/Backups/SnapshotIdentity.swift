@@ -7,15 +7,15 @@ import MartletStateMachine
 /// The history of a snapshot, from its content. The names of earlier releases lack it.
 package struct SnapshotIdentity: Sendable {
     package let header: SnapshotHeader
-    /// See `MetaKeys.founding`.
-    package let founding: UInt64?
+    /// See `MetaKeys.bootstrap`.
+    package let bootstrap: UInt64?
     package let lineage: BackupLineage
     /// True if the alarm CORRUPT applied to the member that made the snapshot.
     package let isCorrupt: Bool
 
-    package var history: UInt64 { ChainID.history(clusterID: header.clusterID, founding: founding ?? 0) }
+    package var history: UInt64 { ChainID.history(clusterID: header.clusterID, bootstrap: bootstrap ?? 0) }
     /// False if `history` is only the cluster's ID, which every cluster with the same flags has.
-    package var isFounded: Bool { founding ?? 0 != 0 }
+    package var isBootstrapped: Bool { bootstrap ?? 0 != 0 }
 
     /// Reads and checks a whole snapshot, because the founding is at its end.
     final class Scan {
@@ -30,7 +30,7 @@ package struct SnapshotIdentity: Sendable {
         func finish() throws -> SnapshotIdentity {
             let header = try reader.finish().header
             return SnapshotIdentity(
-                header: header, founding: value(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian),
+                header: header, bootstrap: value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian),
                 lineage: BackupLineage(at: header.moment(at: 0).entry, meta: value),
                 isCorrupt: isCorrupt(header.memberID))
         }
@@ -51,7 +51,7 @@ package struct SnapshotIdentity: Sendable {
 
     /// Completes the name of this snapshot, if its content proves the history.
     package func proving(_ name: BackupName) -> BackupName {
-        guard isFounded else { return name }
+        guard isBootstrapped else { return name }
         var name = name
         name.history = history
         name.end = header.moment(at: name.end.seconds)

@@ -11,7 +11,7 @@ package import MartletWriteAheadLog
 /// Makes the data directory of a member of a new cluster from a saved image.
 ///
 /// All members of the new cluster are restored from the same image and plan; only `memberID` and the directories
-/// differ. Their stores are therefore equal and start at entry 1 of term 1, like those of founders (`Founding.new`).
+/// differ. Their stores are therefore equal and start at entry 1 of term 1, like those of founders (`Bootstrap.new`).
 /// The new cluster ID is derived from the members, the image and the new revisions. So members of the old cluster, or
 /// members restored from another image, cannot be mistaken for members of the new cluster.
 ///
@@ -180,7 +180,7 @@ package enum DataDirectoryRestore {
             throw StartError("revision \(image.currentRevision) cannot be bumped by \(plan.revisionBump)")
         }
         return ImageRestart(
-            appliedIndex: Founding.position.index, appliedTerm: Founding.position.term, currentRevision: revision,
+            appliedIndex: Bootstrap.position.index, appliedTerm: Bootstrap.position.term, currentRevision: revision,
             compactRevision: plan.marksCompacted ? revision : image.compactRevision)
     }
 
@@ -264,12 +264,12 @@ package enum DataDirectoryRestore {
     ) {
         let prefixes = [MetaKeys.memberPrefix, MetaKeys.removedPrefix, MetaKeys.alarmPrefix]
         meta.removeAll { entry in
-            entry.key == MetaKeys.cluster || entry.key == MetaKeys.installed || entry.key == MetaKeys.founding
+            entry.key == MetaKeys.cluster || entry.key == MetaKeys.installed || entry.key == MetaKeys.bootstrap
                 || entry.key == MetaKeys.terms || entry.key == MetaKeys.downgrade
                 || prefixes.contains { entry.key.array.starts(with: $0.array) }
         }
         meta.append(MetaChange(key: MetaKeys.cluster, value: Bytes(MetaKeys.bigEndian(clusterID))))
-        meta.append(MetaChange(key: MetaKeys.founding, value: Bytes(MetaKeys.bigEndian(0))))
+        meta.append(MetaChange(key: MetaKeys.bootstrap, value: Bytes(MetaKeys.bigEndian(0))))
         for member in members {
             meta.append(MetaChange(key: MetaKeys.member(member.id), value: MemberCodec.encode(member)))
         }
@@ -279,7 +279,7 @@ package enum DataDirectoryRestore {
         _ plan: Plan, _ result: Result, formerURLs: [String], _ fileSystem: SystemFileSystem
     ) throws(StartError) {
         let directory = plan.walDirectory.isEmpty ? DataLayout(plan.dataDirectory).defaultLog : plan.walDirectory
-        let start = Founding.position
+        let start = Bootstrap.position
         try orStop { () throws(IOError) in try fileSystem.createDirectoryAndParents(parentDirectory(of: directory)) }
         try orStop { () throws(WALError) in
             let log = try WriteAheadLog.create(

@@ -53,7 +53,7 @@ package struct EtcdImport {
             let backend = try LMDBBackend.open(path: "\(change.newStore)/\(SnapshotInstall.storeFileName)")
             defer { backend.close() }
             try source.store.copy(into: backend, progress: progress) { meta in
-                for (key, number) in [(MetaKeys.cluster, source.identity.clusterID), (MetaKeys.founding, 0)] {
+                for (key, number) in [(MetaKeys.cluster, source.identity.clusterID), (MetaKeys.bootstrap, 0)] {
                     meta.append(MetaChange(key: key, value: Bytes(MetaKeys.bigEndian(number))))
                 }
             }

@@ -60,7 +60,7 @@ package struct ReplacedData {
         let last = max(applied, log?.lastIndex ?? .zero)
         let later = Int64(clamping: last.rawValue - applied.rawValue)
         revision = min(store.summary.currentRevision, .max - later) + later
-        isUnused = log != nil && last == Founding.position.index
+        isUnused = log != nil && last == Bootstrap.position.index
         isRevisionBound = later > 0
         lastIndex = last
         lineage = BackupLineage(at: EntryID(term: store.summary.appliedTerm, index: applied)) { store.meta[$0] }

@@ -98,7 +98,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// An empty sole founder does not listen for callers.
     case foundUnasked = "found-unasked"
     /// A member that has founded by mistake goes on when its cluster calls.
-    case keepFounding = "keep-founding"
+    case keepBootstrap = "keep-founding"
     /// A member that has founded a cluster stops for any caller that knows its address.
     case believeStranger = "believe-stranger"
     /// An empty member of two takes the data of a partner that has restarted.
@@ -117,7 +117,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         switch self {
         case .forgetFences: .missingMount
         case .acceptBlindly: .lostMajority
-        case .foundUnasked, .keepFounding, .believeStranger: .wipedFirstMember
+        case .foundUnasked, .keepBootstrap, .believeStranger: .wipedFirstMember
         case .trustStalePartner: .stalePartner
         case .trustClone: .copiedDisk
         case .trustCopies: .wrongDonor
@@ -174,7 +174,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .acceptBlindly: "accepts the loss of writes that a running member has"
         case .vouchAlways: "lets a recovering member vote in a cluster of any size"
         case .foundUnasked: "founds a cluster without listening for the old one"
-        case .keepFounding: "serves a new founding beside the cluster that knows the member"
+        case .keepBootstrap: "serves a new founding beside the cluster that knows the member"
         case .believeStranger: "stops a new cluster for a member of an old one that has no leader"
         case .trustStalePartner: "refills an empty member of two from a partner that was switched off"
         case .trustClone: "starts a copy beside the running member"
@@ -215,7 +215,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .voteWhileRecovering, .forgetRecovery, .trustWiped: ["recovery", "durability", "leader completeness"]
         case .countRecovering: ["durability"]
         case .vouchAlways: ["recovery"]
-        case .forgetFences, .acceptBlindly, .foundUnasked, .keepFounding, .trustClone: ["mishap"]
+        case .forgetFences, .acceptBlindly, .foundUnasked, .keepBootstrap, .trustClone: ["mishap"]
         case .trustCopies, .trustAbsent, .believeStranger, .trustStalePartner: ["mishap"]
         case .forceAgain: ["durability", "state machine", "leader completeness"]
         case .keepLeadership: ["failover"]

@@ -73,8 +73,8 @@ extension ClusterTests {
         func etcdFlags() async throws {
             let (a, b) = (try ManagedHost("a"), try ManagedHost("b"))
             func plain(_ url: String) -> String { "http" + url.dropFirst(5) }
-            let founding = "--initial-cluster=a=\(plain(a.peerURL)),b=\(plain(b.peerURL))"
-            for host in [a, b] { try host.launch([founding], scheme: "http") }
+            let bootstrap = "--initial-cluster=a=\(plain(a.peerURL)),b=\(plain(b.peerURL))"
+            for host in [a, b] { try host.launch([bootstrap], scheme: "http") }
             for host in [a, b] { try await host.waitUntilServing() }
             try b.move()
             try await b.start(scheme: "http")

@@ -92,7 +92,7 @@ import Testing
             let isSuperseded =
                 theirs.story.count > mine.story.count && theirs.story.starts(with: mine.story)
                 || theirs.replaced.contains(mine.history)
-            let beganAtItsAddress = !mine.foundedAt.isEmpty && other.recorded.contains(mine.foundedAt[0])
+            let beganAtItsAddress = !mine.bootstrappedAt.isEmpty && other.recorded.contains(mine.bootstrappedAt[0])
             return isSuperseded || beganAtItsAddress && mine.story.count == 1
         }
         if reason == .copy { return own.isClone && mine.history == theirs.history }

@@ -26,7 +26,7 @@ struct Past {
     var removed: [MemberID] = []
     var ancestors: [UInt64] = []
     var formerURLs: [String] = []
-    var foundedAt: [String] = []
+    var bootstrappedAt: [String] = []
     var isBeside = false
     /// 0 without join tokens.
     var authority: UInt64
@@ -37,16 +37,16 @@ struct Past {
     var replaced: Set<UInt64> = []
     var ended: Set<UInt64> = []
 
-    var history: UInt64 { cluster.clusterID ^ cluster.founding }
+    var history: UInt64 { cluster.clusterID ^ cluster.bootstrap }
     var family: String { story[0] }
 
     /// Two clusters with the same flags and different families have the same IDs.
     init(_ beginning: Beginning, hasTokens: Bool, family: String = "", flags: UInt64 = 1) {
         story = [beginning.rawValue + family]
         authority = hasTokens ? Self.number(story, "authority") : 0
-        cluster = Membership(clusterID: flags, memberID: .none, founding: Self.number(story, "founding"), members: [])
+        cluster = Membership(clusterID: flags, memberID: .none, bootstrap: Self.number(story, "founding"), members: [])
         cluster.members = [member(MemberID(flags), on: "a")]
-        if beginning == .founded { foundedAt = ["a"] }
+        if beginning == .founded { bootstrappedAt = ["a"] }
     }
 
     /// All that one more command can make of this state. Commands run on the first two hosts.
@@ -81,7 +81,7 @@ struct Past {
         next.cluster.members = [member]
         next.removed += others.isEmpty ? [MemberID(Self.number(next.story, "trace"))] : others.map(\.id)
         next.formerURLs += others.flatMap(\.peerURLs)
-        next.foundedAt = []
+        next.bootstrappedAt = []
         return next
     }
 
@@ -107,11 +107,11 @@ struct Past {
     private func restored(_ step: String) -> Past {
         var next = after(step)
         next.cluster.clusterID = Self.number(next.story, "cluster")
-        next.cluster.founding = Self.number(next.story, "founding")
+        next.cluster.bootstrap = Self.number(next.story, "founding")
         next.ancestors.insert(history, at: 0)
         next.replaced.insert(history)
         next.formerURLs += cluster.members.flatMap(\.peerURLs)
-        (next.removed, next.foundedAt) = ([], [])
+        (next.removed, next.bootstrappedAt) = ([], [])
         return next
     }
 
@@ -157,7 +157,7 @@ struct RunningMember: CustomStringConvertible {
         (standing.removed, standing.ancestors, standing.isBeside) = (past.removed, past.ancestors, past.isBeside)
         (standing.history, standing.process) = (past.history, UInt64(process))
         standing.isAlone = past.cluster.members.count == 1
-        if !past.foundedAt.isEmpty, member.name == "a" { standing.origin = Origin(peerURLs: past.foundedAt) }
+        if !past.bootstrappedAt.isEmpty, member.name == "a" { standing.origin = Origin(peerURLs: past.bootstrappedAt) }
         self.standing = standing
     }
 

@@ -12,9 +12,9 @@ package struct ChainID: Hashable, Comparable, Sendable, CustomStringConvertible 
         self.history = history
     }
 
-    /// - Parameter founding: See `MetaKeys.founding`.
-    package static func history(clusterID: UInt64, founding: UInt64) -> UInt64 {
-        Ancestor.history(clusterID: clusterID, founding: founding)
+    /// - Parameter founding: See `MetaKeys.bootstrap`.
+    package static func history(clusterID: UInt64, bootstrap: UInt64) -> UInt64 {
+        Ancestor.history(clusterID: clusterID, bootstrap: bootstrap)
     }
 
     /// The beginning of the names of the chain's files.

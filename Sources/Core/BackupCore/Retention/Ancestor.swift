@@ -32,8 +32,8 @@ package struct Ancestor: Equatable, Sendable {
 
     /// Names a history. The cluster's ID alone does not, because it comes from flags.
     ///
-    /// - Parameter founding: See `MetaKeys.founding`; 0 for a cluster that version 0.1 or 0.2 founded.
-    package static func history(clusterID: UInt64, founding: UInt64) -> UInt64 { clusterID ^ founding }
+    /// - Parameter founding: See `MetaKeys.bootstrap`; 0 for a cluster that version 0.1 or 0.2 founded.
+    package static func history(clusterID: UInt64, bootstrap: UInt64) -> UInt64 { clusterID ^ bootstrap }
 
     /// Decodes the value of `metaKey`.
     package static func list(_ value: Bytes?) -> [Ancestor] {
@@ -49,10 +49,10 @@ package struct Ancestor: Equatable, Sendable {
     /// - Parameter index: The last entry in the image.
     package static func record(in meta: inout [MetaChange], index: LogIndex) {
         func value(_ key: Bytes) -> Bytes? { meta.first { $0.key == key }?.value }
-        let founding = value(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian)
+        let bootstrap = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian)
         // An image of etcd has no history, and neither has one from before its cluster's first request.
-        guard let clusterID = value(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian), founding != 0 else { return }
-        let own = Ancestor(history: history(clusterID: clusterID, founding: founding ?? 0), index: index)
+        guard let clusterID = value(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian), bootstrap != 0 else { return }
+        let own = Ancestor(history: history(clusterID: clusterID, bootstrap: bootstrap ?? 0), index: index)
         let all = encode([own] + list(value(metaKey)))
         let terms = value(MetaKeys.terms)
         meta.removeAll { $0.key == metaKey || $0.key == termsKey }

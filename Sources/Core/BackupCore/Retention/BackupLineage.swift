@@ -26,8 +26,8 @@ package struct BackupLineage: Equatable, Sendable {
         ancestors = Ancestor.list(value(Ancestor.metaKey))
         guard let clusterID = value(MetaKeys.cluster).flatMap(MetaKeys.parseBigEndian) else { return }
         ended = EndedHistory.list(value(EndedHistory.metaKey), clusterID: clusterID)
-        let founding = value(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian)
-        if founding != 0 { history = Ancestor.history(clusterID: clusterID, founding: founding ?? 0) }
+        let bootstrap = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian)
+        if bootstrap != 0 { history = Ancestor.history(clusterID: clusterID, bootstrap: bootstrap ?? 0) }
     }
 }
 

@@ -27,8 +27,8 @@ package struct ApplyTurn {
     private var published: AppliedView
     /// Applied bytes since the replica was last woken.
     private var silentBytes = 0
-    /// The value of `StateMachine.founding` that the replica knows.
-    private var toldFounding: UInt64
+    /// The value of `StateMachine.bootstrap` that the replica knows.
+    private var toldBootstrap: UInt64
     /// Another thread hashes compactions, or is about to.
     private var isHashing = false
     /// The earliest time for the next step of a sweep.
@@ -47,7 +47,7 @@ package struct ApplyTurn {
         self.sweepPauseNanoseconds = sweepPauseNanoseconds
         spaceAlarms = SpaceAlarms(quota: quota, member: stateMachine.identity.memberID)
         published = AppliedView(stateMachine)
-        toldFounding = stateMachine.founding.load(ordering: .relaxed)
+        toldBootstrap = stateMachine.bootstrap.load(ordering: .relaxed)
     }
 
     // MARK: Entries and reads
@@ -94,10 +94,10 @@ package struct ApplyTurn {
     private mutating func report(_ view: ApplyView, into actions: inout ApplyActions) {
         published = AppliedView(stateMachine)
         actions.published = published
-        let founding = stateMachine.founding.load(ordering: .relaxed)
-        if founding != toldFounding {
-            toldFounding = founding
-            actions.replicaEvents.append(.founded(founding))
+        let bootstrap = stateMachine.bootstrap.load(ordering: .relaxed)
+        if bootstrap != toldBootstrap {
+            toldBootstrap = bootstrap
+            actions.replicaEvents.append(.founded(bootstrap))
             actions.wakesReplica = true
         }
         actions.replicaEvents.append(.applied(through: published.appliedIndex))

@@ -27,7 +27,7 @@ extension Opening {
         let named: [ClusterMember] = table.members.filter { $0.name == name }
         let noted: MemberID? = disk.noted?.clusterID == clusterID ? disk.noted?.memberID : nil
         let id: MemberID = disk.logOwner?.memberID ?? noted ?? (named.count == 1 ? named[0].id : .none)
-        disk.stored = Membership(clusterID: clusterID, memberID: id, founding: founding, members: table.members)
+        disk.stored = Membership(clusterID: clusterID, memberID: id, bootstrap: bootstrap, members: table.members)
         disk.hasUncommittedChange = hasUncommittedChange
         disk.hasRemovedMembers = !table.removed.isEmpty
         if disk.markers.contains(.forced) { disk.mayOthersHaveStarted = try mayOthersHaveStarted(besides: id) }
@@ -55,8 +55,8 @@ extension Opening {
             if origin.start != .zero { disk.store = lost }
             let file: WriteAheadLog = try openLog(after: origin.start.index)
             let isUntouched: Bool =
-                origin.start == Founding.position && file.lastIndex == Founding.position.index
-                && file.hardState.term == Founding.position.term
+                origin.start == Bootstrap.position && file.lastIndex == Bootstrap.position.index
+                && file.hardState.term == Bootstrap.position.term
             if isUntouched { disk.store = .empty }
             disk.log = origin.start == .zero ? .waiting : isUntouched ? .untouched : .sound
         } catch { disk.log = StartFacts.Log(error) }
@@ -80,7 +80,7 @@ extension Opening {
                     "\(logDirectory) was begun by a version that knew no clusters: save a snapshot with that version "
                         + "and restore it")
             }
-            return file.lastIndex == Founding.position.index ? .untouched : .sound
+            return file.lastIndex == Bootstrap.position.index ? .untouched : .sound
         }
         if store.meta(MetaKeys.installed).flatMap(MetaKeys.parseBigEndian) == applied.index.rawValue { return .sound }
         log = nil
@@ -133,8 +133,8 @@ extension Opening {
 
     /// The ID of the cluster's founding, or 0 if it is unknown. Also searches the committed entries that are not applied
     /// yet, so that the member rejects other foundings from the start.
-    var founding: UInt64 {
-        guard let stored = StateMachine.founding(in: store) else { return 0 }
+    var bootstrap: UInt64 {
+        guard let stored = StateMachine.bootstrap(in: store) else { return 0 }
         if stored != 0 { return stored }
         let commit: LogIndex = log?.recovered.hardState.commit ?? .zero
         for entry in laterEntries.prefix(while: { $0.index <= commit }) where entry.kind == .normal {

@@ -52,7 +52,7 @@ extension Opening {
             compacted: terms[0], applied: applied.index, entries: log.recovered.entries)
         let replica = Replica(
             configuration: configuration, restored: restored, terms: terms, options: options.replica, random: random)
-        replica.handle(.founded(founding))
+        replica.handle(.founded(bootstrap))
         replica.firstMembers = recovery.firstMembers.map(\.id)
         for member in table.members {
             let fence: EntryID = StateMachine.fence(of: member.id, in: store, clusterID: identity.clusterID)

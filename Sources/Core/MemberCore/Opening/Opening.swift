@@ -47,12 +47,12 @@ final class Opening {
     /// Writes the founders' initial state, the cluster ID and the members, in one commit. That commit completes the
     /// founding. The log comes first, because it records the member's identity. An interrupted founding has left it.
     func found(_ cluster: Membership, _ random: inout PRNG) throws(StartError) {
-        if log == nil { try createLog(for: cluster, after: Founding.position, &random) } else { try syncNames() }
+        if log == nil { try createLog(for: cluster, after: Bootstrap.position, &random) } else { try syncNames() }
         try closeLog()
         store.setMeta(MetaKeys.cluster, Bytes(MetaKeys.bigEndian(cluster.clusterID)))
-        store.setMeta(MetaKeys.founding, Bytes(MetaKeys.bigEndian(0)))
+        store.setMeta(MetaKeys.bootstrap, Bytes(MetaKeys.bigEndian(0)))
         for member in cluster.members { store.setMeta(MetaKeys.member(member.id), MemberCodec.encode(member)) }
-        store.entryApplied(index: Founding.position.index, term: Founding.position.term)
+        store.entryApplied(index: Bootstrap.position.index, term: Bootstrap.position.term)
         try orStop { () throws(StoreError) in
             while let batch = store.nextBatch(maxBytes: 1 << 20) {
                 try backend.commit(batch)

@@ -65,13 +65,13 @@ package struct RepairRules: Sendable {
 
     /// Checks the meta entries of a complete image whose last entry is `last`, and marks the image as installed.
     ///
-    /// - Parameter founding: this member's (`StateMachine.founding`); 0 if it is unknown.
-    package func accept(_ meta: inout [MetaChange], last: EntryID, founding: UInt64) -> Refusal? {
+    /// - Parameter founding: this member's (`StateMachine.bootstrap`); 0 if it is unknown.
+    package func accept(_ meta: inout [MetaChange], last: EntryID, bootstrap: UInt64) -> Refusal? {
         func value(_ key: Bytes) -> Bytes? { meta.first { $0.key == key }?.value }
-        let theirs = value(MetaKeys.founding).flatMap(MetaKeys.parseBigEndian) ?? 0
-        if founding != 0, theirs != 0, theirs != founding { return .otherFounding }
+        let theirs = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian) ?? 0
+        if bootstrap != 0, theirs != 0, theirs != bootstrap { return .otherFounding }
         // An image from before the first request does not show its founding yet.
-        if last.index < indexMin || founding != 0 && theirs == 0 { return .tooOld }
+        if last.index < indexMin || bootstrap != 0 && theirs == 0 { return .tooOld }
         let shared = min(last.index, committed)
         let term = shared == last.index ? last.term : value(MetaKeys.terms).flatMap(TermHistory.init)?.term(at: shared)
         if let term, let own = terms.last(where: { $0.index <= shared })?.term, own != term {

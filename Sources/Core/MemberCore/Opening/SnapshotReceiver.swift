@@ -28,8 +28,8 @@ package struct SnapshotReceiver {
 
     var offer: Message
     var clusterID: UInt64
-    /// See `StateMachine.founding`.
-    var founding: UInt64
+    /// See `StateMachine.bootstrap`.
+    var bootstrap: UInt64
     /// The last entry that this member knows to be committed. It has all entries through there.
     var committed: EntryID
     /// The offer lacks this process's nonce, which a known leader echoes.
@@ -43,8 +43,8 @@ package struct SnapshotReceiver {
     /// False if the caller gives the offer to the replica instead, and reports success to the sender. The replica then
     /// reports the other founding, asks for the nonce, or tells the leader how far the logs match.
     package var needsImage: Bool {
-        let isOtherFounding = founding != 0 && offer.founding != 0 && founding != offer.founding
-        return !isOtherFounding && !mayBeForged && !(isEmpty && offer.knowsReceiver) && index > committed.index
+        let isOtherBootstrap = bootstrap != 0 && offer.bootstrap != 0 && bootstrap != offer.bootstrap
+        return !isOtherBootstrap && !mayBeForged && !(isEmpty && offer.knowsReceiver) && index > committed.index
     }
 
     /// Checks the values in the image's header.
@@ -75,7 +75,7 @@ extension SnapshotReceiver {
     ) {
         self.init(
             offer: offer, clusterID: stateMachine.identity.clusterID,
-            founding: stateMachine.founding.load(ordering: .acquiring), committed: committed,
+            bootstrap: stateMachine.bootstrap.load(ordering: .acquiring), committed: committed,
             mayBeForged: hasConfirmedLeader && offer.echo != nonce, isEmpty: isEmpty)
     }
 

@@ -64,7 +64,7 @@ package enum MessageCodec {
         fields.commit = message.commit.rawValue
         fields.reject = message.reject
         fields.rejectHint = message.rejectHint.rawValue
-        fields.vote = message.founding
+        fields.vote = message.bootstrap
         fields.nonce = message.nonce
         fields.echo = message.echo
         fields.recovery = message.recovery
@@ -103,7 +103,7 @@ package enum MessageCodec {
         var message = Message(
             type: type, to: MemberID(fields.to), from: MemberID(fields.from), term: Term(fields.term),
             logTerm: Term(fields.logTerm), index: LogIndex(fields.index), commit: LogIndex(fields.commit),
-            founding: fields.vote, reject: fields.reject, rejectHint: LogIndex(fields.rejectHint),
+            bootstrap: fields.vote, reject: fields.reject, rejectHint: LogIndex(fields.rejectHint),
             context: Bytes(copying: view.context))
         message.nonce = fields.nonce
         message.echo = fields.echo

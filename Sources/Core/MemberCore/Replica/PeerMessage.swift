@@ -12,7 +12,7 @@ package struct PeerMessage: Sendable {
         /// The leader's answer to `proposals`. Unless `isTaken`, none of them is in the log.
         case receipt(ForwardIdentity, isTaken: Bool)
         /// The last entry of the sender's log. If the sender `asks`, it wants to know the receiver's.
-        case logEnd(EntryID, asks: Bool, founding: UInt64)
+        case logEnd(EntryID, asks: Bool, bootstrap: UInt64)
         /// Bytes without a meaning.
         case malformed
     }
@@ -48,7 +48,7 @@ package struct PeerMessage: Sendable {
 
     private static func forwarding(_ wire: Message) -> Content {
         if wire.context == Message.logEndContext {
-            return .logEnd(EntryID(term: wire.logTerm, index: wire.index), asks: wire.reject, founding: wire.founding)
+            return .logEnd(EntryID(term: wire.logTerm, index: wire.index), asks: wire.reject, bootstrap: wire.bootstrap)
         }
         guard let identity = ForwardIdentity(wire.context), wire.entries.allSatisfy({ $0.kind == .normal }) else {
             return .malformed
@@ -84,9 +84,10 @@ extension Message {
     fileprivate static let logEndContext: Bytes = "end"
 
     /// See `PeerMessage.Content.logEnd`.
-    static func logEnd(_ last: EntryID, asks: Bool, founding: UInt64, from: MemberID, to: MemberID) -> Message {
+    static func logEnd(_ last: EntryID, asks: Bool, bootstrap: UInt64, from: MemberID, to: MemberID) -> Message {
         Message(
-            type: .propose, to: to, from: from, logTerm: last.term, index: last.index, founding: founding, reject: asks,
+            type: .propose, to: to, from: from, logTerm: last.term, index: last.index, bootstrap: bootstrap,
+            reject: asks,
             context: logEndContext)
     }
 

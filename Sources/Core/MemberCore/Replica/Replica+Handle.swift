@@ -18,7 +18,7 @@ extension Replica {
             propose(HeldProposals.Change(id: id, change: change, kind: kind, payload: payload, tick: tick))
         case .changeApplied(let index, let change): changeApplied(index, change)
         case .appendDurable(let number): raft.appendDurable(through: number)
-        case .founded(let founding): raft.founding = founding
+        case .founded(let bootstrap): raft.bootstrap = bootstrap
         case .applied(let index):
             invariant(index >= applied, "the applied index went from \(applied) to \(index)")
             invariant(index <= handedOut, "entry \(index) is applied, but only \(handedOut) was handed out")
@@ -93,10 +93,10 @@ extension Replica {
         case (.proposals(let identity, let term, let payloads), _):
             receive(proposals: payloads, identity, term: term, from: message.from)
         case (.receipt(let identity, let isTaken), _): receive(receipt: identity, isTaken: isTaken)
-        case (.logEnd(let last, let asks, let founding), _):
-            hear(message.from, last: last, founding: founding)
+        case (.logEnd(let last, let asks, let bootstrap), _):
+            hear(message.from, last: last, bootstrap: bootstrap)
             guard asks, message.from != id else { break }
-            outbox.append(.logEnd(raft.last, asks: false, founding: raft.founding, from: id, to: message.from))
+            outbox.append(.logEnd(raft.last, asks: false, bootstrap: raft.bootstrap, from: id, to: message.from))
         }
     }
 
@@ -110,12 +110,12 @@ extension Replica {
             let asksForVote = message.type == .vote || message.type == .preVote
             let loss: RaftError? = loss(provenBy: message)
             // A request that was made for an earlier process may be older than the candidate's knowledge of it.
-            let mayKnow = loss != nil || isEmpty && asksForVote && message.index > Founding.position.index
+            let mayKnow = loss != nil || isEmpty && asksForVote && message.index > Bootstrap.position.index
             if mayKnow, !isConfirmed { return askForEcho(message) }
             if let loss { throw loss }
             if asksForVote, isAcceptingLoss {
                 let last = EntryID(term: message.logTerm, index: message.index)
-                hear(message.from, last: last, founding: message.founding)
+                hear(message.from, last: last, bootstrap: message.bootstrap)
             }
             try raft.step(message, isConfirmed: isConfirmed)
         } catch {

@@ -70,12 +70,12 @@ extension Replica {
         raft.candidateLastMin = acceptance.candidateLastMin(tick: tick)
         let members: [MemberID] = configuration.voters + configuration.learners
         for member in members.isEmpty ? firstMembers : members where member != id {
-            outbox.append(.logEnd(raft.last, asks: true, founding: raft.founding, from: id, to: member))
+            outbox.append(.logEnd(raft.last, asks: true, bootstrap: raft.bootstrap, from: id, to: member))
         }
     }
 
-    func hear(_ member: MemberID, last: EntryID, founding: UInt64) {
-        guard !raft.isOtherFounding(founding) else { return }
+    func hear(_ member: MemberID, last: EntryID, bootstrap: UInt64) {
+        guard !raft.isOtherBootstrap(bootstrap) else { return }
         acceptance?.hear(member, last: last, tick: tick)
         raft.candidateLastMin = acceptance?.candidateLastMin(tick: tick) ?? .zero
     }
@@ -101,7 +101,7 @@ extension Replica {
     /// Returns the loss that a message proves to a member that knows of none; nil if it proves none.
     func loss(provenBy message: Message) -> RaftError? {
         if isEmpty, message.knowsReceiver { return .wiped(message.from) }
-        guard !knowsOfLoss, raft.last.precedes(message.fence), !raft.isOtherFounding(message.founding) else {
+        guard !knowsOfLoss, raft.last.precedes(message.fence), !raft.isOtherBootstrap(message.bootstrap) else {
             return nil
         }
         return .oldCopy(message.from)

@@ -137,7 +137,7 @@ package final class Replica {
 
     /// True if this member has nothing but its founding, and takes that for all that it has ever had.
     var isEmpty: Bool {
-        raft.lastIndex <= Founding.position.index && !started.contains(id) && !knowsOfLoss
+        raft.lastIndex <= Bootstrap.position.index && !started.contains(id) && !knowsOfLoss
     }
 
     /// A leader has echoed this process's nonce within the last election timeout.

@@ -56,7 +56,7 @@ package final class MemberStart {
         let note: String = options.logDirectory + "/" + DataLayout.repairNoteName
         if noted == nil { disk.hasUnreadableNote = try orStop { () throws(IOError) in try fileSystem.exists(note) } }
         disk.allowsRepair = allowsRepair
-        disk.foundedAt = Origin.peerURLs(in: options.logDirectory, fileSystem)
+        disk.bootstrappedAt = Origin.peerURLs(in: options.logDirectory, fileSystem)
         do throws(StartError) {
             if opening == nil { opening = try Opening(options, fileSystem, backend.get(), verifiesAll: verifiesAll) }
             try opened.inspect(into: &disk, name: findings.flags.name)

@@ -32,7 +32,7 @@ package struct Standing: Sendable, Equatable {
     /// Within a history, no ID that was ever a member's is forgotten, and no removal is undone. So two tables of which
     /// neither contains the other are those of siblings.
     func descends(from other: Standing) -> Bool {
-        guard cluster.clusterID == other.cluster.clusterID, cluster.founding == other.cluster.founding else {
+        guard cluster.clusterID == other.cluster.clusterID, cluster.bootstrap == other.cluster.bootstrap else {
             return ancestors.contains(other.history)
         }
         let (known, theirs) = (everMembers, other.everMembers)

@@ -7,18 +7,18 @@ package struct Membership: Sendable, Equatable {
     package var clusterID: UInt64
     /// `.none` if the source does not know this member.
     package var memberID: MemberID
-    /// See `StateMachine.founding`; 0 if it is unknown.
-    package var founding: UInt64
+    /// See `StateMachine.bootstrap`; 0 if it is unknown.
+    package var bootstrap: UInt64
     package var members: [ClusterMember]
     /// False if the source is a peer that is empty itself. It only repeats what its flags or others have told it.
     package var hasData = true
     /// True if the source is a peer that knows a leader.
     package var hasLeader = false
 
-    package init(clusterID: UInt64, memberID: MemberID, founding: UInt64 = 0, members: [ClusterMember]) {
+    package init(clusterID: UInt64, memberID: MemberID, bootstrap: UInt64 = 0, members: [ClusterMember]) {
         self.clusterID = clusterID
         self.memberID = memberID
-        self.founding = founding
+        self.bootstrap = bootstrap
         self.members = members
     }
 
@@ -30,7 +30,7 @@ package struct Membership: Sendable, Equatable {
 
     /// Returns whether the other cluster has this one's ID, and is not known to have been founded apart from it.
     package func sharesHistory(with other: Membership) -> Bool {
-        other.clusterID == clusterID && !isOtherFounding(other.founding)
+        other.clusterID == clusterID && !isOtherBootstrap(other.bootstrap)
     }
 
     /// Returns whether all other members have answered, and none of them has data to refill this one.
@@ -40,7 +40,7 @@ package struct Membership: Sendable, Equatable {
         answers.count == others.count && answers.allSatisfy { !$0.hasData || $0.clusterID == successor }
     }
 
-    func isOtherFounding(_ other: UInt64) -> Bool { other != founding && other != 0 && founding != 0 }
+    func isOtherBootstrap(_ other: UInt64) -> Bool { other != bootstrap && other != 0 && bootstrap != 0 }
 }
 
 /// All that `StartPlan` knows. The start adds to it step by step.
@@ -99,7 +99,7 @@ package struct StartFacts: Sendable, Equatable {
         /// False if store and log show that no other member has started. Only looked up beside the marker `forced`.
         package var mayOthersHaveStarted = true
         /// The peer URLs at which the data began empty (`Origin`); none if they do not record that.
-        package var foundedAt: [String] = []
+        package var bootstrappedAt: [String] = []
 
         package init() {}
     }
@@ -121,7 +121,7 @@ package struct StartFacts: Sendable, Equatable {
         /// False if no other machine can dial the member, because its peer URL is the default.
         package var expectsCallers = false
         /// The founding that the token of `--join` names, or 0; nil without that flag.
-        package var tokenFounding: UInt64?
+        package var tokenBootstrap: UInt64?
         /// The digest of the member's key; nil unless the cluster has join tokens.
         package var key: [UInt8]?
         /// The ID of the cluster that the flags would found; nil if they join one, or if only a discovery can tell.
@@ -196,9 +196,9 @@ package struct StartFacts: Sendable, Equatable {
     /// Set if the store may have been founded by mistake: it is a founder's that is still alone, or that has never had a
     /// leader. Such a member gives way to a cluster that claims its address.
     package var origin: Origin? {
-        guard let disk, let stored = disk.stored, !disk.foundedAt.isEmpty, !disk.hasRemovedMembers,
+        guard let disk, let stored = disk.stored, !disk.bootstrappedAt.isEmpty, !disk.hasRemovedMembers,
             stored.others.isEmpty || disk.log == .untouched
         else { return nil }
-        return Origin(peerURLs: disk.foundedAt)
+        return Origin(peerURLs: disk.bootstrappedAt)
     }
 }

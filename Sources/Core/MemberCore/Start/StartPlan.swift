@@ -74,10 +74,10 @@ package struct StartPlan {
     /// Keeps a member from running on files that are not its own, before any step changes them.
     private var ownership: StartStep? {
         guard let known else { return nil }
-        if let founding = flags.tokenFounding, disk.store != .empty {
+        if let bootstrap = flags.tokenBootstrap, disk.store != .empty {
             // The token would be ignored, and a copy of a sole member's disk would serve as a second cluster.
             if let name = known.own?.name, !name.isEmpty, name != flags.name { return refuse(.joinOnDisk(of: name)) }
-            if known.isOtherFounding(founding) { return refuse(.tokenOfOtherHistory) }
+            if known.isOtherBootstrap(bootstrap) { return refuse(.tokenOfOtherHistory) }
         }
         // A forced member leaves the others, so it needs neither their trust nor its address.
         guard flags.force != .given else { return nil }
@@ -166,7 +166,7 @@ package struct StartPlan {
         if disk.log == .untouched, disk.logOwner != proposed.owner || flags.joins { return refuse(.logWithoutStore) }
         let answers: [Membership] = peers.named.clusters + (peers.callers?.clusters ?? [])
         if let cluster = answers.first(where: \.hasServed) { return rejoining(cluster) }
-        return flags.joins ? joining(proposed, answers) : founding(proposed)
+        return flags.joins ? joining(proposed, answers) : bootstrap(proposed)
     }
 
     /// The flags join a cluster, and no peer knows that this member has served.
@@ -179,7 +179,7 @@ package struct StartPlan {
     }
 
     /// No peer knows that this member has served.
-    private func founding(_ proposed: Membership) -> StartStep {
+    private func bootstrap(_ proposed: Membership) -> StartStep {
         // A founder of another cluster has a name. A member that was added has none until it starts.
         let added: Membership? =
             peers.named.clusters.first {

@@ -49,9 +49,9 @@ package struct Message: Sendable, Hashable {
     /// The sender's commit index: in `append`, `heartbeat` (as far as the receiver is known to match) and, unlike
     /// etcd, in `voteResponse` and `preVoteResponse`. For `vote` and `preVote`, see `Raft.provesNewestState`.
     package var commit: LogIndex
-    /// The founding that the sender's state began with, 0 while it knows none (`Raft.founding`). Carried in
+    /// The founding that the sender's state began with, 0 while it knows none (`Raft.bootstrap`). Carried in
     /// `raftpb.Message.vote`, which has no other use between members.
-    package var founding: UInt64
+    package var bootstrap: UInt64
     package var reject: Bool
     package var rejectHint: LogIndex
     package var entries: [Entry]
@@ -75,7 +75,7 @@ package struct Message: Sendable, Hashable {
 
     package init(
         type: MessageType, to: MemberID = .none, from: MemberID = .none, term: Term = .zero,
-        logTerm: Term = .zero, index: LogIndex = .zero, commit: LogIndex = .zero, founding: UInt64 = 0,
+        logTerm: Term = .zero, index: LogIndex = .zero, commit: LogIndex = .zero, bootstrap: UInt64 = 0,
         reject: Bool = false, rejectHint: LogIndex = .zero, entries: [Entry] = [],
         snapshot: SnapshotMetadata? = nil, context: Bytes = Bytes()
     ) {
@@ -86,7 +86,7 @@ package struct Message: Sendable, Hashable {
         self.logTerm = logTerm
         self.index = index
         self.commit = commit
-        self.founding = founding
+        self.bootstrap = bootstrap
         self.reject = reject
         self.rejectHint = rejectHint
         self.entries = entries

@@ -5,7 +5,7 @@
 extension SetupPlanner {
     /// From here on, the store knows the way back, and the mark need not.
     static let notingImportOfEtcd: [Step] = [
-        .put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.founding),
+        .put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.bootstrap),
     ]
 
     mutating func importEtcd() -> [Step] {

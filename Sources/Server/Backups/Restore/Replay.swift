@@ -50,7 +50,7 @@ final class Replay {
         let header = try disk.blaming { try restore.finish().header }
         progress("opening the store", 0, nil)
         let store = try disk.blaming { try Store.open(backend: backend, options: options) }
-        let history = ChainID.history(clusterID: header.clusterID, founding: StateMachine.founding(in: store) ?? 0)
+        let history = ChainID.history(clusterID: header.clusterID, bootstrap: StateMachine.bootstrap(in: store) ?? 0)
         let moment = header.moment(at: name.end.seconds)
         // A chain that began before the cluster's first request does not have the founding in its name.
         if let named = BackupName(name.text)?.history,

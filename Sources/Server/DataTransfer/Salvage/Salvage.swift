@@ -132,7 +132,7 @@ package final class Salvage {
             throw TransferError("there is nothing to salvage: the store holds no data")
         }
         // The old backups may have what is lost here, so the new cluster must not count as their successor (`Ancestor`).
-        if !report.isComplete { saved.image.appliedIndex = Founding.position.index }
+        if !report.isComplete { saved.image.appliedIndex = Bootstrap.position.index }
         try complete(saved, &plan)
         plan.marksCompacted = true
         return try saved.restore(plan)
@@ -147,7 +147,7 @@ package final class Salvage {
 
         progress("applying the log", 0, nil)
         var replay = try SalvageReplay(backend, placeholder: placeholder, fallbacks: fallbacks)
-        let isLogWhole = source.summary.appliedIndex == Founding.position.index
+        let isLogWhole = source.summary.appliedIndex == Bootstrap.position.index
         replay.lacksWrites = source.unknownCount > 0 || isStoreLost && !isLogWhole
         replay.lacksMeta = !source.metaGaps.isEmpty || isStoreLost
         if isStoreLost {

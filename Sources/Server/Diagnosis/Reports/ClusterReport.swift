@@ -2,7 +2,7 @@
 package struct ClusterReport: Report {
     package var id = ""
     /// Names the history, because a restored cluster may have the ID of the old one; empty if it is unknown.
-    package var founding = ""
+    package var bootstrap = ""
     /// The ID of the member that asked the others; empty if a tool asked them.
     package var observer = ""
     package var members: [ObservedMember] = []
@@ -21,7 +21,7 @@ package struct ClusterReport: Report {
 
     package mutating func list(_ field: inout ReportFields) {
         field("id", &id)
-        field("founding", &founding)
+        field("founding", &bootstrap)
         field("observer", &observer)
         field("members", &members)
     }

@@ -2,8 +2,8 @@
 package struct EndpointView: Sendable {
     package var endpoint: String
     package var cluster = ""
-    /// See `ClusterReport.founding`.
-    package var founding = ""
+    /// See `ClusterReport.bootstrap`.
+    package var bootstrap = ""
     package var member = ""
     /// The start of the member's process; nil if it is unknown.
     package var startTime: Double?
@@ -17,7 +17,7 @@ package struct EndpointView: Sendable {
         let own = report.members.first { $0.id == report.observer }?.report
         self.endpoint = endpoint
         cluster = report.id
-        founding = report.founding
+        bootstrap = report.bootstrap
         member = report.observer
         startTime = own?.startTime
         leader = own?.leader ?? ""
@@ -43,7 +43,7 @@ package struct EndpointView: Sendable {
 
     private func difference(from other: EndpointView) -> String? {
         if cluster != other.cluster { return "their IDs are \(cluster) and \(other.cluster)" }
-        if !founding.isEmpty, !other.founding.isEmpty, founding != other.founding {
+        if !bootstrap.isEmpty, !other.bootstrap.isEmpty, bootstrap != other.bootstrap {
             return "they have the same ID but different histories, as after a restore"
         }
         if member == other.member, let startTime, let otherStart = other.startTime, startTime != otherStart {

@@ -16,13 +16,13 @@ final class BackupSteps: Sendable {
     struct Origin: Sendable {
         var lineage = BackupLineage(history: nil, branch: Branch(entry: .zero))
         /// True if the cluster had applied no request, so that its history had no name yet.
-        var awaitsFounding = false
+        var awaitsBootstrap = false
 
         init() {}
 
         init(_ store: Store) {
             lineage = BackupLineage(at: .zero) { store.meta($0) }
-            awaitsFounding = StateMachine.founding(in: store) == 0
+            awaitsBootstrap = StateMachine.bootstrap(in: store) == 0
         }
     }
 
@@ -76,13 +76,13 @@ final class BackupSteps: Sendable {
         var lineage = origin.lineage
         lineage.branch = Branch(
             entry: EntryID(term: term, index: numbers.appliedIndex), terms: state.publishedTerms.withLock { $0 })
-        let founding = state.founding.load(ordering: .acquiring)
-        let hasHistory = founding != 0 || !origin.awaitsFounding
-        lineage.history = hasHistory ? ChainID.history(clusterID: state.identity.clusterID, founding: founding) : nil
+        let bootstrap = state.bootstrap.load(ordering: .acquiring)
+        let hasHistory = bootstrap != 0 || !origin.awaitsBootstrap
+        lineage.history = hasHistory ? ChainID.history(clusterID: state.identity.clusterID, bootstrap: bootstrap) : nil
         var member = BackupMember(
             id: id, lineage: lineage, milliseconds: BackupMetrics.nowMilliseconds, seconds: UTCTime.now)
         member.revision = numbers.currentRevision
-        member.beganEmpty = origin.awaitsFounding && lineage.ancestors.isEmpty
+        member.beganEmpty = origin.awaitsBootstrap && lineage.ancestors.isEmpty
         member.leader = MemberID(raft.leader.load(ordering: .relaxed))
         if member.leader == id, context.inboxes.changes.backlog.last.term == term { member.leadingTerm = term }
         let published = state.published.withLock { ($0.members, $0.removed, $0.isCorrupt(id)) }

@@ -131,8 +131,8 @@ final class ConsoleSource: MonitoredMember {
     func membership() -> ClusterReport {
         var cluster = ClusterReport()
         cluster.id = stateMachine.identity.clusterID.hex()
-        let founding = stateMachine.founding.load(ordering: .acquiring)
-        cluster.founding = founding == 0 ? "" : founding.hex()
+        let bootstrap = stateMachine.bootstrap.load(ordering: .acquiring)
+        cluster.bootstrap = bootstrap == 0 ? "" : bootstrap.hex()
         cluster.observer = stateMachine.identity.memberID.description
         cluster.members = stateMachine.published.withLock { $0.members }.map {
             var member = ObservedMember(

@@ -59,7 +59,7 @@ struct IssuingEndpoints {
         }
         let token = JoinToken.make(
             urls: urls, root: try PeerCertificate(file: pki.peerRoot), expiry: MemberPKI.now + seconds,
-            replaced: replaced, founding: stateMachine.founding.load(ordering: .acquiring),
+            replaced: replaced, bootstrap: stateMachine.bootstrap.load(ordering: .acquiring),
             isStoreOnly: role != nil || table[replaced]?.isStoreOnly == true, authority: try pki.authority(of: .peer))
         logger.info("made a join token", metadata: ["seconds": "\(seconds)"])
         return HTTPResponse(status: 200, text: token + "\n")

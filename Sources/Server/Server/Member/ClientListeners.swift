@@ -47,7 +47,7 @@ struct ClientListeners {
         // The first request names the cluster's founding. Machines without a battery boot with the same time again and
         // again, so the clock could give two foundings one name.
         let firstRequest: UInt64 =
-            stateMachine.founding.load(ordering: .acquiring) == 0
+            stateMachine.bootstrap.load(ordering: .acquiring) == 0
             ? .random(in: 0..<1 << 40)
             : RequestID.firstNumber(wallClockMilliseconds: WallClock.nanoseconds() / 1_000_000)
         let signal = configuration.servesConsole ? ActivitySignal() : nil

@@ -57,7 +57,7 @@ final class IdentityMonitor: Sendable {
         var standing = Standing(
             ofThisProcess: Membership(
                 clusterID: machine.identity.clusterID, memberID: machine.identity.memberID,
-                founding: machine.founding.load(ordering: .acquiring),
+                bootstrap: machine.bootstrap.load(ordering: .acquiring),
                 members: state.members.isEmpty ? recovery.firstMembers : state.members))
         standing.removed = state.removed
         standing.leader = MemberID(raft.leader.load(ordering: .relaxed))
@@ -72,7 +72,7 @@ final class IdentityMonitor: Sendable {
 
     /// See `PeerDelegate.isEmpty`.
     var isEmpty: Bool {
-        context.status.raft.lastIndex.load(ordering: .relaxed) <= Founding.position.index.rawValue
+        context.status.raft.lastIndex.load(ordering: .relaxed) <= Bootstrap.position.index.rawValue
             && context.stateMachine.store.currentRevision <= 1
     }
 
@@ -104,7 +104,7 @@ final class IdentityMonitor: Sendable {
     /// Notes a member of any cluster that opens its stream of messages.
     func called(by caller: PeerCaller) {
         let theirs = Membership(
-            clusterID: caller.clusterID, memberID: caller.member, founding: caller.founding, members: [])
+            clusterID: caller.clusterID, memberID: caller.member, bootstrap: caller.bootstrap, members: [])
         if !standing.cluster.sharesHistory(with: theirs) { context.metrics.start.noteStranger(caller) }
         callBack(theirs, at: caller.urls.map(\.description), expected: caller.called)
     }
@@ -151,7 +151,7 @@ final class IdentityMonitor: Sendable {
 
     /// Handles the refusal of a restored member, which is all that release 0.5 tells of its ancestors. The link has
     /// found that member's key at its URL.
-    func foundRestored(_ id: MemberID) {
+    func bootstrapRestored(_ id: MemberID) {
         let own: Standing = standing
         guard let member = own.cluster.others.first(where: { $0.id == id }), let url = member.peerURLs.first else {
             return

@@ -203,17 +203,17 @@ final class PeerSide: PeerDelegate {
 
     // MARK: Membership
 
-    var founding: UInt64 { stateMachine.founding.load(ordering: .acquiring) }
+    var bootstrap: UInt64 { stateMachine.bootstrap.load(ordering: .acquiring) }
 
     var isEmpty: Bool { identityMonitor.isEmpty }
 
     var hasLeader: Bool { raft.leader.load(ordering: .relaxed) != 0 }
 
-    func wasRestored(fromCluster clusterID: UInt64, founding: UInt64) -> Bool {
-        identityMonitor.standing.ends(Ancestor.history(clusterID: clusterID, founding: founding))
+    func wasRestored(fromCluster clusterID: UInt64, bootstrap: UInt64) -> Bool {
+        identityMonitor.standing.ends(Ancestor.history(clusterID: clusterID, bootstrap: bootstrap))
     }
 
-    func foundRestored(_ member: MemberID) { identityMonitor.foundRestored(member) }
+    func bootstrapRestored(_ member: MemberID) { identityMonitor.bootstrapRestored(member) }
 
     func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus> {
         identityMonitor.answer(body, isAnonymous ? .anonymous : .called, from: address)

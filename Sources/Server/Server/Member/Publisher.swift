@@ -36,13 +36,15 @@ struct Publisher {
 
     private func updateURLsAndServe() {
         let members = stateMachine.published.withLock { $0.members }
-        guard let urls = lonePeerURLs, members.count == 1, members[0].peerURLs != urls else { return foundAndServe() }
+        guard let urls = lonePeerURLs, members.count == 1, members[0].peerURLs != urls else {
+            return bootstrapAndServe()
+        }
         requests.proposeChange(.update(members[0].id, peerURLs: urls)) { _ in carryOut(.retry) }
     }
 
     /// The first request settles the founding. A single member has made none, so it publishes its attributes again.
-    private func foundAndServe() {
-        guard let state = stateToFound, state.founding.load(ordering: .acquiring) == 0 else { return onPublished() }
+    private func bootstrapAndServe() {
+        guard let state = stateToFound, state.bootstrap.load(ordering: .acquiring) == 0 else { return onPublished() }
         let members = state.published.withLock { $0.members }
         guard let own = members.first(where: { $0.id == state.identity.memberID }) else { return onPublished() }
         requests.propose(

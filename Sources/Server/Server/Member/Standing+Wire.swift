@@ -16,7 +16,7 @@ extension Standing {
     init(ofThisProcess cluster: Membership) {
         self.init(cluster)
         process = Self.thisProcess
-        history = Ancestor.history(clusterID: cluster.clusterID, founding: cluster.founding)
+        history = Ancestor.history(clusterID: cluster.clusterID, bootstrap: cluster.bootstrap)
     }
 
     /// Returns nil if the answer cannot be read.
@@ -27,12 +27,12 @@ extension Standing {
             guard let members = MemberList.decode(fetched.members) else { return nil }
             self.init(
                 Membership(
-                    clusterID: fetched.clusterID, memberID: fetched.memberID, founding: fetched.founding,
+                    clusterID: fetched.clusterID, memberID: fetched.memberID, bootstrap: fetched.bootstrap,
                     members: members))
             cluster.hasData = !fetched.isEmpty
             cluster.hasLeader = fetched.hasLeader
             process = fetched.isOfThisProcess ? Self.thisProcess : 0
-            history = Ancestor.history(clusterID: cluster.clusterID, founding: cluster.founding)
+            history = Ancestor.history(clusterID: cluster.clusterID, bootstrap: cluster.bootstrap)
         }
     }
 
@@ -43,13 +43,13 @@ extension Standing {
         }
         self = standing
         cluster.hasLeader = leader != .none
-        history = Ancestor.history(clusterID: cluster.clusterID, founding: cluster.founding)
+        history = Ancestor.history(clusterID: cluster.clusterID, bootstrap: cluster.bootstrap)
     }
 
     var encoded: Bytes {
         let members: Bytes = MemberList.encode(cluster.members)
         var numbers: [(field: UInt32, value: UInt64)] = [
-            (1, cluster.clusterID), (2, cluster.memberID.rawValue), (4, cluster.founding), (5, process),
+            (1, cluster.clusterID), (2, cluster.memberID.rawValue), (4, cluster.bootstrap), (5, process),
             (6, cluster.hasData ? 0 : 1), (7, leader.rawValue), (10, isBeside ? 1 : 0),
         ]
         for id in removed { numbers.append((8, id.rawValue)) }
@@ -73,7 +73,7 @@ extension Standing {
             case .bytes(3):
                 guard let members = MemberList.decode(Bytes(copying: try reader.bytes())) else { return nil }
                 standing.cluster.members = members
-            case .varint(4): standing.cluster.founding = try reader.uint64()
+            case .varint(4): standing.cluster.bootstrap = try reader.uint64()
             case .varint(5): standing.process = try reader.uint64()
             case .varint(6): standing.cluster.hasData = try !reader.bool()
             case .varint(7): standing.leader = MemberID(try reader.uint64())

@@ -116,13 +116,13 @@ final class RepairMonitor: Sendable {
     /// Call this at the start, and whenever the members have changed. A member that is left alone gets no more probes.
     func updateNote() {
         let members = stateMachine.published.withLock { $0.members }
-        let founding = stateMachine.founding.load(ordering: .acquiring)
+        let bootstrap = stateMachine.bootstrap.load(ordering: .acquiring)
         state.withLock { state in
             // A member without peers needs no note, and one that waits for its first snapshot knows no members.
             guard members.count > 1 || !state.note.others.isEmpty, !members.isEmpty else { return }
             var note = state.note
             // While the log is applied again, the founding may not be known yet.
-            (note.members, note.founding) = (members, founding == 0 ? note.founding : founding)
+            (note.members, note.bootstrap) = (members, bootstrap == 0 ? note.bootstrap : bootstrap)
             note.ageRepairs()
             guard note != state.note else { return }
             // If the disk refuses the note, the next start writes it.

@@ -14,8 +14,8 @@ struct RepairNote: Equatable {
 
     var clusterID: UInt64
     var memberID: MemberID
-    /// See `StateMachine.founding`.
-    var founding: UInt64 = 0
+    /// See `StateMachine.bootstrap`.
+    var bootstrap: UInt64 = 0
     var members: [ClusterMember] = []
     /// The `RepairAge.number` of each, the newest last.
     private var repairTimes = [Int64](repeating: 0, count: RepairRules.repairsMax)
@@ -35,7 +35,7 @@ struct RepairNote: Equatable {
         else { return nil }
         clusterID = UInt64(bitPattern: numbers[0])
         memberID = MemberID(UInt64(bitPattern: numbers[1]))
-        founding = UInt64(bitPattern: numbers[2])
+        bootstrap = UInt64(bitPattern: numbers[2])
         repairTimes = Array(numbers[3...])
         self.members = members
     }
@@ -59,7 +59,7 @@ struct RepairNote: Equatable {
 
     func write(_ configuration: ServerConfiguration) throws {
         let (files, path) = (SystemFileSystem(), Self.path(configuration))
-        let numbers = [clusterID, memberID.rawValue, founding].map { Int64(bitPattern: $0) } + repairTimes
+        let numbers = [clusterID, memberID.rawValue, bootstrap].map { Int64(bitPattern: $0) } + repairTimes
         let body = LeaderRequest.pack(numbers).array + MemberList.encode(members).array
         try? files.remove(path + ".part")
         try files.create(path + ".part", Bytes(body + Self.checksum(body).array))

@@ -153,7 +153,7 @@ final class StoreRepair: AbsentMember {
     }
 
     func membersBytes() -> Bytes { MemberList.encode(note.members) }
-    var founding: UInt64 { note.founding }
+    var bootstrap: UInt64 { note.bootstrap }
     func hasMember(withKey digest: [UInt8]) -> Bool { note.members.contains { $0.key == digest } }
     func probeBytes(for member: MemberID) -> Bytes {
         ProbeReport.repairing(receivedBytes: state.withLock { $0.receivedBytes ?? 0 }).encoded
@@ -179,7 +179,7 @@ extension StoreRepair: StoreRecipient {
 
     func accept(_ header: SnapshotHeader, meta: inout [MetaChange]) throws {
         let last = EntryID(term: header.appliedTerm, index: header.appliedIndex)
-        guard let refusal = rules.accept(&meta, last: last, founding: note.founding) else { return }
+        guard let refusal = rules.accept(&meta, last: last, bootstrap: note.bootstrap) else { return }
         if refusal != .tooOld {
             let reason = refusal.stopReason(configuration.remedies)
             state.withLock { $0.refusal = StartError(reason) }

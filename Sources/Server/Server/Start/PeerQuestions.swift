@@ -56,10 +56,10 @@ final class PeerQuestions: Sendable {
         for (position, answer) in answers.clusters.enumerated() {
             answers.clusters[position].memberID = try await NIOThreadPool.singleton.runIfActive {
                 // A member keeps its ID when its URLs change.
-                let isFounder: Bool =
+                let isInitialMember: Bool =
                     complete.initialClusterState == .new && answer.clusterID == proposed.clusterID
                     && answer.members.contains { $0.id == proposed.memberID }
-                return isFounder ? proposed.memberID : Self.member(at: urls, among: answer.members)?.id ?? .none
+                return isInitialMember ? proposed.memberID : Self.member(at: urls, among: answer.members)?.id ?? .none
             }
         }
         return (proposed, answers)
@@ -198,7 +198,7 @@ final class PeerQuestions: Sendable {
             throw StartError("the answer of another member cannot be read")
         }
         var cluster = Membership(
-            clusterID: answer.clusterID, memberID: .none, founding: answer.founding, members: members)
+            clusterID: answer.clusterID, memberID: .none, bootstrap: answer.bootstrap, members: members)
         cluster.hasData = !answer.isEmpty
         cluster.hasLeader = answer.hasLeader
         return (cluster, answer)

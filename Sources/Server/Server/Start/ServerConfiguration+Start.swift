@@ -42,7 +42,7 @@ extension ServerConfiguration {
         flags.repairs = repairsStore
         flags.expectsCallers = !listenPeerURLs.isEmpty && initialAdvertisePeerURLs.contains { !$0.isDefaultPeerURL }
         // The token with which this member has joined says nothing about data that were restored since.
-        flags.tokenFounding = joinToken.map { $0.member == pki?.joinedAs ? 0 : $0.founding }
+        flags.tokenBootstrap = joinToken.map { $0.member == pki?.joinedAs ? 0 : $0.bootstrap }
         flags.key = pki?.keyDigest
         flags.clusterID = proposedClusterID
         return flags

@@ -44,7 +44,7 @@ final class StartListener: AbsentMember {
 
     // MARK: PeerDelegate
 
-    var founding: UInt64 { member.founding }
+    var bootstrap: UInt64 { member.bootstrap }
     var isEmpty: Bool { true }
     var refusal: RPCStatus? { Self.starting }
 

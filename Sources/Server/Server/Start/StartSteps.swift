@@ -220,11 +220,11 @@ extension StartStep.ReasonToIgnore {
 
 extension RepairNote {
     fileprivate var membership: Membership {
-        get { Membership(clusterID: clusterID, memberID: memberID, founding: founding, members: members) }
+        get { Membership(clusterID: clusterID, memberID: memberID, bootstrap: bootstrap, members: members) }
         set {
             clusterID = newValue.clusterID
             memberID = newValue.memberID
-            founding = newValue.founding
+            bootstrap = newValue.bootstrap
             members = newValue.members
         }
     }

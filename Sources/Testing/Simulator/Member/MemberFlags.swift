@@ -40,7 +40,7 @@ package struct MemberFlags: Sendable {
         flags.force = forceNewCluster ? .given : .absent
         flags.repairs = repairs
         flags.expectsCallers = true
-        flags.tokenFounding = joiningName.map { _ in 0 }
+        flags.tokenBootstrap = joiningName.map { _ in 0 }
         return flags
     }
 }

@@ -140,7 +140,7 @@ extension Simulation {
             while let chunk = try writer.nextChunk() { try chunk.withUnsafeBytes { try restore.append($0) } }
             let last = EntryID(term: writer.header.appliedTerm, index: writer.header.appliedIndex)
             guard last.index > .zero else { return false }
-            _ = try restore.finish { refusal = rules.accept(&$0, last: last, founding: 0) }
+            _ = try restore.finish { refusal = rules.accept(&$0, last: last, bootstrap: 0) }
         } catch { throw Violation("snapshot", "an undamaged store cannot be copied: \(error)") }
         if refusal == .tooOld { return false }
         if let refusal { throw Violation("snapshot", "a sound image is refused for a repair: \(refusal)") }

@@ -95,7 +95,7 @@ extension Simulation {
 
     /// Handles a message to a member of another cluster, as `IdentityMonitor` does in production.
     func noteCall(of receiver: Machine, from sender: Machine) {
-        guard options.bug != .keepFounding, let own = receiver.standing, var other = sender.standing else { return }
+        guard options.bug != .keepBootstrap, let own = receiver.standing, var other = sender.standing else { return }
         if options.bug == .believeStranger { other.cluster.hasLeader = true }
         let contact = Meeting.Contact.dialled(other.cluster.own?.peerURLs.first ?? "", key: [], expected: receiver.id)
         guard case .givesWay(.displaced(let cluster)) = Meeting.between(own, and: other, contact) else { return }
@@ -111,9 +111,9 @@ extension Machine {
         let applied: [ClusterMember] = core.stateMachine.published.withLock { $0.members }
         var cluster = Membership(
             clusterID: core.identity.clusterID, memberID: asker,
-            founding: core.stateMachine.founding.load(ordering: .relaxed),
+            bootstrap: core.stateMachine.bootstrap.load(ordering: .relaxed),
             members: applied.isEmpty ? core.recovery.firstMembers : applied)
-        cluster.hasData = core.replica.lastIndex > Founding.position.index
+        cluster.hasData = core.replica.lastIndex > Bootstrap.position.index
         cluster.hasLeader = core.replica.leader != .none
         return cluster
     }
@@ -123,7 +123,7 @@ extension Machine {
         guard let driver, let cluster = membership(of: id) else { return nil }
         var standing = Standing(cluster)
         standing.process = UInt64(index)
-        standing.history = cluster.clusterID ^ cluster.founding
+        standing.history = cluster.clusterID ^ cluster.bootstrap
         standing.isAlone = driver.raft.servesReadsLocally
         standing.origin = driver.core.recovery.origin
         return standing
