@@ -58,7 +58,7 @@ package struct HostCommand {
             guard isTaken else { throw CommandError.failure("nothing was changed: \(error)") }
             request.startsAfresh = offer.startsAfresh
         }
-        try await carryOut(try HostPlan.setup(request, on: host), on: host)
+        try await execute(try HostPlan.setup(request, on: host), on: host)
     }
 
     package func invite(
@@ -71,7 +71,7 @@ package struct HostCommand {
         let plan = try HostPlan.invite(
             replacing: name, address: address, seconds: seconds, electionTimers: electionTimers,
             isStoreOnly: isStoreOnly, on: host)
-        try await carryOut(plan, on: host)
+        try await execute(plan, on: host)
     }
 
     package func join(code: String, _ request: SetupRequest) async throws {
@@ -84,7 +84,7 @@ package struct HostCommand {
         var host = try await HostInspector.findings(folders: [invitation.settings[Settings.location]])
         host.answering = HostNetwork.answering(invitation.peerURLs)
         try HostInspector.addFiles(of: invitation.server, to: &host)
-        try await carryOut(try HostPlan.join(invitation, request, on: host), on: host)
+        try await execute(try HostPlan.join(invitation, request, on: host), on: host)
     }
 
     package func restore(_ request: RestoreRequest) async throws {
@@ -99,7 +99,7 @@ package struct HostCommand {
             Self.show(error.summary)
             throw error
         }
-        try await carryOut(plan, on: host)
+        try await execute(plan, on: host)
     }
 
     private static func addFindings(for backup: BackupFacts, to host: inout HostFacts) throws {
@@ -135,7 +135,7 @@ package struct HostCommand {
         try lock()
         var host = try await HostInspector.findings(readsStoppedStore: true)
         host.answering = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
-        try await carryOut(try HostPlan.leave(to: datastore, on: host), on: host)
+        try await execute(try HostPlan.leave(to: datastore, on: host), on: host)
     }
 
     private static var hasSystemd: Bool { HostFiles.exists("/run/systemd/system") }
@@ -148,7 +148,7 @@ package struct HostCommand {
         try HostLock.take { Output.error("Waiting for another command that changes this host.") }
     }
 
-    private func carryOut(_ plan: HostPlan, on host: HostFacts) async throws {
+    private func execute(_ plan: HostPlan, on host: HostFacts) async throws {
         Self.show(plan.summary)
         guard !isDryRun else {
             let texts = plan.texts(on: host.layout)

@@ -29,7 +29,7 @@ extension Undeletion {
     }
 
     /// Returns the revision of the write.
-    package func carryOut(_ plan: RevertPlan) async throws -> Int64 {
+    package func execute(_ plan: RevertPlan) async throws -> Int64 {
         switch try await target.write([plan.old], ifRevision: plan.live.revision) {
         case .written(let revision): return revision
         case .refused(let now): throw RevertPlan.change(of: registry.title(of: plan.old.key), at: now.first?.revision)

@@ -131,10 +131,10 @@ package struct Undeletion {
     }
 
     /// - Parameter settle: The time that the controllers get before the keys are read again.
-    package func carryOut(_ report: inout UndeleteReport, settle: GoDuration) async throws {
+    package func execute(_ report: inout UndeleteReport, settle: GoDuration) async throws {
         guard report.hasWork else { return }
         var writes = UndeleteWrites()
-        try await writes.carryOut(report.plan.transactions, on: target, plannedAt: report.targetRevision)
+        try await writes.execute(report.plan.transactions, on: target, plannedAt: report.targetRevision)
         try await writes.attachOwners(of: report.plan, on: target, after: settle)
         try await writes.review(report.plan, on: target, after: hasAPIServer ? settle : .seconds(0))
         report.writes = writes

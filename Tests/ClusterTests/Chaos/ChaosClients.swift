@@ -86,7 +86,7 @@ struct ChaosClients: Sendable {
     @discardableResult
     func call(_ request: Operation.Request, _ client: EtcdClient, _ member: TestMember) async -> Operation.Outcome {
         let begin = NIODeadline.now().uptimeNanoseconds
-        let outcome = await carryOut(request, client)
+        let outcome = await execute(request, client)
         let end = NIODeadline.now().uptimeNanoseconds
         history.note(Operation(member: member.name, begin: begin, end: end, request: request, outcome: outcome))
         return outcome
@@ -134,7 +134,7 @@ struct ChaosClients: Sendable {
         }
     }
 
-    private func carryOut(_ request: Operation.Request, _ client: EtcdClient) async -> Operation.Outcome {
+    private func execute(_ request: Operation.Request, _ client: EtcdClient) async -> Operation.Outcome {
         do throws(ClientError) {
             switch request {
             case .put(let changes) where changes.count == 1:

@@ -70,7 +70,7 @@ package final class MemberStart {
 
     /// Does this type's part of a step, and forgets the findings that the step outdates. For `.installSnapshot` and
     /// `.fetchStore`, call it first: it closes the store and the log.
-    package func carryOut(_ step: StartStep, random: inout PRNG) throws(StartError) {
+    package func execute(_ step: StartStep, random: inout PRNG) throws(StartError) {
         switch step {
         case .settleLayout, .convert, .look, .ask, .serve, .refuse: return
         case .installSnapshot, .fetchStore:

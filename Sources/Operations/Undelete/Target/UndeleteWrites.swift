@@ -27,7 +27,7 @@ package struct UndeleteWrites {
     package var lost: [Bytes] { removals.filter { $0.cause != .ordinary }.map(\.key) }
 
     /// - Parameter revision: A revision at which the plan's addresses were not in use.
-    mutating func carryOut(
+    mutating func execute(
         _ transactions: [[StoredObject]], on target: UndeleteTarget, plannedAt revision: Int64
     ) async throws(UndeleteError) {
         let total = transactions.reduce(0) { $0 + $1.count }

@@ -38,7 +38,7 @@ struct RevertCommand: AsyncParsableCommand {
             let key = try await objects.key(named: words, in: store, undeletion)
             let (plan, state) = try await undeletion.planRevert(of: key, ifRevision: ifRevision)
             if !isJSON { progress.print(Self.text(plan, state, title: undeletion.registry.title(of: key))) }
-            let written = try await recovery.yes && plan.isNeeded ? undeletion.carryOut(plan) : nil
+            let written = try await recovery.yes && plan.isNeeded ? undeletion.execute(plan) : nil
             let isKept = try await undeletion.review(plan, written: written, settle: recovery.settle)
             progress.print(
                 isJSON ? Self.json(plan, state, written, isKept: isKept) : Self.result(plan, written, isKept: isKept))

@@ -57,7 +57,7 @@ struct UndeleteCommand: AsyncParsableCommand {
         try await recovery.run(global, objects, origin, moment, limits: limits) { undeletion, store, progress in
             var report = try await plan(undeletion, in: store)
             if !isJSON { progress.print(report.planText) }
-            if recovery.yes { try await undeletion.carryOut(&report, settle: recovery.settle) }
+            if recovery.yes { try await undeletion.execute(&report, settle: recovery.settle) }
             progress.print(isJSON ? report.json : report.resultText)
             if let problem = report.problem { throw CommandError.failure(problem) }
         }

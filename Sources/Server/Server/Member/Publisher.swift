@@ -17,14 +17,14 @@ struct Publisher {
     /// Called once, when the member may serve clients.
     let onPublished: () -> Void
 
-    func begin() { carryOut(publication.begin()) }
+    func begin() { execute(publication.begin()) }
 
-    private func carryOut(_ step: Publication.Step) {
+    private func execute(_ step: Publication.Step) {
         switch step {
-        case .read: requests.linearize { carryOut(publication.afterRead(succeeded: $0 == nil)) }
+        case .read: requests.linearize { execute(publication.afterRead(succeeded: $0 == nil)) }
         case .propose(let fieldNumber, let body):
             requests.propose(fieldNumber: fieldNumber, body: body) { result in
-                carryOut(publication.afterProposal(succeeded: (try? result.get()) != nil))
+                execute(publication.afterProposal(succeeded: (try? result.get()) != nil))
             }
         case .retry:
             guard !requests.isStopping else { return }
@@ -39,7 +39,7 @@ struct Publisher {
         guard let urls = lonePeerURLs, members.count == 1, members[0].peerURLs != urls else {
             return bootstrapAndServe()
         }
-        requests.proposeChange(.update(members[0].id, peerURLs: urls)) { _ in carryOut(.retry) }
+        requests.proposeChange(.update(members[0].id, peerURLs: urls)) { _ in execute(.retry) }
     }
 
     /// The first request settles the founding. A single member has made none, so it publishes its attributes again.

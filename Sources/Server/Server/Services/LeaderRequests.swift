@@ -50,11 +50,11 @@ final class LeaderRequests {
 
     private func attempt(_ call: LeaderCall, _ body: Bytes, then action: @escaping Completion) {
         let step = call.attempt(leader: leader, own: own, now: NIODeadline.now().uptimeNanoseconds)
-        carryOut(step, call, body, nil, then: action)
+        execute(step, call, body, nil, then: action)
     }
 
     /// - Parameter answered: the error that the leader returned, if any.
-    private func carryOut(
+    private func execute(
         _ step: LeaderCall.Step, _ call: LeaderCall, _ body: Bytes, _ answered: RPCStatus?,
         then action: @escaping Completion
     ) {
@@ -63,7 +63,7 @@ final class LeaderRequests {
             case .success(let bytes): action(.success(bytes))
             case .failure(let failure):
                 let step = call.next(after: failure.kind, now: NIODeadline.now().uptimeNanoseconds)
-                carryOut(step, call, body, failure.status, then: action)
+                execute(step, call, body, failure.status, then: action)
             }
         }
         switch step {

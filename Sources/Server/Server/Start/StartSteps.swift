@@ -54,7 +54,7 @@ final class StartSteps {
                 throw StartError(refusal, configuration.remedies)
             default:
                 try prepare(step)
-                try start.carryOut(step, random: &random)
+                try start.execute(step, random: &random)
                 try complete(step)
             }
         }

@@ -91,8 +91,8 @@ extension Simulation {
         case .look: try look(call, driver)
         case .answered(.success(let bytes)): try finish(call, .success(bytes))
         case .answered(.failure(let error)):
-            try carryOut(call.call.next(after: LeaderCall.Failure(error), now: driver.now), call, error)
-        case .broken: try carryOut(call.call.next(after: .connectionLost, now: driver.now), call, nil)
+            try execute(call.call.next(after: LeaderCall.Failure(error), now: driver.now), call, error)
+        case .broken: try execute(call.call.next(after: .connectionLost, now: driver.now), call, nil)
         case .arrive, .lookAgain: break
         }
         schedule(machine)
@@ -110,13 +110,13 @@ extension Simulation {
         case .ask(let leader):
             guard let target = self.machine(leader), target.isUp,
                 !network.isCut(from: machine.index, to: target.index)
-            else { return try carryOut(call.call.next(after: .notSent, now: driver.now), call, nil) }
+            else { return try execute(call.call.next(after: .notSent, now: driver.now), call, nil) }
             forwardedCalls[call.id]?.asked = (target.index, target.life)
             add(
                 .arrive(member: target.index), of: call,
                 at: network.arrival(from: machine.index, to: target.index, now: now))
             add(.look, of: call, at: now + LeaderCall.retryNanoseconds)
-        case let step: try carryOut(step, call, nil)
+        case let step: try execute(step, call, nil)
         }
     }
 
@@ -126,9 +126,9 @@ extension Simulation {
         let isBroken =
             !target.isUp || target.life != asked.life || isCut(call, asked.member) && random.chance(oneIn: 8)
         if isBroken || driver.now >= call.call.deadline {
-            try carryOut(call.call.next(after: .connectionLost, now: driver.now), call, nil)
+            try execute(call.call.next(after: .connectionLost, now: driver.now), call, nil)
         } else if call.call.isObsolete(asked: target.id, leader: driver.core.replica.leader) {
-            try carryOut(call.call.next(after: .notLeader, now: driver.now), call, nil)
+            try execute(call.call.next(after: .notLeader, now: driver.now), call, nil)
         } else {
             add(.look, of: call, at: now + LeaderCall.retryNanoseconds)
         }
@@ -139,7 +139,7 @@ extension Simulation {
     }
 
     /// - Parameter answered: the leader's error, if it answered with one.
-    private func carryOut(_ step: LeaderCall.Step, _ call: ForwardedCall, _ answered: RequestError?) throws(Violation) {
+    private func execute(_ step: LeaderCall.Step, _ call: ForwardedCall, _ answered: RequestError?) throws(Violation) {
         let repeats = options.bug == .repeatChange && step == .fail(.connectionLost)
         switch repeats ? .retry : step {
         case .retry:

@@ -25,12 +25,12 @@ extension Simulation {
         let checker = ReadinessChecker(member: machine.id, clientURLs: urls, floor: linearizability.floorIndex)
         machine.front?.startup = Startup(publication: publication, checker: checker)
         let first = options.bug == .serveEarly ? publication.afterRead(succeeded: true) : publication.begin()
-        try carryOut(first, at: machine)
+        try execute(first, at: machine)
     }
 
     func retryPublication(_ machine: Machine, step: Int) throws(Violation) {
         guard let startup = machine.front?.startup, startup.step == step else { return }
-        try carryOut(machine.status == .running ? startup.publication.begin() : .retry, at: machine)
+        try execute(machine.status == .running ? startup.publication.begin() : .retry, at: machine)
     }
 
     /// Takes the next step after a read or a proposal has ended.
@@ -42,10 +42,10 @@ extension Simulation {
             case .readable, .applied: true
             }
         let next = startup.isProposing ? startup.publication.afterProposal : startup.publication.afterRead
-        try carryOut(next(succeeded), at: machine)
+        try execute(next(succeeded), at: machine)
     }
 
-    private func carryOut(_ next: Publication.Step, at machine: Machine) throws(Violation) {
+    private func execute(_ next: Publication.Step, at machine: Machine) throws(Violation) {
         guard let driver = machine.driver, let startup = machine.front?.startup else { return }
         driver.now = machine.clock.now(at: now)
         let (step, path) = (startup.step + 1, OwnerPath(driver: driver))

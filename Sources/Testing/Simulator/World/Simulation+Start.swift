@@ -37,7 +37,7 @@ extension Simulation {
             case .join(let cluster, recovers: true), .moveAside(let cluster?, _): machine.note = cluster
             default: break
             }
-            try start.carryOut(step, random: &machine.random)
+            try start.execute(step, random: &machine.random)
             guard try complete(step, of: start, at: machine) else { return .waits }
         }
     }
