@@ -24,7 +24,7 @@ package enum EtcdInspector {
         keys.caFile = folder + "server-ca.crt"
         keys.certificateFile = folder + "client.crt"
         keys.keyFile = folder + "client.key"
-        return try await StoreAccess.withClient(endpoints, seconds: seconds, keys: keys, body)
+        return try await StoreConnector.withClient(endpoints, seconds: seconds, keys: keys, body)
     }
 
     static func add(to host: inout HostFacts) async {

@@ -8,7 +8,7 @@ extension HostNetwork {
     /// The peer URLs at which a member of this host's cluster may listen. Only a certificate of another CA proves that
     /// the listener is none, such as the embedded etcd of a new host that has a dead member's address.
     package static func respondingMembers(
-        _ urls: [String], rootFile: String = StoreAccess.keyDirectory + "peer-ca.crt"
+        _ urls: [String], rootFile: String = StoreConnector.keyDirectory + "peer-ca.crt"
     ) async -> Set<String> {
         var found: Set<String> = answering(urls)
         for url in found where await showsOtherCA(at: url, rootFile: rootFile) { found.remove(url) }

@@ -61,7 +61,7 @@ package enum ServerRecords {
     /// - Returns: The record that a new server should follow.
     @discardableResult
     package static func renew(on host: HostFacts) async throws -> ServerRecord? {
-        try await StoreAccess.withClient { client in
+        try await StoreConnector.withClient { client in
             let stored = try await read(through: client, with: host.allKeys)
             let recipients = (host.settings[Settings.recipients] ?? "").split(separator: ",").map {
                 $0.trimmed.lowercased()

@@ -24,10 +24,11 @@ package enum StoreInspector {
         let directory = DataDirectory(HostPath.data, logDirectory: layout.log)
         guard try directory.content() != .nothing else { return nil }
         var store = StoreFacts()
-        store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreAccess.keyDirectory + $0) }
+        store.isEnrolled = ["peer.crt", "ca.key"].contains { HostFiles.exists(StoreConnector.keyDirectory + $0) }
         // A member that was set up by hand may have only one of the two.
         for endpoint in isRunning ? (store.isEnrolled ? [HostRecord().endpoint] : []) + [HostPath.socket] : [] {
-            if let served = try? await StoreAccess.withClient([endpoint], { try await ask($0, store, k3sTokens, keys) })
+            if let served = try? await StoreConnector.withClient(
+                [endpoint], { try await ask($0, store, k3sTokens, keys) })
             {
                 return served
             }
@@ -39,7 +40,7 @@ package enum StoreInspector {
         store.list(members, ownID: ownID == 0 && members.count == 1 ? members[0].id : ownID)
         store.revision = ReplacedData(directory).revision
         // After a power cut, the store's file can be behind this one.
-        let peers = (try HostFiles.read(StoreAccess.keyDirectory + "peers") ?? "").split(separator: ",").map {
+        let peers = (try HostFiles.read(StoreConnector.keyDirectory + "peers") ?? "").split(separator: ",").map {
             String($0)
         }
         for url in peers where !members.contains(where: { $0.peerURL == url }) {
@@ -47,7 +48,7 @@ package enum StoreInspector {
         }
         let endpoints = HostNetwork.answering(store.others.map(\.peerURL)).compactMap(MemberURL.client)
         if !endpoints.isEmpty, ownID != 0,
-            let list = try? await StoreAccess.withClient(endpoints, { try await $0.memberList() })
+            let list = try? await StoreConnector.withClient(endpoints, { try await $0.memberList() })
         {
             store.list(list.findings, ownID: ownID)
             store.hasQuorum = true
@@ -60,7 +61,7 @@ package enum StoreInspector {
         for (index, other) in (host.store?.others ?? []).enumerated()
         where !other.isStoreOnly && host.answering.contains(other.peerURL) {
             let endpoints: [String] = [MemberURL.client(ofPeer: other.peerURL)].compactMap { $0 }
-            let text: String? = try? await StoreAccess.withClient(endpoints) {
+            let text: String? = try? await StoreConnector.withClient(endpoints) {
                 try await $0.send(HTTPClient.Request("/version"), timeout: .seconds(10)).text
             }
             host.store?.others[index].release = (try? JSONValue(parsing: Array((text ?? "").utf8)))?["martlet"]?.string
@@ -74,7 +75,7 @@ package enum StoreInspector {
             !HostNetwork.leadsHere(address), HostNetwork.listens(address, port: 2379)
         else { return false }
         func memberID(at endpoint: String) async -> UInt64? {
-            (try? await StoreAccess.withClient([endpoint], seconds: 5) { try await $0.status() })?.header.memberID
+            (try? await StoreConnector.withClient([endpoint], seconds: 5) { try await $0.status() })?.header.memberID
         }
         guard await memberID(at: MemberURL.make(address, port: 2379)) == own.id else { return false }
         // A router may forward that address to this host. The member of a copy does not run beside its original.
@@ -124,7 +125,7 @@ package enum StoreInspector {
 }
 
 /// Connects to the member of this host, or with its certificate to others.
-package enum StoreAccess {
+package enum StoreConnector {
     package static let keyDirectory = HostPath.data + "/member/pki/"
 
     /// - Parameter endpoints: Nil for this host's member. Until that has a CA, its socket is used.

@@ -16,7 +16,7 @@ package enum ServerUpkeep {
         _ = try KineBlock.place(at: host.layout.sqlite)
         if host.k3s.foundsEtcd { try EtcdBlock.place(on: host.layout) }
         // The doctor reports a member that does not answer.
-        guard (try? await StoreAccess.withClient(seconds: 3, { try await $0.count(prefix: HostKey.servers) })) != nil
+        guard (try? await StoreConnector.withClient(seconds: 3, { try await $0.count(prefix: HostKey.servers) })) != nil
         else { return }
         try await record(host)
     }

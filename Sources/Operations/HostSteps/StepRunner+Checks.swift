@@ -15,7 +15,7 @@ extension StepRunner {
 
     /// The member must serve its administrator, and nobody without a certificate.
     func checkClosed() async throws {
-        _ = try await StoreAccess.withClient { try await $0.count(prefix: "/martlet/") }
+        _ = try await StoreConnector.withClient { try await $0.count(prefix: "/martlet/") }
         var anonymous = TLSConfiguration.client()
         anonymous.insecureSkipVerify = true
         for (url, tls) in [("http://localhost:2379", nil), ("https://localhost:2379", anonymous)] {
@@ -38,7 +38,7 @@ extension StepRunner {
         // A write would take too long to reach backups that are rare.
         let isFrequent = (1...60).contains(interval)
         let key = "/martlet/trial-" + AgeIdentity.randomBytes().prefix(8).hex()
-        let (revision, leads) = try await StoreAccess.withClient { client in
+        let (revision, leads) = try await StoreConnector.withClient { client in
             let status = try await client.status()
             return (try await client.set(key, to: [], forSeconds: 3600), status.leader == status.header.memberID)
         }
@@ -55,7 +55,7 @@ extension StepRunner {
             } catch { reason = "\(error)" }
             return nil
         }
-        try await StoreAccess.withClient { try await $0.remove(key) }
+        try await StoreConnector.withClient { try await $0.remove(key) }
         guard hasPassed == true else {
             guard leads else {
                 return Line("backups", "only the leader makes them, and its files are not in \(location) here").print()

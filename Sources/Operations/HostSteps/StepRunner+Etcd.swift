@@ -39,7 +39,7 @@ extension StepRunner {
 
     /// A store that was imported from a full etcd has its alarm, until the member has seen that its own quota has room.
     func put(_ key: String, _ value: String) async throws {
-        try await StoreAccess.withClient { client in
+        try await StoreConnector.withClient { client in
             guard try await poll(forSeconds: Self.alarmSeconds, { try await client.isFull() ? nil : true }) == true
             else {
                 throw CommandError.failure(
@@ -127,7 +127,7 @@ extension StepRunner {
     /// The controllers of k3s' etcd no longer run, so an object with their finalizer could never be deleted.
     func releaseFinalizers() async throws {
         let k3s = try HostInspector.files().k3s
-        let hasRecords = try await StoreAccess.withClient { try await $0.count(prefix: Self.snapshotRecords) } > 0
+        let hasRecords = try await StoreConnector.withClient { try await $0.count(prefix: Self.snapshotRecords) } > 0
         for kind in ["nodes"] + (hasRecords ? ["etcdsnapshotfiles.k3s.cattle.io"] : []) {
             var problem = ""
             let isDone: Bool? = try await poll(forSeconds: Self.patchSeconds) {

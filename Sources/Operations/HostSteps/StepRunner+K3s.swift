@@ -15,7 +15,7 @@ extension StepRunner {
     func checkK3s(uid: String?) async throws {
         let host = try HostInspector.files()
         let served = try await awaitK3s(host.k3s)
-        let stored = host.isK3sAttached ? try await StoreAccess.withClient { try await $0.cluster().uid } : nil
+        let stored = host.isK3sAttached ? try await StoreConnector.withClient { try await $0.cluster().uid } : nil
         if let expected = uid ?? stored, served != expected {
             throw CommandError.failure(
                 "k3s serves the cluster \(served.prefix(8)), and not \(expected.prefix(8)). " + Self.otherDatastore)
@@ -61,7 +61,7 @@ extension StepRunner {
         let name = "martlet-check-" + host.hostName.filter { $0.isLetter || $0.isNumber }
         let object = ["configmap", name, "--namespace=kube-system"]
         func remove() { _ = try? K3sInspector.kubectl(["delete"] + object + ["--ignore-not-found"], of: host.k3s) }
-        let before = try await StoreAccess.withClient { try await $0.status().header.revision }
+        let before = try await StoreConnector.withClient { try await $0.status().header.revision }
         var refusal = ""
         let isCreated: Bool? = try await poll(forSeconds: Self.writeSeconds) {
             let (status, output) = try K3sInspector.kubectl(["create"] + object, of: host.k3s)
@@ -72,7 +72,9 @@ extension StepRunner {
         }
         guard isCreated == true else { return try await accept(refusal, on: host) }
         defer { remove() }
-        let stored = try await StoreAccess.withClient { try await $0.entry("/registry/configmaps/kube-system/" + name) }
+        let stored = try await StoreConnector.withClient {
+            try await $0.entry("/registry/configmaps/kube-system/" + name)
+        }
         if stored?.modRevision ?? 0 <= before {
             throw CommandError.failure("a write of k3s does not arrive in this store. " + Self.otherDatastore)
         }
@@ -81,7 +83,7 @@ extension StepRunner {
     /// A policy or a webhook may deny the write. k3s still uses this store if it serves and cannot open SQLite.
     private func accept(_ refusal: String, on host: HostFacts) async throws {
         let key = "/martlet/check"
-        try await StoreAccess.withClient { client in
+        try await StoreConnector.withClient { client in
             try await client.set(key, to: [], forSeconds: 60)
             try await client.remove(key)
         }

@@ -36,14 +36,14 @@ extension StepRunner {
         }
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))
         invitation.server = secrets.server?.outline
-        let bootstrap = try await StoreAccess.withClient {
+        let bootstrap = try await StoreConnector.withClient {
             try await $0.entry(StoreInspector.bootstrapKey(of: secrets.k3sToken))
         }
         if bootstrap != nil { invitation.tokenHint = Invitation.hint(of: secrets.k3sToken) }
-        invitation.cluster = try await StoreAccess.withClient { try await $0.cluster() }
+        invitation.cluster = try await StoreConnector.withClient { try await $0.cluster() }
         try await complete(&invitation, replacing: replaced, seconds: seconds)
         let key = invitation.storeKey
-        _ = try await StoreAccess.withClient {
+        _ = try await StoreConnector.withClient {
             try await $0.set(key, to: sealed, forSeconds: seconds + Self.transferSeconds)
         }
         let time = GoDuration.seconds(seconds)
@@ -70,14 +70,14 @@ extension StepRunner {
     private func complete(_ invitation: inout Invitation, replacing replaced: UInt64?, seconds: Int64) async throws {
         invitation.id = AgeIdentity.randomBytes().prefix(8).hex()
         invitation.expiry = Int64(UTCTime.now) + seconds
-        let members = try await StoreAccess.withClient { client in
+        let members = try await StoreConnector.withClient { client in
             try await client.memberList().members.filter { $0.id != replaced && !$0.isLearner }
         }
         invitation.names = members.map(\.name)
         invitation.peerURLs = members.flatMap(\.peerUrls)
         let query: String =
             (replaced.map { "&replace=" + $0.hex() } ?? "") + (invitation.isStoreOnly ? "&role=store-only" : "")
-        invitation.token = try await StoreAccess.withClient(seconds: 30) {
+        invitation.token = try await StoreConnector.withClient(seconds: 30) {
             try await $0.issue("token", for: GoDuration.seconds(seconds), query).trimmed
         }
     }
@@ -103,10 +103,11 @@ extension StepRunner {
                     "it has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
             }
             try watch.look()
-            guard HostFiles.exists(StoreAccess.keyDirectory + "ca.key"), HostFiles.exists(HostRecord().certificateFile),
-                let list = try? await StoreAccess.withClient(nil, { try await $0.memberList() }),
+            guard HostFiles.exists(StoreConnector.keyDirectory + "ca.key"),
+                HostFiles.exists(HostRecord().certificateFile),
+                let list = try? await StoreConnector.withClient(nil, { try await $0.memberList() }),
                 list.members.contains(where: { $0.id == list.header.memberID && !$0.isLearner }),
-                !HostFiles.exists(StoreAccess.keyDirectory + "replaces")
+                !HostFiles.exists(StoreConnector.keyDirectory + "replaces")
             else { return nil }
             return list.members.count
         }
@@ -115,7 +116,7 @@ extension StepRunner {
     }
 
     func fetchSecrets(_ invitation: Invitation) async throws {
-        let sealed = try await StoreAccess.withClient { try await $0.entry(invitation.storeKey) }
+        let sealed = try await StoreConnector.withClient { try await $0.entry(invitation.storeKey) }
         guard let bytes = sealed.flatMap({ AgeIdentity(bytes: invitation.secret).decrypt(Array($0.value)) }) else {
             throw CommandError.failure(
                 "they have expired. This member votes: finish with `martletctl setup --key FILE` and the recovery file")
@@ -125,7 +126,7 @@ extension StepRunner {
 
     func removeMember(_ id: UInt64, through endpoints: [String]) async throws {
         // A leader that hands over spares the others an election. The removal works without that too.
-        try? await StoreAccess.withClient { client in
+        try? await StoreConnector.withClient { client in
             let successor = try await client.memberList().members.first { member in
                 member.id != id
                     && member.peerUrls.contains { url in
@@ -141,7 +142,7 @@ extension StepRunner {
         // The leader refuses while a member's connection is only a few seconds old.
         let isRemoved: Bool? = try await poll(forSeconds: 30) {
             do {
-                return try await StoreAccess.withClient(endpoints) { client in
+                return try await StoreConnector.withClient(endpoints) { client in
                     if try await client.memberList().members.contains(where: { $0.id == id }) {
                         // A removal may take effect although its answer is lost.
                         wasRequested = true
@@ -157,7 +158,7 @@ extension StepRunner {
             throw WithoutEffect(CommandError.failure(reason))
         }
         // The timers of the others remove it too.
-        try? await StoreAccess.withClient(endpoints) { try await $0.remove(ServerRecords.key(of: id)) }
+        try? await StoreConnector.withClient(endpoints) { try await $0.remove(ServerRecords.key(of: id)) }
     }
 }
 

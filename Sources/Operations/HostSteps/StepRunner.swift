@@ -156,7 +156,7 @@ final class StepRunner {
             try HostFiles.write(text, to: path, isSecret: true)
             try Program.run(["chown", HostFiles.serviceUser + ":", path])
         case .put(let key, let value): try await put(key, value)
-        case .delete(let key): try await StoreAccess.withClient { try await $0.remove(key) }
+        case .delete(let key): try await StoreConnector.withClient { try await $0.remove(key) }
         case .sendTestMessage(let notifyURL, let heartbeatURL):
             if !notifyURL.isEmpty { try await Receiver(notifyURL, flag: "--notify").postTest() }
             if !heartbeatURL.isEmpty { try await Receiver(heartbeatURL, flag: "--heartbeat").fetch() }
@@ -219,7 +219,7 @@ final class StepRunner {
         do { try await startMember(.join(token: token)) } catch {
             let failure = CommandError.failure("\(error)\nFor a new code, run `martletctl invite` on a member.")
             // With its certificate, it is a member.
-            if HostFiles.exists(StoreAccess.keyDirectory + "peer.crt") { throw failure }
+            if HostFiles.exists(StoreConnector.keyDirectory + "peer.crt") { throw failure }
             throw WithoutEffect(failure)
         }
     }

@@ -170,7 +170,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     }
 
     package var sizes: BackendSizes {
-        StoreAccess.check()
+        FileAccessCheck.check()
         guard isOpen else { return BackendSizes(fileBytes: 0, inUseBytes: 0) }
         var info = MDB_envinfo()
         var transaction: OpaquePointer?
@@ -206,7 +206,7 @@ package final class LMDBBackend: Backend, @unchecked Sendable {
     // MARK: Committing
 
     package func commit(_ batch: PersistBatch) throws(StoreError) {
-        StoreAccess.check()
+        FileAccessCheck.check()
         if isPoisoned.load(ordering: .acquiring) { throw .poisoned }
         if !isOpen { throw .closed }
         do throws(StoreError) {

@@ -13,7 +13,7 @@ final class LMDBReader: BackendReader {
     private var isOpen = false
 
     init(_ backend: LMDBBackend) throws(StoreError) {
-        StoreAccess.check()
+        FileAccessCheck.check()
         var transaction: OpaquePointer?
         try LMDBError.check(
             mdb_txn_begin(backend.environment, nil, UInt32(MDB_RDONLY), &transaction), "mdb_txn_begin of a reader")
@@ -34,7 +34,7 @@ final class LMDBReader: BackendReader {
 
     func begin() throws(StoreError) {
         invariant(!isOpen, "an image is open")
-        StoreAccess.check()
+        FileAccessCheck.check()
         if !backend.isOpen { throw .closed }
         try LMDBError.check(mdb_txn_renew(transaction), "mdb_txn_renew")
         let code = cursor.renew(transaction)
@@ -59,7 +59,7 @@ final class LMDBReader: BackendReader {
     @inline(__always)
     private func read(_ operation: MDB_cursor_op, _ revision: Revision) throws(StoreError) -> StoredRecord? {
         invariant(isOpen, "a read without an image")
-        StoreAccess.check()
+        FileAccessCheck.check()
         do throws(StoreError) {
             let isGuarded = pages.isPending
             if _slowPath(isGuarded) {

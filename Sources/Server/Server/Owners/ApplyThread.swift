@@ -149,7 +149,7 @@ final class ApplyThread {
         status.applied.countedBytes.store(upkeep.countedBytes, ordering: .relaxed)
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }
         if upkeep.wantsCommit { inboxes.wantsCommit.store(true, ordering: .releasing) }
-        if upkeep.wantsCommit || upkeep.wakesStore || StoreAccess.isStrict && actions.published != nil {
+        if upkeep.wantsCommit || upkeep.wakesStore || FileAccessCheck.isStrict && actions.published != nil {
             inboxes.backendSignal.raise()
         }
         if upkeep.mustHashCompactions { hashCompactions() }

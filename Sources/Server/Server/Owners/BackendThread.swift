@@ -49,7 +49,7 @@ final class BackendThread {
         while !inboxes.isStopping.load(ordering: .acquiring) {
             inboxes.backendSignal.wait(milliseconds: turn.patienceMilliseconds(now: clock.now()))
             let wantsCommit = inboxes.wantsCommit.exchange(false, ordering: .acquiringAndReleasing)
-            if wantsCommit || StoreAccess.isStrict { turn.hasten() }
+            if wantsCommit || FileAccessCheck.isStrict { turn.hasten() }
             let view = self.view
             commit(view)
             if turn.takesCallers { takeCallers() }

@@ -89,7 +89,7 @@ final class LogOwner {
 
     /// Puts everything queued into one write and one sync. Returns when the inbox is closed and all of it is durable.
     private func run() {
-        StoreAccess.forbidOnThisThread()
+        FileAccessCheck.forbidOnThisThread()
         adopt()
         var items: [LogItem] = []
         while inboxes.log.takeAll(into: &items, waiting: turn.patienceNanoseconds) {

@@ -29,7 +29,7 @@ final class OwnerThreads: Sendable {
             loop.eventLoop.execute {
                 // A `WorkerThread` does this by itself.
                 martlet_reserve_fault_stack()
-                StoreAccess.forbidOnThisThread()
+                FileAccessCheck.forbidOnThisThread()
             }
         }
         log = LogOwner(context, writer: core.logWriter, peers: peers)

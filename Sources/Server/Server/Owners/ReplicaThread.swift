@@ -64,7 +64,7 @@ final class ReplicaThread {
 
     /// Returns when the inbox is closed.
     func run() {
-        StoreAccess.forbidOnThisThread()
+        FileAccessCheck.forbidOnThisThread()
         log.adopt()
         turn.start()
         inboxes.replica.serve(takeTurn)

@@ -21,7 +21,7 @@ extension ServerConfiguration {
         options.log = logOptions
         options.syncsEntries = !unsafeNoFsync
         options.store.hashesCompactions = true
-        if StoreAccess.isStrict { (options.store.tailBytesKept, options.store.cacheBytesMax) = (0, 0) }
+        if FileAccessCheck.isStrict { (options.store.tailBytesKept, options.store.cacheBytesMax) = (0, 0) }
         options.store.verifiedAtOpeningBytesMax = 32 << 20
         options.replica.firstContext = WallClock.nanoseconds()
         options.replica.nonce = .random(in: 1...UInt64.max)

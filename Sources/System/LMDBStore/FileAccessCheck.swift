@@ -4,7 +4,7 @@ import MartletPrimitives
 
 /// Checks in tests that no thread which carries heartbeats or other clients' calls touches an LMDB file. Any page of
 /// the file's map may be on the disk, so every such access could stall the member.
-package enum StoreAccess {
+package enum FileAccessCheck {
     /// True if the environment has `MARTLET_STRICT_READS=1`. A forbidden access then stops the process. The server also
     /// keeps no persisted record in memory, so that tests take the paths to the file.
     package static let isStrict = getenv("MARTLET_STRICT_READS").map { String(cString: $0) } == "1"
