@@ -68,7 +68,7 @@ import Testing
     @Test func oneFlagKeepsTheTimersOfKubernetes() {
         let host = grown(.single, "kubernetes")
         #expect(host.files[.k3sElections] == nil && host.files[.k3sDropIn] == HostFile.k3sDropIn.fixedText)
-        #expect(throws: Refusal.self) {
+        #expect(throws: PlanRefusal.self) {
             try HostPlan.invite(replacing: nil, address: nil, seconds: 60, electionTimers: "slow", on: host)
         }
     }

@@ -189,7 +189,7 @@ import Testing
 
     @Test func theLocationIsTriedBeforeTheListIsGiven() {
         let situation = Situation("", Self.oneOfThree, .setup { $0.backupLocation = "/mnt/nas/martlet" })
-        let refusal = #expect(throws: Refusal.self) { try situation.plan(on: situation.host.found) }
+        let refusal = #expect(throws: PlanRefusal.self) { try situation.plan(on: situation.host.found) }
         #expect(refusal?.checks == [.tryDirectory("/mnt/nas/martlet")])
     }
 }

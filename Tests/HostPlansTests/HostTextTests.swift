@@ -33,8 +33,8 @@ import Testing
         let code = ModelHost.invitation.code
         #expect(try Invitation(code: code) == ModelHost.invitation)
         for length in 0..<code.count - 2 {
-            #expect(throws: Refusal.self) { try Invitation(code: String(code.prefix(length))) }
-            #expect(throws: Refusal.self) {
+            #expect(throws: PlanRefusal.self) { try Invitation(code: String(code.prefix(length))) }
+            #expect(throws: PlanRefusal.self) {
                 try Invitation(code: code.prefix(length) + "!" + code.dropFirst(length + 1))
             }
         }

@@ -28,7 +28,7 @@ import Testing
         #expect(!removesMember(plan) && plan.steps.contains(.moveAsideStore) && plan.question != nil)
         #expect(removesMember(try .leave(on: Self.member.found)))
         // The original may only be switched off.
-        #expect(throws: Refusal.self) { try HostPlan.leave(on: Self.elsewhere.found) }
+        #expect(throws: PlanRefusal.self) { try HostPlan.leave(on: Self.elsewhere.found) }
     }
 
     @Test func aCopyJoinsUnderItsOwnNameAndAddress() throws {
@@ -37,8 +37,8 @@ import Testing
         invitation.peerURLs.append("https://10.0.0.1:2380")
         let plan = try HostPlan.join(invitation, SetupRequest(), on: Self.copy.found)
         #expect(plan.steps.first == .tryJoin(token: invitation.token, name: "pi9", peerURL: "https://10.0.0.9:2380"))
-        #expect(throws: Refusal.self) { try HostPlan.join(invitation, SetupRequest(), on: Self.member.found) }
-        let refusal = #expect(throws: Refusal.self) { try HostPlan.setup(SetupRequest(), on: Self.copy.found) }
+        #expect(throws: PlanRefusal.self) { try HostPlan.join(invitation, SetupRequest(), on: Self.member.found) }
+        let refusal = #expect(throws: PlanRefusal.self) { try HostPlan.setup(SetupRequest(), on: Self.copy.found) }
         #expect(refusal?.description.contains("is a copy of pi1") == true)
     }
 
@@ -65,7 +65,7 @@ import Testing
         var backup = BackupFacts()
         backup.location = HostPath.localBackups
         let one = Self.member.changed { $0.found.answering = [ModelHost.partner.peerURL] }
-        let refusal = #expect(throws: Refusal.self) {
+        let refusal = #expect(throws: PlanRefusal.self) {
             try HostPlan.restore(RestoreRequest(), from: backup, on: one.found)
         }
         #expect(words(refusal?.summary).contains("given up") && words(refusal?.summary).contains("silent   pi3."))
@@ -81,7 +81,7 @@ import Testing
     }
 
     @Test func aHostThatHasMovedWithAllOthersLooksForThem() throws {
-        func setup(_ host: ModelHost, moved: [String] = []) throws(Refusal) -> HostPlan {
+        func setup(_ host: ModelHost, moved: [String] = []) throws(PlanRefusal) -> HostPlan {
             var request = SetupRequest()
             request.movedMembers = moved
             return try .setup(request, on: host.found)
@@ -100,8 +100,8 @@ import Testing
         #expect(!looks(try setup(Self.elsewhere)))
         #expect(!looks(try setup(Self.lost.changed { $0.found.addresses = ["10.0.0.1"] })))
         for wrong in ["pi2", "pi2=ADDRESS", "pi2=10.0.0.8:2380", "pi1=10.0.0.8"] {
-            #expect(throws: Refusal.self) { try setup(Self.lost, moved: [wrong]) }
+            #expect(throws: PlanRefusal.self) { try setup(Self.lost, moved: [wrong]) }
         }
-        #expect(throws: Refusal.self) { try setup(.single, moved: ["pi2=10.0.0.8"]) }
+        #expect(throws: PlanRefusal.self) { try setup(.single, moved: ["pi2=10.0.0.8"]) }
     }
 }

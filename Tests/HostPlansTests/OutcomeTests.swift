@@ -4,7 +4,8 @@ import Testing
 
 /// Which cluster k3s has after a command, on hosts as people have them.
 @Suite struct OutcomeTests {
-    private func setup(_ host: ModelHost, _ change: (inout SetupRequest) -> Void = { _ in }) throws(Refusal) -> HostPlan
+    private func setup(_ host: ModelHost, _ change: (inout SetupRequest) -> Void = { _ in }) throws(PlanRefusal)
+        -> HostPlan
     {
         var request = SetupRequest()
         change(&request)
@@ -27,7 +28,7 @@ import Testing
         }
         let stale = ModelHost.onSQLite.changed { $0.found.k3s.servedUID = "another" }
         for host in [elsewhere, stale] {
-            #expect(#expect(throws: Refusal.self) { try setup(host) }?.description.contains("data-dir") == true)
+            #expect(#expect(throws: PlanRefusal.self) { try setup(host) }?.description.contains("data-dir") == true)
         }
         #expect(words(try setup(elsewhere) { $0.startsAfresh = true }).contains("All its pods end"))
         _ = try setup(elsewhere.changed { $0.found.k3s.hasRun = false })
@@ -45,7 +46,7 @@ import Testing
             $0.installK3s(token: "own")
         }
         for (host, startsAfresh) in [(PlanTableTests.reinstalled, true), (member, false), (ofImport, false)] {
-            let offer = try #require(#expect(throws: Refusal.self) { try setup(host) }?.offer)
+            let offer = try #require(#expect(throws: PlanRefusal.self) { try setup(host) }?.offer)
             #expect(offer.startsAfresh == startsAfresh)
             #expect(
                 offer.question.contains(host.found.titleOfK3sData) && offer.question.contains(host.found.titleOfStore))
@@ -110,7 +111,7 @@ import Testing
     @Test func onlyTheWayToSQLiteMindsClusterInit() throws {
         let host = ModelHost.single.changed { $0.set("cluster-init", "true") }
         _ = try Situation("", host, .restore()).plan(on: host.found)
-        #expect(throws: Refusal.self) { try HostPlan.leave(on: host.found) }
+        #expect(throws: PlanRefusal.self) { try HostPlan.leave(on: host.found) }
     }
 
     @Test func theLogMayHaveItsOwnDisk() throws {
@@ -120,7 +121,7 @@ import Testing
         }
         let restored = host.after { try Situation("", host, .restore()).plan(on: $0) }
         #expect(restored.found.files[.dropIn]?.hasSuffix("[Unit]\nRequiresMountsFor=/mnt/fast/wal\n") == true)
-        #expect(throws: Refusal.self) { try setup(host.changed { $0.found.extraArguments = ["--data-dir=/x"] }) }
+        #expect(throws: PlanRefusal.self) { try setup(host.changed { $0.found.extraArguments = ["--data-dir=/x"] }) }
         for arguments in [["--wal-dir=/mnt/log"], ["--wal-dir", "/mnt/log", "--log-level=debug"]] {
             let flagged = host.changed { $0.found.extraArguments = arguments }
             #expect(flagged.found.layout.log == "/mnt/log")

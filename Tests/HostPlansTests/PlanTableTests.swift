@@ -23,7 +23,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         self.command = command
     }
 
-    func plan(on found: HostFacts) throws(Refusal) -> HostPlan {
+    func plan(on found: HostFacts) throws(PlanRefusal) -> HostPlan {
         switch command {
         case .setup(let change):
             var request = SetupRequest()
@@ -450,7 +450,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
 
     @Test("a refusal names the cause or the remedy", arguments: refusals + EtcdTests.refusals)
     func refusal(_ situation: Situation, _ words: String) {
-        let refusal = #expect(throws: Refusal.self) { try situation.plan(on: situation.host.found) }
+        let refusal = #expect(throws: PlanRefusal.self) { try situation.plan(on: situation.host.found) }
         #expect(refusal?.description.contains(words) == true)
         #expect(refusal?.description.contains("pw@") == false)
     }

@@ -105,7 +105,7 @@ import Testing
 
     @Test func theListForEtcdRepeatsEveryFlag() {
         let situation = Situation("", EtcdTests.oneOfThree, .setup(Self.flags))
-        let refusal = #expect(throws: Refusal.self) { try situation.plan(on: situation.host.found) }
+        let refusal = #expect(throws: PlanRefusal.self) { try situation.plan(on: situation.host.found) }
         let command =
             "pi1# martletctl setup --backup-to '/mnt/my nas/martlet' --notify \(Self.url) --heartbeat \(Self.url)/ping "
             + "--name chosen --address 10.0.0.1 --key copy.key\n"

@@ -24,7 +24,7 @@ import Testing
         return record
     }
 
-    private func restore(on host: ModelHost, keeping: Bool = false) throws(Refusal) -> HostPlan {
+    private func restore(on host: ModelHost, keeping: Bool = false) throws(PlanRefusal) -> HostPlan {
         var request = RestoreRequest()
         request.key = ModelHost.recoveryFile
         request.keepsK3sSettings = keeping
@@ -89,7 +89,7 @@ import Testing
         ])
     func contradiction(_ name: String, _ value: String) throws {
         let host = ModelHost.onSQLite.changed { $0.set(name, value) }
-        let refusal = try #require(#expect(throws: Refusal.self) { try restore(on: host) })
+        let refusal = try #require(#expect(throws: PlanRefusal.self) { try restore(on: host) })
         #expect(refusal.description.contains(name) && !refusal.description.contains("of-agents"))
         let kept = try run(try restore(on: host, keeping: true), on: host)
         #expect(
@@ -122,7 +122,7 @@ import Testing
 
     @Test func noFileIsOverwritten() throws {
         let host = ModelHost.onSQLite.changed { $0.found.note(file: Self.policy, Array("mine".utf8)) }
-        #expect(throws: Refusal.self) { try restore(on: host) }
+        #expect(throws: PlanRefusal.self) { try restore(on: host) }
         #expect(try run(try restore(on: host, keeping: true), on: host).installed[Self.policy] == nil)
     }
 
@@ -155,7 +155,7 @@ import Testing
             joined.installed.keys.filter { $0.hasPrefix(Self.manifests) } == [Self.manifests + "/traefik.yaml.skip"])
         #expect(joined.found.k3s.list("service-cidr") == ["10.96.0.0/16"])
         for (name, value) in [("flannel-backend", "none"), ("token", "mine")] {
-            #expect(throws: Refusal.self) {
+            #expect(throws: PlanRefusal.self) {
                 try HostPlan.join(invitation, SetupRequest(), on: host.changed { $0.set(name, value) }.found)
             }
         }

@@ -79,7 +79,7 @@ import Testing
         request.key?.k3sToken = ""
         var backup = BackupFacts()
         (backup.location, backup.hasK3sData) = ("/mnt/nas/martlet", true)
-        let refusal = #expect(throws: Refusal.self) {
+        let refusal = #expect(throws: PlanRefusal.self) {
             try HostPlan.restore(request, from: backup, on: ModelHost.onSQLite.found)
         }
         #expect(refusal?.description.contains("needs the token") == true)
@@ -92,6 +92,6 @@ import Testing
         let renamed = ModelHost.single.changed {
             $0.found.handMade = [("/etc/default/martlet", Settings([Settings.name: "my pi"]))]
         }
-        #expect(throws: Refusal.self) { try renamed.found.checkRestore() }
+        #expect(throws: PlanRefusal.self) { try renamed.found.checkRestore() }
     }
 }

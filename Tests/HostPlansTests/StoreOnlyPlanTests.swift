@@ -35,7 +35,7 @@ import Testing
         var old = Self.server
         old.release = "0.6.0"
         for others in [[], [old], [ModelHost.partner], [Self.server, Self.server]] {
-            #expect(throws: Refusal.self) { try invite(beside: others) }
+            #expect(throws: PlanRefusal.self) { try invite(beside: others) }
         }
     }
 
@@ -59,13 +59,13 @@ import Testing
             Self.invitation, SetupRequest(),
             on: PlanTableTests.invited.changed { $0.found.installed.insert(.k3sAgent) }.found)
         let server = ModelHost.single.changed { $0.found.answering = [Self.server.peerURL] }
-        #expect(throws: Refusal.self) { try HostPlan.join(Self.invitation, SetupRequest(), on: server.found) }
+        #expect(throws: PlanRefusal.self) { try HostPlan.join(Self.invitation, SetupRequest(), on: server.found) }
         var backups = SetupRequest()
         backups.backupLocation = "/mnt/nas"
         let host = Self.joined.found
-        #expect(throws: Refusal.self) { try HostPlan.setup(backups, on: host) }
-        #expect(throws: Refusal.self) { try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: host) }
-        #expect(throws: Refusal.self) { try HostPlan.restore(RestoreRequest(), from: BackupFacts(), on: host) }
+        #expect(throws: PlanRefusal.self) { try HostPlan.setup(backups, on: host) }
+        #expect(throws: PlanRefusal.self) { try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: host) }
+        #expect(throws: PlanRefusal.self) { try HostPlan.restore(RestoreRequest(), from: BackupFacts(), on: host) }
     }
 
     @Test(
@@ -101,7 +101,7 @@ import Testing
         #expect(steps.first == .removeStoreOnly(9, through: ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]))
         #expect(steps.contains(.removeMember(1, through: ["https://10.0.0.2:2379"])))
         // The other server and the store-only member are no cluster to leave behind.
-        #expect(throws: Refusal.self) {
+        #expect(throws: PlanRefusal.self) {
             try HostPlan.leave(on: host.changed { $0.found.answering = [Self.nas.peerURL] }.found)
         }
         let third = try HostPlan.leave(on: ModelHost.member(beside: [Self.server, ModelHost.third, Self.nas]).found)
@@ -111,7 +111,7 @@ import Testing
     @Test func restoreSaysHowToStopAContainer() {
         var backup = BackupFacts()
         backup.location = HostPath.localBackups
-        let refusal = #expect(throws: Refusal.self) {
+        let refusal = #expect(throws: PlanRefusal.self) {
             try HostPlan.restore(
                 RestoreRequest(), from: backup, on: ModelHost.member(beside: [Self.server, Self.nas]).found)
         }

@@ -5,7 +5,7 @@ import Testing
 /// Moves from an embedded etcd that is full, has lost a server, runs over a VPN, is scraped, or was copied.
 @Suite struct TroubledEtcdTests {
     private func refusal(_ host: ModelHost, _ command: Situation.Command = .setup()) -> String {
-        #expect(throws: Refusal.self) { try Situation("", host, command).plan(on: host.found) }?.description ?? ""
+        #expect(throws: PlanRefusal.self) { try Situation("", host, command).plan(on: host.found) }?.description ?? ""
     }
 
     @Test func aFullEtcdMovesAndACorruptOneDoesNot() throws {

@@ -92,7 +92,7 @@ package struct BackupTurn: Sendable {
     }
 
     /// The writes that the location has refused, and has not taken since.
-    var refusals: [Refusal] { [activeLink?.refusal, snapshots.refusal].compactMap { $0 } }
+    var refusals: [RefusedWrites] { [activeLink?.refusal, snapshots.refusal].compactMap { $0 } }
 
     /// A new leader knows nothing of the location, so it lags until it has taken a chain over.
     private mutating func noteRole() {
@@ -146,10 +146,12 @@ enum Obstacle {
 }
 
 /// Writes that the location has refused in a row.
-struct Refusal: Sendable {
+struct RefusedWrites: Sendable {
     var count = 0
     /// True if the location has said that it has no room. Some servers only say that access is denied.
     var isFull = false
 
-    func repeated(by failure: BackupFailure) -> Refusal { Refusal(count: count + 1, isFull: failure.kind == .full) }
+    func repeated(by failure: BackupFailure) -> RefusedWrites {
+        RefusedWrites(count: count + 1, isFull: failure.kind == .full)
+    }
 }

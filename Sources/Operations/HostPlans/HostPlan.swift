@@ -70,7 +70,7 @@ package struct Line: Equatable, Sendable, CustomStringConvertible {
 }
 
 /// The reason why there is no plan, with its remedy.
-package struct Refusal: Error, Equatable, CustomStringConvertible {
+package struct PlanRefusal: Error, Equatable, CustomStringConvertible {
     package let description: String
     /// Set if a yes to a question may stand for `--afresh` or `--no-afresh`. The question names what is given up.
     package var offer: Offer?

@@ -50,7 +50,7 @@ package struct HostCommand {
             return try await self.join(try Invitation(code: join.code), join.request)
         }
         var request = request
-        do throws(Refusal) { _ = try HostPlan.setup(request, on: host) } catch {
+        do throws(PlanRefusal) { _ = try HostPlan.setup(request, on: host) } catch {
             if !isDryRun { try await StepRunner(on: host).run(error.checks[...]) }
             guard let offer = error.offer, !isAgreed, !isDryRun, let isTaken = Self.ask(offer.question) else {
                 throw error
@@ -95,7 +95,7 @@ package struct HostCommand {
         try Self.addFindings(for: backup, to: &host)
         host.answering = HostNetwork.answering(host.otherMembers(besides: backup).map(\.peerURL))
         let plan: HostPlan
-        do throws(Refusal) { plan = try HostPlan.restore(request, from: backup, on: host) } catch {
+        do throws(PlanRefusal) { plan = try HostPlan.restore(request, from: backup, on: host) } catch {
             Self.show(error.summary)
             throw error
         }

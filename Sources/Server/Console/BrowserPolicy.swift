@@ -26,17 +26,17 @@ package struct BrowserPolicy: Sendable {
     }
 
     /// Refuses DNS rebinding: a site points its own name to the member. With TLS, the certificate prevents that.
-    func checkHost(_ request: HTTPRequest) throws(Refusal) {
+    func checkHost(_ request: HTTPRequest) throws(ConsoleError) {
         let name = request.hostName.lowercased()
         if request.connection.isSecure || names.contains(name) { return }
         // A page cannot set a header that begins with "sec-".
         let isTool = request.header("sec-martlet-tool") != nil
         if !hasWhitelist, isTool || (try? SocketAddress(ipAddress: name, port: 0)) != nil { return }
-        throw Refusal(421, "the console is not served under the host name of the request: see --host-whitelist")
+        throw ConsoleError(421, "the console is not served under the host name of the request: see --host-whitelist")
     }
 
     /// Refuses requests of other sites. They could not read the answer, but could start scans and time them.
-    func checkOrigin(_ request: HTTPRequest) throws(Refusal) {
-        if request.isCrossOrigin { throw Refusal(403, "the console does not answer requests of other web sites") }
+    func checkOrigin(_ request: HTTPRequest) throws(ConsoleError) {
+        if request.isCrossOrigin { throw ConsoleError(403, "the console does not answer requests of other web sites") }
     }
 }

@@ -19,13 +19,13 @@ package final class ConsoleEndpoints: HTTPResponder {
 
         /// The store as the event loop sees it, for the start of a scan.
         let store: ScannedStore
-        let identify: (HTTPRequest) throws(Refusal) -> Viewer
+        let identify: (HTTPRequest) throws(ConsoleError) -> Viewer
         let signIn: (HTTPRequest, HTTPReply) -> Void
         let read: Read
         let onDamage: (StoreError) -> Void
 
         package init(
-            store: ScannedStore, identify: @escaping (HTTPRequest) throws(Refusal) -> Viewer,
+            store: ScannedStore, identify: @escaping (HTTPRequest) throws(ConsoleError) -> Viewer,
             signIn: @escaping (HTTPRequest, HTTPReply) -> Void, read: @escaping Read,
             onDamage: @escaping (StoreError) -> Void
         ) {
@@ -64,10 +64,10 @@ package final class ConsoleEndpoints: HTTPResponder {
         }
         reply.commonHeaders = BrowserPolicy.headers
         let path = String(request.path.dropFirst(Self.root.count))
-        do throws(Refusal) {
+        do throws(ConsoleError) {
             try policy.checkHost(request)
             guard request.method == (path == "/api/sign-in" ? "POST" : "GET") else {
-                throw Refusal(405, "Method Not Allowed")
+                throw ConsoleError(405, "Method Not Allowed")
             }
             guard path.hasPrefix("/api/") else { return reply.send(try file(path)) }
             try policy.checkOrigin(request)
@@ -77,7 +77,7 @@ package final class ConsoleEndpoints: HTTPResponder {
 
     package func readsAsItArrives(_ request: HTTPRequest) -> Bool { others.readsAsItArrives(request) }
 
-    private func file(_ path: String) throws(Refusal) -> HTTPResponse {
+    private func file(_ path: String) throws(ConsoleError) -> HTTPResponse {
         // The page's links are relative, so that it works behind a proxy.
         if path.isEmpty { return HTTPResponse(status: 302, headers: [("location", "console/")]) }
         let name = path == "/" ? "index.html" : String(path.dropFirst())
@@ -89,7 +89,7 @@ package final class ConsoleEndpoints: HTTPResponder {
         return HTTPResponse(status: 200, headers: [("content-type", type)], body: body)
     }
 
-    private func answer(_ name: String, _ request: HTTPRequest, _ reply: HTTPReply) throws(Refusal) {
+    private func answer(_ name: String, _ request: HTTPRequest, _ reply: HTTPReply) throws(ConsoleError) {
         if name == "sign-in", let keys { return keys.signIn(request, reply) }
         let viewer = try keys?.identify(request) ?? .withoutKeys
         let query = HTTPQuery(request.query)
@@ -145,19 +145,21 @@ extension HTTPReply {
         send(HTTPResponse(status: 200, headers: [("content-type", "application/json")], body: body))
     }
 
-    func send(_ refusal: Refusal) { send(HTTPResponse(status: refusal.status, text: refusal.message + "\n")) }
+    func send(_ refusal: ConsoleError) { send(HTTPResponse(status: refusal.status, text: refusal.message + "\n")) }
 }
 
 extension HTTPQuery {
-    func number(_ name: String) throws(Refusal) -> Int64? {
+    func number(_ name: String) throws(ConsoleError) -> Int64? {
         guard let text = values(name).first else { return nil }
-        guard let number = Int64(text), number >= 0 else { throw Refusal(400, "\(name) must be a number from 0 on") }
+        guard let number = Int64(text), number >= 0 else {
+            throw ConsoleError(400, "\(name) must be a number from 0 on")
+        }
         return number
     }
 
-    func key(_ name: String) throws(Refusal) -> Bytes? {
+    func key(_ name: String) throws(ConsoleError) -> Bytes? {
         guard let text = values(name).first else { return nil }
-        guard let key = KeyText.decode(text) else { throw Refusal(400, "\(name) has a malformed escape") }
+        guard let key = KeyText.decode(text) else { throw ConsoleError(400, "\(name) has a malformed escape") }
         return key
     }
 }

@@ -49,14 +49,14 @@ final class KeyRequest {
         if isAdmitted { monitor.keyRequests.withLock { $0.giveBack(for: viewer) } }
     }
 
-    func answer(_ kind: Kind, _ query: HTTPQuery) throws(Refusal) {
-        guard isAdmitted else { throw Refusal(429, "etcdserver: too many requests") }
+    func answer(_ kind: Kind, _ query: HTTPQuery) throws(ConsoleError) {
+        guard isAdmitted else { throw ConsoleError(429, "etcdserver: too many requests") }
         switch kind {
         case .usage: try sendUsage(query)
         case .keys:
             run(ListingScan(scope: scope, prefix: try query.key("prefix") ?? "", from: try query.key("from") ?? ""))
         case .versions, .value:
-            guard let key = try query.key("key") else { throw Refusal(400, "etcdserver: key is not provided") }
+            guard let key = try query.key("key") else { throw ConsoleError(400, "etcdserver: key is not provided") }
             guard scope.contains(key) else { throw .denied }
             let revision = try query.number("revision") ?? 0
             guard kind == .versions else { return readValue(key, revision) }
@@ -64,7 +64,7 @@ final class KeyRequest {
         }
     }
 
-    private func sendUsage(_ query: HTTPQuery) throws(Refusal) {
+    private func sendUsage(_ query: HTTPQuery) throws(ConsoleError) {
         let root = try query.key("root") ?? "/registry/"
         let grouping = try query.key("prefix").map(KeyGrouping.level) ?? .resources(root: root)
         let recent =
@@ -77,7 +77,8 @@ final class KeyRequest {
 
     /// Runs `work` on a thread that may wait for the disk. Sends its error, or that of `then`, to the client.
     private func read<Value>(
-        _ work: @escaping (ScannedStore) throws(StoreError) -> Value, then: @escaping (Value) throws(Refusal) -> Void
+        _ work: @escaping (ScannedStore) throws(StoreError) -> Value,
+        then: @escaping (Value) throws(ConsoleError) -> Void
     ) {
         let errand = Errand(work)
         let run: @Sendable (ScannedStore) -> Void = { store in
@@ -87,7 +88,7 @@ final class KeyRequest {
         }
         access.read(reply, run) { [self] in
             switch errand.result {
-            case .success(let value): do throws(Refusal) { try then(value) } catch { reply.send(error) }
+            case .success(let value): do throws(ConsoleError) { try then(value) } catch { reply.send(error) }
             case .failure(let error): reply.send(refusal(error))
             case nil: invariantFailed("a read has ended without a result")
             }
@@ -97,14 +98,14 @@ final class KeyRequest {
     private func readValue(_ key: Bytes, _ revision: Int64) {
         read { (store) throws(StoreError) -> Bytes? in
             try store.value(of: key, revision: revision)
-        } then: { [self] (value) throws(Refusal) in
+        } then: { [self] (value) throws(ConsoleError) in
             try send(value)
         }
     }
 
-    private func send(_ value: Bytes?) throws(Refusal) {
+    private func send(_ value: Bytes?) throws(ConsoleError) {
         try confirmRights()
-        guard let value else { throw Refusal(404, "etcdserver: key not found") }
+        guard let value else { throw ConsoleError(404, "etcdserver: key not found") }
         let headers = [
             ("content-type", "application/octet-stream"), ("content-disposition", "attachment"),
             ("x-value-bytes", "\(value.count)"),
@@ -121,7 +122,7 @@ final class KeyRequest {
             var report: (any Report)?
             repeat { report = try scan.step(store) } while report == nil && NIODeadline.now() < end
             return report
-        } then: { [self] (report) throws(Refusal) in
+        } then: { [self] (report) throws(ConsoleError) in
             guard let report else { return run(scan) }
             try confirmRights()
             reply.send(report)
@@ -129,17 +130,17 @@ final class KeyRequest {
     }
 
     /// Checks the viewer's permissions again. If one was revoked during the read, the read may have seen later writes.
-    private func confirmRights() throws(Refusal) {
+    private func confirmRights() throws(ConsoleError) {
         if try access.identify(request).keys.get() != scope { throw .denied }
     }
 
-    private func refusal(_ error: StoreError) -> Refusal {
+    private func refusal(_ error: StoreError) -> ConsoleError {
         switch error {
-        case .compacted: return Refusal(410, "etcdserver: mvcc: required revision has been compacted")
-        case .futureRevision: return Refusal(400, "etcdserver: mvcc: required revision is a future revision")
+        case .compacted: return ConsoleError(410, "etcdserver: mvcc: required revision has been compacted")
+        case .futureRevision: return ConsoleError(400, "etcdserver: mvcc: required revision is a future revision")
         default:
             access.onDamage(error)
-            return Refusal(500, "the store cannot be read")
+            return ConsoleError(500, "the store cannot be read")
         }
     }
 }

@@ -6,9 +6,9 @@ package struct Viewer: Sendable {
     let name: String
     /// True if the caller may see the addresses and the users of other clients.
     let isAdministrator: Bool
-    let keys: Result<KeyScope, Refusal>
+    let keys: Result<KeyScope, ConsoleError>
 
-    package init(name: String, isAdministrator: Bool, keys: Result<KeyScope, Refusal>) {
+    package init(name: String, isAdministrator: Bool, keys: Result<KeyScope, ConsoleError>) {
         self.name = name
         self.isAdministrator = isAdministrator
         self.keys = keys
@@ -16,7 +16,7 @@ package struct Viewer: Sendable {
 
     static let withoutKeys = Viewer(
         name: "", isAdministrator: false,
-        keys: .failure(Refusal(403, "This port shows no keys. Open the console on a client URL of the member.")))
+        keys: .failure(ConsoleError(403, "This port shows no keys. Open the console on a client URL of the member.")))
 
     func visiblePart(of report: MemberReport) -> MemberReport {
         var report = report
@@ -26,7 +26,7 @@ package struct Viewer: Sendable {
 }
 
 /// An HTTP status, and a sentence that the page shows.
-package struct Refusal: Error {
+package struct ConsoleError: Error {
     let status: Int
     let message: String
 
@@ -35,6 +35,6 @@ package struct Refusal: Error {
         self.message = message
     }
 
-    static let notFound = Refusal(404, "404 page not found")
-    static let denied = Refusal(403, "etcdserver: permission denied")
+    static let notFound = ConsoleError(404, "404 page not found")
+    static let denied = ConsoleError(403, "etcdserver: permission denied")
 }

@@ -11,7 +11,7 @@ struct ChainLink: Sendable {
     var hasSnapshot: Bool
     /// A piece that the location may have or lack. It is repeated under its name.
     var pending: [ChangeBatch]?
-    var refusal: Refusal?
+    var refusal: RefusedWrites?
     /// The pieces that were written and could not be read back yet. They are not sent again.
     var unread: [BackupReceipt] = []
     /// The time of the oldest change that is not known to be at the location, if the backlog does not show it.
@@ -69,7 +69,7 @@ extension BackupTurn {
             guard changes.link?.unread.isEmpty == false else { return .verify(receipt) }
             return noteSent(receipt, isRead: false)
         case (.send, .failed(let failure)):
-            let refusal = (changes.link?.refusal ?? Refusal()).repeated(by: failure)
+            let refusal = (changes.link?.refusal ?? RefusedWrites()).repeated(by: failure)
             changes.link?.refusal = refusal
             // From then on the other lane repeats its attempts by itself.
             effects.wakesOtherLane = refusal.count <= 2

@@ -38,7 +38,7 @@ struct SnapshotLane: Sendable {
     var verified: Attempt?
     /// A snapshot of another process that is for the present recipients.
     var fit: String?
-    var refusal: Refusal?
+    var refusal: RefusedWrites?
     /// True if the last pruning after a refusal found nothing to remove.
     var hasTriedRoom = false
     var lastSuccessSeconds = 0
@@ -200,7 +200,7 @@ extension BackupTurn {
         effects.notices.append(.snapshotFailed(failure.text))
         // Only a listing may put the file into the inventory: one that does not exist would displace an older snapshot.
         if let receipt = failure.receipt { noteWritten(receipt) }
-        snapshots.refusal = (snapshots.refusal ?? Refusal()).repeated(by: failure)
+        snapshots.refusal = (snapshots.refusal ?? RefusedWrites()).repeated(by: failure)
         snapshots.round.isRefused = true
         snapshots.round.hasMadeRoom = false
         return beginInventory()

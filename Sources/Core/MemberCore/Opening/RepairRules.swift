@@ -9,7 +9,7 @@ package import MartletWriteAheadLog
 /// The member keeps its log and its vote, so it forgets no promise. Any image of the same history will do if the log
 /// continues it: the member applies the rest again. To the other members a repair is a restart.
 package struct RepairRules: Sendable {
-    package enum Refusal: Error, Equatable, CustomStringConvertible {
+    package enum RepairRefusal: Error, Equatable, CustomStringConvertible {
         /// The log begins after the image. A later image may do.
         case tooOld
         case otherFounding
@@ -66,7 +66,7 @@ package struct RepairRules: Sendable {
     /// Checks the meta entries of a complete image whose last entry is `last`, and marks the image as installed.
     ///
     /// - Parameter founding: this member's (`StateMachine.bootstrap`); 0 if it is unknown.
-    package func accept(_ meta: inout [MetaChange], last: EntryID, bootstrap: UInt64) -> Refusal? {
+    package func accept(_ meta: inout [MetaChange], last: EntryID, bootstrap: UInt64) -> RepairRefusal? {
         func value(_ key: Bytes) -> Bytes? { meta.first { $0.key == key }?.value }
         let theirs = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian) ?? 0
         if bootstrap != 0, theirs != 0, theirs != bootstrap { return .otherFounding }

@@ -7,7 +7,7 @@ import Synchronization
 /// Decides about a snapshot from another member in three steps: at its offer, at its header, and at its end. The member
 /// keeps running meanwhile, so the caller makes a new value for each step. `SnapshotInstall` follows.
 package struct SnapshotReceiver {
-    package enum Refusal: Error, Equatable, CustomStringConvertible {
+    package enum SnapshotRefusal: Error, Equatable, CustomStringConvertible {
         case notNews
         case notAsOffered
         case otherCluster
@@ -48,7 +48,7 @@ package struct SnapshotReceiver {
     }
 
     /// Checks the values in the image's header.
-    package func refusal(clusterID: UInt64, appliedIndex: LogIndex) -> Refusal? {
+    package func refusal(clusterID: UInt64, appliedIndex: LogIndex) -> SnapshotRefusal? {
         if clusterID != self.clusterID { return .otherCluster }
         if appliedIndex != index { return .notAsOffered }
         return index > committed.index ? nil : .notNews
@@ -56,7 +56,7 @@ package struct SnapshotReceiver {
 
     /// Compares the history in a complete image's meta entries with this member's, and marks the image as installed. An
     /// image of an earlier version has no history and is accepted.
-    package func accept(_ meta: inout [MetaChange]) -> Refusal? {
+    package func accept(_ meta: inout [MetaChange]) -> SnapshotRefusal? {
         let history = meta.first { $0.key == MetaKeys.terms }?.value.flatMap(TermHistory.init)
         if committed.index <= index, let term = history?.term(at: committed.index), term != committed.term {
             return .otherHistory(committed.index, proof: offer.offering(index: committed.index, term: term))

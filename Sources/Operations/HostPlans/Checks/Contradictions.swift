@@ -11,42 +11,42 @@ extension HostFacts {
     /// Throws if a hand-made setting contradicts the commands' own files, and names all of them.
     ///
     /// - Parameter asStoreOnly: True if the host's k3s does not matter; nil for the host's present role.
-    package func checkHandMadeSettings(asStoreOnly: Bool? = nil) throws(Refusal) {
+    package func checkHandMadeSettings(asStoreOnly: Bool? = nil) throws(PlanRefusal) {
         guard installed.contains(.martlet) else {
-            throw Refusal("systemd has no unit martlet.service: install the package, or the tarball's units")
+            throw PlanRefusal("systemd has no unit martlet.service: install the package, or the tarball's units")
         }
         let all = serviceContradictions + (asStoreOnly ?? isStoreOnly ? [] : k3sContradictions)
         guard let first = all.first else { return }
-        throw Refusal(all.count == 1 ? first : "these settings are in the way:" + all.map { "\n  " + $0 }.joined())
+        throw PlanRefusal(all.count == 1 ? first : "these settings are in the way:" + all.map { "\n  " + $0 }.joined())
     }
 
     /// Throws if the user has given k3s another token than the cluster's.
-    package func checkHandMadeToken(against token: String) throws(Refusal) {
+    package func checkHandMadeToken(against token: String) throws(PlanRefusal) {
         if let secret = k3s.handMadeSecret, !token.isEmpty, secret != token { throw refusalOfHandMadeToken }
     }
 
-    var refusalOfHandMadeToken: Refusal {
+    var refusalOfHandMadeToken: PlanRefusal {
         let (origin, name) = (k3s.handMadeToken?.origin ?? "", k3s.handMadeToken?.name ?? "")
-        return Refusal("\(origin) gives k3s another token than that of this cluster: remove `\(name)` there")
+        return PlanRefusal("\(origin) gives k3s another token than that of this cluster: remove `\(name)` there")
     }
 
     /// Throws if k3s would not use its SQLite without the commands' files.
     ///
     /// - Parameter isChosen: True if the user has asked for SQLite. `HostFile.k3sSQLite` then overrides those settings.
-    func checkWayToSQLite(isChosen: Bool) throws(Refusal) {
+    func checkWayToSQLite(isChosen: Bool) throws(PlanRefusal) {
         let others = ["datastore-endpoint", "cluster-init", "server"].compactMap(k3s.handMade).filter(\.isOn)
         guard
             let other = others.first(where: { !isChosen || k3s.overrides($0, .k3sSQLite) && $0.name.hasPrefix("data") })
         else { return }
         let choice = isChosen ? "" : ", or choose with --to sqlite or --to etcd"
-        throw Refusal(
+        throw PlanRefusal(
             "\(other.origin) sets \(other.name), which would keep k3s from using SQLite: remove it first\(choice)")
     }
 
     /// Throws if the store's folder is a link that leads nowhere.
-    func checkStoreDisk() throws(Refusal) {
+    func checkStoreDisk() throws(PlanRefusal) {
         guard disks.isStoreTargetMissing, let target = disks.storeTarget else { return }
-        throw Refusal(
+        throw PlanRefusal(
             "\(HostPath.data) is a link to \(target), which is missing. Mount its disk. If that is lost, run `rm "
                 + "\(HostPath.data)`, and then `martletctl restore`, or `martletctl join` with a new code")
     }

@@ -1,32 +1,32 @@
 /// The checks that several plans share.
 extension HostFacts {
     /// Throws if the service cannot keep backups there.
-    func checkLocation(_ location: String) throws(Refusal) {
+    func checkLocation(_ location: String) throws(PlanRefusal) {
         if location.hasPrefix("s3://") { return try checkCurlLibrary() }
         guard location.hasPrefix("/"), !location.contains(where: \.isNewline) else {
-            throw Refusal("the backup location must be a folder or s3://BUCKET/PREFIX")
+            throw PlanRefusal("the backup location must be a folder or s3://BUCKET/PREFIX")
         }
         let parts = location.split(separator: "/")
         let hidden = ["usr", "boot", "efi", "etc", "home", "root", "tmp", "var/tmp", "run", "dev", "var/lib/martlet"]
         if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
-            throw Refusal("the service keeps no backups below /\(top): choose a folder below /mnt or /srv")
+            throw PlanRefusal("the service keeps no backups below /\(top): choose a folder below /mnt or /srv")
         }
         if parts.starts(with: k3s.dataFolder.split(separator: "/")) {
-            throw Refusal("k3s' uninstaller erases \(k3s.dataFolder): choose a folder outside of it")
+            throw PlanRefusal("k3s' uninstaller erases \(k3s.dataFolder): choose a folder outside of it")
         }
-        if let problem = folders[location]?.problem { throw Refusal(problem) }
+        if let problem = folders[location]?.problem { throw PlanRefusal(problem) }
     }
 
-    func checkPorts() throws(Refusal) {
+    func checkPorts() throws(PlanRefusal) {
         guard let port = takenPorts.first else { return }
-        throw Refusal("another program listens on port \(port), which Martlet needs: `ss -ltnp` names it")
+        throw PlanRefusal("another program listens on port \(port), which Martlet needs: `ss -ltnp` names it")
     }
 
-    func checkCurlLibrary() throws(Refusal) {
-        guard hasCurlLibrary else { throw Refusal("backups in a bucket need libcurl: apt-get install libcurl4") }
+    func checkCurlLibrary() throws(PlanRefusal) {
+        guard hasCurlLibrary else { throw PlanRefusal("backups in a bucket need libcurl: apt-get install libcurl4") }
     }
 
-    func checkSQLiteLibrary() throws(Refusal) {
-        guard hasSQLiteLibrary else { throw Refusal("SQLite's library is missing: apt-get install libsqlite3-0") }
+    func checkSQLiteLibrary() throws(PlanRefusal) {
+        guard hasSQLiteLibrary else { throw PlanRefusal("SQLite's library is missing: apt-get install libsqlite3-0") }
     }
 }

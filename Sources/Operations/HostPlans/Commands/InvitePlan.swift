@@ -8,15 +8,17 @@ extension HostPlan {
     package static func invite(
         replacing replaced: String?, address: String?, seconds: Int64, electionTimers: String? = nil,
         isStoreOnly: Bool = false, on host: HostFacts
-    ) throws(Refusal) -> HostPlan {
+    ) throws(PlanRefusal) -> HostPlan {
         let state = host.state
-        guard !host.isStoreOnly else { throw Refusal("this host is a store-only member: run this command on a server") }
+        guard !host.isStoreOnly else {
+            throw PlanRefusal("this host is a store-only member: run this command on a server")
+        }
         if state.isSetUp, state.holder == .lostStore, state.progress == .idle {
-            throw Refusal("\(HostPath.data) has lost its data: run this command on another member")
+            throw PlanRefusal("\(HostPath.data) has lost its data: run this command on another member")
         }
         guard state.isSetUp, state.progress.leavesDataAlone, let store = host.store else {
             let command = state.progress.unfinishedWork?.command ?? "martletctl setup"
-            throw Refusal("this host is not set up, or not to the end: run `\(command)` first")
+            throw PlanRefusal("this host is not set up, or not to the end: run `\(command)` first")
         }
         try host.checkNoCopy()
         var lost: [StoreFacts.Member] = []
@@ -25,7 +27,7 @@ extension HostPlan {
         }
         if isStoreOnly || store.hasQuorum && lost.count == 1 && lost[0].isStoreOnly {
             guard lost.allSatisfy(\.isStoreOnly), address == nil, electionTimers == nil else {
-                throw Refusal(
+                throw PlanRefusal(
                     "a store-only member replaces no server, and needs no --address or --election-timers here")
             }
             return try inviteStoreOnly(to: store, seconds: seconds, on: host)
@@ -34,12 +36,12 @@ extension HostPlan {
         var forcing: [Step] = []
         if !store.hasQuorum, !store.others.isEmpty {
             if let old = lost.first(where: { host.answering.contains($0.peerURL) }) {
-                throw Refusal(
+                throw PlanRefusal(
                     "the cluster has no majority, although \(old.title) answers: `martletctl doctor` says what keeps it"
                 )
             }
             guard store.others.allSatisfy(lost.contains) else {
-                throw Refusal(
+                throw PlanRefusal(
                     "the cluster has no majority. Start its members; `martletctl doctor` says what keeps them. If all "
                         + "others are lost for good, give --replace \(store.others.map(\.title).joined(separator: ","))"
                 )
@@ -50,7 +52,7 @@ extension HostPlan {
             after.store?.contents = StoreFacts.Contents()
             after.store?.contents?.hasK3sData = true
         } else if lost.count > 1 {
-            throw Refusal("the cluster has its majority: replace one member at a time")
+            throw PlanRefusal("the cluster has its majority: replace one member at a time")
         }
         var request = SetupRequest()
         request.isGrowing = true
@@ -87,13 +89,13 @@ extension HostPlan {
     /// Nil if an interrupted `invite` has removed the member already.
     private static func predecessor(
         _ name: String, in store: StoreFacts, on host: HostFacts
-    ) throws(Refusal) -> StoreFacts.Member? {
+    ) throws(PlanRefusal) -> StoreFacts.Member? {
         if let old = store.others.first(where: { $0.title == name || $0.id == UInt64(name, radix: 16) }) { return old }
-        if store.own?.name == name { throw Refusal("\(name) is this host: run the command on a member that stays") }
+        if store.own?.name == name { throw PlanRefusal("\(name) is this host: run the command on a member that stays") }
         // After a power cut, the store's file may not have the name of a new member yet.
         if !store.hasQuorum, store.others.count == 1, store.others[0].name.isEmpty { return store.others[0] }
         if store.others.isEmpty, host.state.progress == .changing { return nil }
         let others = store.others.isEmpty ? "none" : store.others.map(\.title).joined(separator: ", ")
-        throw Refusal("no member is named \(name); the others are: \(others). To add a host, leave out --replace")
+        throw PlanRefusal("no member is named \(name); the others are: \(others). To add a host, leave out --replace")
     }
 }

@@ -3,7 +3,7 @@ extension HostPlan {
     /// - Parameter request: Only its name, its address and `keepsK3sSettings` count.
     package static func join(
         _ invitation: Invitation, _ request: SetupRequest, on host: HostFacts
-    ) throws(Refusal) -> HostPlan {
+    ) throws(PlanRefusal) -> HostPlan {
         if invitation.isStoreOnly { return try joinStoreOnly(invitation, request, on: host) }
         try host.checkHandMadeSettings(asStoreOnly: false)
         try host.checkStoreDisk()
@@ -27,7 +27,7 @@ extension HostPlan {
     /// - Parameter isResumed: True if the old data is set aside already, and the members may have admitted this host.
     private static func enrol(
         _ invitation: Invitation, _ request: SetupRequest, isResumed: Bool, on host: HostFacts
-    ) throws(Refusal) -> HostPlan {
+    ) throws(PlanRefusal) -> HostPlan {
         var plan = HostPlan()
         var request = request
         // A card that was copied from a member has that member's name and address in its settings.
@@ -52,7 +52,7 @@ extension HostPlan {
         if let folder = invitation.settings[Settings.location] {
             try host.checkLocation(folder)
             if invitation.hasBackupsElsewhere, host.folders[folder]?.isOnStoreDisk == true {
-                throw Refusal("the cluster's backups go to \(folder), which is not mounted on this host: mount it")
+                throw PlanRefusal("the cluster's backups go to \(folder), which is not mounted on this host: mount it")
             }
             plan.steps.append(.prepareDirectory(folder))
             plan.tellOfSplitBackups(in: folder, on: host)
@@ -96,31 +96,31 @@ extension HostPlan {
     }
 
     static func check(_ invitation: Invitation, for member: MemberSettings, on host: HostFacts)
-        throws(Refusal)
+        throws(PlanRefusal)
     {
         if invitation.peerURLs.contains(where: host.isOwn) {
-            throw Refusal("this host's address is that of a member: run `martletctl join` on the new host")
+            throw PlanRefusal("this host's address is that of a member: run `martletctl join` on the new host")
         }
         if let store = host.store, store.contents != nil, !store.isCopy, store.own?.isLearner == false,
             !store.others.isEmpty
         {
             let others = store.others.map(\.title).joined(separator: ", ")
-            throw Refusal("this host is a member beside \(others): run `martletctl leave` first")
+            throw PlanRefusal("this host is a member beside \(others): run `martletctl leave` first")
         }
         if host.now > invitation.expiry {
-            throw Refusal("the code has expired, or this host's clock is ahead: run `martletctl invite` again")
+            throw PlanRefusal("the code has expired, or this host's clock is ahead: run `martletctl invite` again")
         }
         if let secret = host.k3s.handMadeSecret, let hint = invitation.tokenHint, Invitation.hint(of: secret) != hint {
             throw host.refusalOfHandMadeToken
         }
         if invitation.names.contains(member.name) {
-            throw Refusal(
+            throw PlanRefusal(
                 "the cluster has a member named \(member.name). Give this one another --name, or use the code of "
                     + "`martletctl invite --replace \(member.name)`")
         }
         guard invitation.peerURLs.contains(where: host.answering.contains) else {
             let urls = invitation.peerURLs.joined(separator: ", ")
-            throw Refusal("no member answers at \(urls): open the ports 2379 and 2380 between the hosts")
+            throw PlanRefusal("no member answers at \(urls): open the ports 2379 and 2380 between the hosts")
         }
         try host.checkPorts()
     }
@@ -156,9 +156,9 @@ extension Invitation {
     }
 
     /// Throws if the user's own timers could give a component two leaders.
-    fileprivate func checkElections(on host: HostFacts) throws(Refusal) {
+    fileprivate func checkElections(on host: HostFacts) throws(PlanRefusal) {
         guard elections.choice != nil, !electionPlan(on: host).rivals.isEmpty else { return }
-        throw Refusal(
+        throw PlanRefusal(
             "this host has its own leader-elect timers. Beside the cluster's, and with k3s before 1.27, they could give "
                 + "a controller two leaders. Remove them, or give --keep-k3s-settings")
     }

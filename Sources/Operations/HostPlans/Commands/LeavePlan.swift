@@ -11,7 +11,7 @@ extension HostPlan {
     }
 
     /// - Parameter choice: Where the last member puts the data; nil for where it came from.
-    package static func leave(to choice: K3sDatastore? = nil, on host: HostFacts) throws(Refusal) -> HostPlan {
+    package static func leave(to choice: K3sDatastore? = nil, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         if host.isStoreOnly { return try leaveAsStoreOnly(on: host) }
         if let plan = try leaveAfterStoreOnly(to: choice, on: host) { return plan }
         let state = host.state
@@ -19,7 +19,9 @@ extension HostPlan {
         case .leavingEtcd(let member): return try leaveEtcd(resuming: member, on: host)
         case .idle where !state.isSetUp:
             if host.k3s.etcd != nil { return try leaveEtcd(resuming: nil, on: host) }
-            guard host.store == nil else { throw Refusal("`martletctl setup` has not made this host: run it first") }
+            guard host.store == nil else {
+                throw PlanRefusal("`martletctl setup` has not made this host: run it first")
+            }
             return HostPlan(steps: [.report(Line("store", "this host has none"))])
         default: try host.checkHandMadeSettings()
         }
@@ -31,7 +33,7 @@ extension HostPlan {
     }
 
     private mutating func giveUpData(in state: HostState, to choice: K3sDatastore?, on host: HostFacts)
-        throws(Refusal) -> Remainder
+        throws(PlanRefusal) -> Remainder
     {
         var own = Remainder.nothing
         if host.k3s.hasSQLite { own = .cluster(uid: host.k3s.cluster?.uid, in: .sqlite) }
@@ -78,11 +80,11 @@ extension HostPlan {
         if !host.hasK3sOwnData { steps.append(.moveAsideK3s(keeping: host.k3s.usersFiles)) }
     }
 
-    private mutating func leaveOthers(on host: HostFacts) throws(Refusal) {
+    private mutating func leaveOthers(on host: HostFacts) throws(PlanRefusal) {
         guard let store = host.store else { invariantFailed("a member has a store") }
         // While the original is silent, a copy cannot be told from a host that has moved.
         if let own = store.own, let address = host.lostAddress, !host.isOwn(own.peerURL) {
-            throw Refusal(
+            throw PlanRefusal(
                 "the member \(own.title) has the address \(address), and this host has not. If this card is a copy, start "
                     + "the original, and repeat the command. If this host has moved, run `martletctl setup` first")
         }
@@ -90,7 +92,7 @@ extension HostPlan {
         let up = voters.filter { host.answering.contains($0.peerURL) }
         guard store.hasQuorum, up.count > voters.count / 2 else {
             let silent = store.others.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
-            throw Refusal(
+            throw PlanRefusal(
                 "the other members would have no majority\(silent.isEmpty ? "" : ", because \(silent) cannot vote"). "
                     + "Start them. Take out one that is lost with `martletctl member remove ID`, or in a cluster of "
                     + "two with `martletctl invite --replace NAME`")
@@ -119,14 +121,14 @@ extension HostPlan {
 
     /// Returns the datastore that gets the data.
     private mutating func giveDataBack(in state: HostState, to given: K3sDatastore?, on host: HostFacts)
-        throws(Refusal) -> K3sDatastore
+        throws(PlanRefusal) -> K3sDatastore
     {
         guard host.store != nil else {
-            throw Refusal(
+            throw PlanRefusal(
                 "\(HostPath.data) has no data to give to k3s. Mount its disk, or run `martletctl restore` first")
         }
         guard state.holder == .store else {
-            throw Refusal(
+            throw PlanRefusal(
                 "k3s has \(host.titleOfK3sData) in etcd, and the store has \(host.titleOfStore). Choose one with "
                     + "`martletctl setup` first")
         }

@@ -62,7 +62,7 @@ extension HostPlan {
 
     package static func restore(
         _ request: RestoreRequest, from backup: BackupFacts, on host: HostFacts
-    ) throws(Refusal) -> HostPlan {
+    ) throws(PlanRefusal) -> HostPlan {
         try host.checkNotStoreOnly()
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
@@ -144,7 +144,7 @@ extension HostPlan {
 
     /// Throws if other members run. The refusal has the plan, so that the user sees it before stopping them.
     private mutating func describe(_ others: [StoreFacts.Member], _ request: RestoreRequest, on host: HostFacts)
-        throws(Refusal)
+        throws(PlanRefusal)
     {
         let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
         let silent = others.map(\.title).distinct.filter { !running.contains($0) }.joined(separator: " and ")
@@ -164,7 +164,7 @@ extension HostPlan {
             let names: [String] = members.filter { $0.commandToStop == command }.map(\.title).distinct
             return "run this on \(names.joined(separator: " and ")):\n  \(command)\n"
         }
-        var refusal = Refusal(
+        var refusal = PlanRefusal(
             "other members still run, and would go on as a second cluster. If one of them is restored already, "
                 + "run `martletctl invite` there instead. Otherwise first " + stops.joined(separator: "Then ")
                 + "For a host that belongs to another cluster now, give --ignore-members")
@@ -280,7 +280,7 @@ extension HostPlan {
 
 extension HostFacts {
     /// Throws what `restore` would throw for a backup of the data that this host has now.
-    package func checkRestore() throws(Refusal) {
+    package func checkRestore() throws(PlanRefusal) {
         var backup = BackupFacts()
         backup.location = backupLocation ?? HostPath.localBackups
         backup.hasK3sData = k3s.token != nil

@@ -11,25 +11,25 @@ extension HostPlan {
     // MARK: On a server
 
     /// A cluster has at most one store-only member, so the new one replaces the present one.
-    static func inviteStoreOnly(to store: StoreFacts, seconds: Int64, on host: HostFacts) throws(Refusal)
+    static func inviteStoreOnly(to store: StoreFacts, seconds: Int64, on host: HostFacts) throws(PlanRefusal)
         -> HostPlan
     {
         let servers: [StoreFacts.Member] = store.otherServers.filter { !$0.isLearner }
         guard !servers.isEmpty else {
-            throw Refusal(
+            throw PlanRefusal(
                 "a store-only member needs two servers. Beside one, the cluster would stop if either machine failed. "
                     + "Add the second server first: martletctl invite")
         }
         guard !servers.count.isMultiple(of: 2) else {
-            throw Refusal(
+            throw PlanRefusal(
                 "\(servers.count + 1) servers need no further vote: it would not let the cluster survive more")
         }
         for server in servers {
             guard let release = server.release, store.hasQuorum else {
-                throw Refusal("\(server.title) does not respond. Start it: all servers must run for this command")
+                throw PlanRefusal("\(server.title) does not respond. Start it: all servers must run for this command")
             }
             guard !release.split(separator: ".").map({ Int($0) ?? 0 }).lexicographicallyPrecedes([0, 7]) else {
-                throw Refusal(
+                throw PlanRefusal(
                     "\(server.title) runs Martlet \(release), and a store-only member needs 0.7.0: upgrade it")
             }
         }
@@ -44,7 +44,7 @@ extension HostPlan {
 
     /// The plan of `leave` if fewer than two servers stay beside a store-only member; nil otherwise. That member is
     /// removed first, so an interruption leaves a cluster of servers.
-    static func leaveAfterStoreOnly(to choice: K3sDatastore?, on host: HostFacts) throws(Refusal) -> HostPlan? {
+    static func leaveAfterStoreOnly(to choice: K3sDatastore?, on host: HostFacts) throws(PlanRefusal) -> HostPlan? {
         guard let store = host.store, !store.isCopy, store.own?.isLearner == false, store.hasQuorum,
             let third = store.others.first(where: \.isStoreOnly), store.otherServers.count(where: { !$0.isLearner }) < 2
         else { return nil }
@@ -66,14 +66,14 @@ extension HostPlan {
     // MARK: On its own host
 
     static func joinStoreOnly(_ invitation: Invitation, _ request: SetupRequest, on host: HostFacts)
-        throws(Refusal) -> HostPlan
+        throws(PlanRefusal) -> HostPlan
     {
         let state: HostState = host.state
         if state.progress.leavesDataAlone, host.record?.invitation == invitation.id {
             return try setup(request, on: host)
         }
         guard !host.isK3sAttached, !state.isSetUp || host.isStoreOnly else {
-            throw Refusal(
+            throw PlanRefusal(
                 "this host is set up as a server, and a store-only member needs a machine of its own. Use another "
                     + "machine, or run `martletctl leave` here first")
         }
@@ -112,22 +112,22 @@ extension HostPlan {
         return plan
     }
 
-    static func setupStoreOnly(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan {
+    static func setupStoreOnly(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         let state: HostState = host.state
         guard state.progress.leavesDataAlone else {
             throw state.progress.isJoining
-                ? Refusal("a join was interrupted: repeat `martletctl join`, with a new code if need be")
+                ? PlanRefusal("a join was interrupted: repeat `martletctl join`, with a new code if need be")
                 : HostFacts.refusalOfInterruptedLeave
         }
         guard request.backupLocation == nil, request.key == nil, request.electionTimers == nil,
             request.startsAfresh == nil
         else {
-            throw Refusal(
+            throw PlanRefusal(
                 "this host is a store-only member, without backups or k3s. Run this command on the servers. To make "
                     + "this host a server, run `martletctl leave` first")
         }
         guard let store = host.store, store.isEnrolled, store.own != nil || !store.hasQuorum else {
-            throw Refusal(
+            throw PlanRefusal(
                 "this store-only member was removed, or has lost its data. Run `martletctl invite --store-only` on a "
                     + "server, and its join command here")
         }
@@ -154,7 +154,7 @@ extension HostPlan {
         .checkClosed, .report(Line("store", "store-only; closed to other users; starts at boot")),
     ]
 
-    static func leaveAsStoreOnly(on host: HostFacts) throws(Refusal) -> HostPlan {
+    static func leaveAsStoreOnly(on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         try host.checkHandMadeSettings()
         var plan = HostPlan()
         let servers: [StoreFacts.Member] = host.store?.others.filter { !$0.isLearner } ?? []
@@ -164,7 +164,7 @@ extension HostPlan {
             if store.hasQuorum {
                 guard up.count > servers.count / 2 else {
                     let silent: String = servers.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
-                    throw Refusal("the servers would have no majority without this member. First start \(silent)")
+                    throw PlanRefusal("the servers would have no majority without this member. First start \(silent)")
                 }
                 plan.tell(
                     "store", "leave \(servers.map(\.title).joined(separator: ", ")), and set this host's data aside")
@@ -187,9 +187,9 @@ extension HostPlan {
 
 extension HostFacts {
     /// `restore` asks this before it looks for backups, of which such a host has none.
-    package func checkNotStoreOnly() throws(Refusal) {
+    package func checkNotStoreOnly() throws(PlanRefusal) {
         guard isStoreOnly else { return }
-        throw Refusal("this host is a store-only member. Restore on a server, or run `martletctl leave` here first")
+        throw PlanRefusal("this host is a store-only member. Restore on a server, or run `martletctl leave` here first")
     }
 
     fileprivate func recordOfStoreOnly(_ request: SetupRequest) -> HostRecord {

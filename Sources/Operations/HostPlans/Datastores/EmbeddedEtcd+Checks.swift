@@ -9,11 +9,14 @@ extension HostFacts {
     /// Throws unless the store can take the data of k3s' etcd now. With several members, the refusal has the commands.
     ///
     /// - Parameter probes: The steps that try the request, before the first server leaves.
-    func checkImportOfEtcd(_ request: SetupRequest, probes: [Step]) throws(Refusal) {
+    func checkImportOfEtcd(_ request: SetupRequest, probes: [Step]) throws(PlanRefusal) {
         guard let etcd = k3s.etcd else { return }
-        if etcd.isRemoved { throw Refusal("the other servers have removed this one from etcd: run `martletctl leave`") }
+        if etcd.isRemoved {
+            throw PlanRefusal("the other servers have removed this one from etcd: run `martletctl leave`")
+        }
         if etcd.whereabouts == .elsewhere {
-            throw Refusal("this disk is a copy of another server of k3s' etcd: `martletctl leave` clears only the copy")
+            throw PlanRefusal(
+                "this disk is a copy of another server of k3s' etcd: `martletctl leave` clears only the copy")
         }
         // An interrupted import may keep k3s restarting. The step itself refuses several members.
         if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
@@ -30,7 +33,7 @@ extension HostFacts {
                 "The other servers reach this one at \(proven). First make sure that they reach \(address) too, or "
                     + "leave out --address")
         }
-        var refusal = Refusal(
+        var refusal = PlanRefusal(
             "k3s' etcd has \(names.count + 1) members, and nothing was changed. It is ready for the move. "
                 + "Install Martlet on every server, and run these commands without a break:"
                 + commands.map { "\n  " + $0 }.joined())
@@ -39,25 +42,25 @@ extension HostFacts {
     }
 
     /// Throws if `join` or `restore` would take a member from the embedded etcd of other servers.
-    func checkNoMemberOfEtcd() throws(Refusal) {
+    func checkNoMemberOfEtcd() throws(PlanRefusal) {
         if case .leavingEtcd = state.progress { throw Self.refusalOfInterruptedLeave }
         guard let etcd = k3s.etcd else { return }
-        if let obstacle = etcd.obstacleOfMount { throw Refusal(obstacle) }
+        if let obstacle = etcd.obstacleOfMount { throw PlanRefusal(obstacle) }
         // Files that cannot be read are only set aside.
         if running.contains(.k3s) { try checkEtcdIsKnown(etcd) }
         guard !etcd.others.isEmpty else { return }
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")
-        throw Refusal(
+        throw PlanRefusal(
             "this server is in k3s' etcd beside \(names): run `martletctl leave` first. "
                 + "If that etcd is lost, stop k3s, and move \(layout.etcd) away")
     }
 
-    static let refusalOfInterruptedLeave = Refusal("`martletctl leave` was interrupted: repeat it first")
+    static let refusalOfInterruptedLeave = PlanRefusal("`martletctl leave` was interrupted: repeat it first")
 
-    func checkEtcdIsKnown(_ etcd: EtcdFacts) throws(Refusal) {
+    func checkEtcdIsKnown(_ etcd: EtcdFacts) throws(PlanRefusal) {
         guard let problem = etcd.problem else { return }
         let remedy = running.contains(.k3s) ? "Wait until k3s has started, or stop it" : "Start k3s"
-        throw Refusal(
+        throw PlanRefusal(
             "k3s' etcd cannot be read: \(problem). \(remedy), and repeat the command. If k3s does not start because "
                 + "etcd's files are damaged, see \(HostPath.etcdTrouble)")
     }
@@ -107,9 +110,9 @@ extension HostFacts {
         free < needed ? ["the disk of \(folder) has \(free >> 20) MiB free, and needs \((needed >> 20) + 1) MiB"] : []
     }
 
-    static func check(_ obstacles: [String]) throws(Refusal) {
+    static func check(_ obstacles: [String]) throws(PlanRefusal) {
         guard !obstacles.isEmpty else { return }
-        throw Refusal(
+        throw PlanRefusal(
             "nothing was changed, because the move could stop halfway:" + obstacles.map { "\n  " + $0 }.joined())
     }
 

@@ -37,7 +37,7 @@ extension HostPlan {
     // MARK: A server leaves etcd
 
     /// - Parameter leaving: The member that an interrupted command was removing.
-    static func leaveEtcd(resuming leaving: UInt64?, on host: HostFacts) throws(Refusal) -> HostPlan {
+    static func leaveEtcd(resuming leaving: UInt64?, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         var plan = HostPlan()
         if let etcd = host.k3s.etcd {
             if !etcd.isRemoved { try host.checkEtcdIsKnown(etcd) }
@@ -69,7 +69,7 @@ extension HostPlan {
         return plan
     }
 
-    private mutating func removeFromEtcd(_ etcd: EtcdFacts, isResumed: Bool, on host: HostFacts) throws(Refusal) {
+    private mutating func removeFromEtcd(_ etcd: EtcdFacts, isResumed: Bool, on host: HostFacts) throws(PlanRefusal) {
         // After a reboot, the other of two members needs this one for the majority that removes it.
         let needsStart = isResumed && !etcd.hasQuorum && etcd.whereabouts == .here
         if !needsStart {
@@ -110,9 +110,9 @@ extension HostPlan {
 
     // MARK: The last member returns the data
 
-    mutating func giveDataToEtcd(on host: HostFacts) throws(Refusal) {
+    mutating func giveDataToEtcd(on host: HostFacts) throws(PlanRefusal) {
         guard let address = host.etcdAddress else {
-            throw Refusal("k3s' etcd needs a network address: connect this host, or give --to sqlite")
+            throw PlanRefusal("k3s' etcd needs a network address: connect this host, or give --to sqlite")
         }
         tell("k3s", "stop it, and give it \(host.titleOfStore) in its embedded etcd, at \(address). Pods keep running")
         tell("backups", "Martlet's end, and k3s' own snapshots begin again")

@@ -18,7 +18,7 @@ extension SetupPlanner {
 /// The move back.
 extension HostPlan {
     /// - Parameter isChosen: True if the user has asked for SQLite.
-    mutating func giveDataToSQLite(isChosen: Bool, on host: HostFacts) throws(Refusal) {
+    mutating func giveDataToSQLite(isChosen: Bool, on host: HostFacts) throws(PlanRefusal) {
         try host.checkSQLiteLibrary()
         try host.checkWayToSQLite(isChosen: isChosen)
         tell("k3s", "stop it, and give it \(host.titleOfStore) in SQLite. Pods keep running")

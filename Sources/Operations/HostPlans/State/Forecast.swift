@@ -12,7 +12,7 @@ extension HostPlan {
     ///   - secrets: The content that `HostFile.inheritance` will have.
     mutating func goOnAsSetup(
         _ request: SetupRequest, with store: StoreFacts, secrets: RecoveryFile, on host: HostFacts
-    ) throws(Refusal) {
+    ) throws(PlanRefusal) {
         var expected = host
         for step in steps { expected.expect(step) }
         expected.store = store

@@ -14,9 +14,9 @@ extension ConsoleEndpoints.KeyAccess {
     ) {
         self.init(
             store: ScannedStore(store, reader: reads.reader),
-            identify: { (request) throws(Refusal) in
+            identify: { (request) throws(ConsoleError) in
                 do throws(RequestError) { return try Viewer(request, authorization, applied) } catch {
-                    throw Refusal(401, RPCStatus(error).message)
+                    throw ConsoleError(401, RPCStatus(error).message)
                 }
             },
             signIn: { Gateway(dispatcher: dispatcher).respond(to: $0, at: "/v3/auth/authenticate", $1) },
@@ -47,7 +47,7 @@ extension Viewer {
         let isCorrupt = applied.isCorrupt.load(ordering: .relaxed)
         self.init(
             name: name, isAdministrator: scope == nil,
-            keys: isCorrupt ? .failure(Refusal(503, RPCStatus(.corrupt).message)) : .success(scope ?? .all))
+            keys: isCorrupt ? .failure(ConsoleError(503, RPCStatus(.corrupt).message)) : .success(scope ?? .all))
     }
 }
 

@@ -132,7 +132,7 @@ extension Simulation {
             !network.isCut(from: donor.index, to: machine.index), let reader = try? donor.backend.makeReader()
         else { return false }
         let image = MemoryBackend()
-        var refusal: RepairRules.Refusal?
+        var refusal: RepairRules.RepairRefusal?
         do {
             let writer = try SnapshotWriter(
                 reader: reader, clusterID: Self.clusterID, memberID: donor.id, options: SnapshotOptions())

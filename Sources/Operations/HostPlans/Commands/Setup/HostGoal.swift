@@ -28,7 +28,7 @@ struct HostGoal {
     /// The files of the inherited settings that this host lacks.
     let newAttachments: [String: String]
 
-    init(_ given: SetupRequest, on host: HostFacts) throws(Refusal) {
+    init(_ given: SetupRequest, on host: HostFacts) throws(PlanRefusal) {
         try host.checkHandMadeSettings()
         try host.checkStoreDisk()
         try Self.checkURLs(of: given)
@@ -40,7 +40,7 @@ struct HostGoal {
         let secrets = try Secrets(request, inherited: inherited, situation: situation, on: host)
         let hasOthers = situation.keepsStore && host.store?.others.isEmpty == false
         if hasOthers, host.store?.isEnrolled != true {
-            throw Refusal(
+            throw PlanRefusal(
                 "this member is of a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
         }
         // The servers that have left etcd are about to join, so the Leases stay on disk.
@@ -84,11 +84,11 @@ struct HostGoal {
         try check()
     }
 
-    static func checkURLs(of request: SetupRequest) throws(Refusal) {
+    static func checkURLs(of request: SetupRequest) throws(PlanRefusal) {
         for (flag, url) in [("--notify", request.notifyURL ?? ""), ("--heartbeat", request.heartbeatURL ?? "")] {
             let isURL = (url.hasPrefix("http://") || url.hasPrefix("https://")) && !url.contains(where: \.isWhitespace)
             guard url.isEmpty || isURL else {
-                throw Refusal("\(flag) takes a URL that begins with https:// or http://")
+                throw PlanRefusal("\(flag) takes a URL that begins with https:// or http://")
             }
         }
     }
@@ -97,10 +97,10 @@ struct HostGoal {
     private static func elections(
         _ request: SetupRequest, _ inherited: RecoveryFile?, _ situation: HostSituation, isShared: Bool,
         on host: HostFacts
-    ) throws(Refusal) -> ElectionPlan {
+    ) throws(PlanRefusal) -> ElectionPlan {
         let given: Elections.Choice? = request.electionTimers.flatMap { Elections.Choice(rawValue: $0) }
         guard given != nil || request.electionTimers == nil else {
-            throw Refusal("--election-timers takes patient or kubernetes")
+            throw PlanRefusal("--election-timers takes patient or kubernetes")
         }
         let servers: [String] = situation.keepsStore ? host.store?.otherServers.map(\.name) ?? [] : []
         let inviter: Elections? = situation == .joined ? inherited?.elections ?? Elections() : nil
@@ -119,7 +119,7 @@ struct HostGoal {
         return contents.hasKubernetesData && !contents.hasK3sData
     }
 
-    private func check() throws(Refusal) {
+    private func check() throws(PlanRefusal) {
         if isNewLocation { try host.checkLocation(location) }
         try host.checkPorts()
         if situation == .onSQLite { try host.checkSQLiteLibrary() }
@@ -132,7 +132,7 @@ struct HostGoal {
         if situation.keepsStore, host.hasK3sOwnData, recovery.k3sToken.isEmpty,
             host.store?.contents?.hasK3sData != false
         {
-            throw Refusal("k3s needs the token of the store's cluster: give the recovery file with --key FILE")
+            throw PlanRefusal("k3s needs the token of the store's cluster: give the recovery file with --key FILE")
         }
     }
 

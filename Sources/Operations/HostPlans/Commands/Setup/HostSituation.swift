@@ -18,7 +18,7 @@ enum HostSituation: Equatable {
     case restored
 
     /// Throws if a cluster would be given up without the user's word, or if data are missing.
-    init(_ request: SetupRequest, on host: HostFacts) throws(Refusal) {
+    init(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) {
         let state = host.state
         let ofK3s: HostSituation = host.k3sOwnDatastore.map(Self.importing) ?? .empty
         switch state.progress {
@@ -26,7 +26,7 @@ enum HostSituation: Equatable {
         case .joining where request.startsAfresh == true: self = ofK3s
         case _ where request.startsAfresh == true && host.canStartAfresh:
             guard state.membership != .amongOthers else {
-                throw Refusal("this member has others: run `martletctl leave` before --afresh")
+                throw PlanRefusal("this member has others: run `martletctl leave` before --afresh")
             }
             self = state.progress == .importing(.sqlite) ? .onSQLite : ofK3s
         case .importing(let datastore): self = .importing(datastore)
@@ -35,7 +35,7 @@ enum HostSituation: Equatable {
         case .joined: self = .joined
         case .restored: self = .restored
         case .joining where request.key == nil || host.store?.contents == nil:
-            throw Refusal(
+            throw PlanRefusal(
                 "a join was interrupted: repeat `martletctl join`, with a new code if need be, or give --afresh")
         case .joining: self = .interrupted
         case .left: throw HostFacts.refusalOfInterruptedLeave
@@ -60,7 +60,7 @@ enum HostSituation: Equatable {
     /// - Parameter kept: The situation if the store's data stays, and k3s has no other.
     private static func choose(
         _ request: SetupRequest, keeping kept: HostSituation, on host: HostFacts
-    ) throws(Refusal) -> HostSituation {
+    ) throws(PlanRefusal) -> HostSituation {
         let state = host.state
         switch state.holder {
         case .nobody:
@@ -94,55 +94,57 @@ extension HostFacts {
     /// A k3s that runs on the store has not been reinstalled. So a repeated --afresh gives nothing up.
     fileprivate var canStartAfresh: Bool { state.holder != .store || !isK3sAttached }
 
-    fileprivate var refusalAfterLeavingEtcd: Refusal {
-        Refusal(
+    fileprivate var refusalAfterLeavingEtcd: PlanRefusal {
+        PlanRefusal(
             "this server has left k3s' etcd. Finish `martletctl setup` on the server that has stayed, run `martletctl "
                 + "invite` there, and its command here. To go back to etcd instead: \(wayIntoEtcd(through: nil))")
     }
 
-    fileprivate var refusalOfLostStore: Refusal {
-        Refusal(
+    fileprivate var refusalOfLostStore: PlanRefusal {
+        PlanRefusal(
             "\(HostPath.data) has lost its data. Mount its disk. If that is lost, run `martletctl invite --replace "
                 + "\(memberName)` on another member, or without one `martletctl restore`. "
                 + "`martletctl setup --afresh` begins an empty cluster")
     }
 
-    fileprivate var refusalOfRemovedK3s: Refusal {
+    fileprivate var refusalOfRemovedK3s: PlanRefusal {
         let situation = "k3s was removed, and the store still has \(titleOfStore)"
-        var refusal = Refusal("\(situation). --afresh sets the store's data aside, and --no-afresh gives them to k3s")
-        refusal.offer = Refusal.Offer(question: "\(situation). Set that aside, and start afresh?", startsAfresh: true)
+        var refusal = PlanRefusal(
+            "\(situation). --afresh sets the store's data aside, and --no-afresh gives them to k3s")
+        refusal.offer = PlanRefusal.Offer(
+            question: "\(situation). Set that aside, and start afresh?", startsAfresh: true)
         return refusal
     }
 
     /// Throws if k3s has a cluster that is not where its settings say.
-    fileprivate func checkK3sDataAreFound() throws(Refusal) {
+    fileprivate func checkK3sDataAreFound() throws(PlanRefusal) {
         let remedy = "Mount their disk, or name their folder with `data-dir` in \(k3s.settingsFile)"
         if k3s.etcd != nil { return }
         if k3s.hasSQLite {
             guard let served = k3s.servedUID, let found = k3s.cluster, served != found.uid else { return }
-            throw Refusal(
+            throw PlanRefusal(
                 "k3s serves the cluster \(served.prefix(8)), but \(layout.sqlite) has \(titleOfK3sData), so its data are "
                     + "elsewhere. \(remedy)")
         }
         guard installed.contains(.k3s), k3s.hasRun || k3s.token != nil else { return }
-        throw Refusal(
+        throw PlanRefusal(
             "k3s has run on this host, but its data are not in \(layout.sqlite). \(remedy). --afresh begins an empty "
                 + "cluster, which ends all pods")
     }
 
-    fileprivate func refusalOfTwoClusters(isAlone: Bool) -> Refusal {
+    fileprivate func refusalOfTwoClusters(isAlone: Bool) -> PlanRefusal {
         let situation = "k3s has \(titleOfK3sData) in \(k3sDatastoreName), and the store has \(titleOfStore)"
         let toStore = "--no-afresh gives k3s the store's data, and sets its own aside"
         // The same UID means that SQLite is a copy of long ago.
         guard isAlone, k3s.cluster?.uid == nil || k3s.cluster?.uid != store?.cluster?.uid else {
-            var refusal = Refusal("\(situation). \(toStore)" + (isAlone ? ". --afresh does the opposite" : ""))
-            refusal.offer = Refusal.Offer(
+            var refusal = PlanRefusal("\(situation). \(toStore)" + (isAlone ? ". --afresh does the opposite" : ""))
+            refusal.offer = PlanRefusal.Offer(
                 question: "\(situation). Set k3s' \(k3sDatastoreName) aside, and give it the store's data?",
                 startsAfresh: false)
             return refusal
         }
-        var refusal = Refusal("\(situation). --afresh imports k3s' data, and sets the store's aside. \(toStore)")
-        refusal.offer = Refusal.Offer(
+        var refusal = PlanRefusal("\(situation). --afresh imports k3s' data, and sets the store's aside. \(toStore)")
+        refusal.offer = PlanRefusal.Offer(
             question: "\(situation). Set the store's data aside, and import those of k3s?", startsAfresh: true)
         return refusal
     }

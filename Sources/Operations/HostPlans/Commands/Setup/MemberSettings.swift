@@ -19,12 +19,12 @@ struct MemberSettings {
     private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name, Settings.storeOnly]
 
     /// - Parameter isShared: True if other hosts must reach the member, also if they could not so far.
-    init(_ request: SetupRequest, isShared: Bool, isStoreOnly: Bool = false, on host: HostFacts) throws(Refusal) {
+    init(_ request: SetupRequest, isShared: Bool, isStoreOnly: Bool = false, on host: HostFacts) throws(PlanRefusal) {
         self.host = host
         storeTarget = host.disks.storeTarget
         name = request.name ?? host.settings[Settings.name] ?? host.hostName
         guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) }) else {
-            throw Refusal("a member's name has letters, digits, dots and dashes: give one with --name")
+            throw PlanRefusal("a member's name has letters, digits, dots and dashes: give one with --name")
         }
         address = try Self.address(request.address, isShared: isShared, on: host)
         metrics = isStoreOnly ? nil : MetricsPort(on: host)
@@ -117,15 +117,15 @@ struct MemberSettings {
             + (writing.isEmpty ? [] : host.stopping([.metricsSocket]) + writing)
     }
 
-    private static func address(_ given: String?, isShared: Bool, on host: HostFacts) throws(Refusal) -> String? {
+    private static func address(_ given: String?, isShared: Bool, on host: HostFacts) throws(PlanRefusal) -> String? {
         if let given {
             if MemberURL.isLoopback(given) {
                 guard isShared else { return nil }
-                throw Refusal("the other members cannot dial \(given): give --address an address of the network")
+                throw PlanRefusal("the other members cannot dial \(given): give --address an address of the network")
             }
             let isName = !given.isEmpty && given.allSatisfy { $0.isLetter || $0.isNumber || "-.:".contains($0) }
             guard isName, host.mayHave(given) else {
-                throw Refusal(
+                throw PlanRefusal(
                     "--address takes a name of this host, or one of \(host.addresses.joined(separator: ", "))")
             }
             return given
@@ -136,7 +136,7 @@ struct MemberSettings {
         guard isShared || before != nil else { return nil }
         if let before, host.mayHave(before) { return before }
         guard let address = host.provenAddress ?? host.nodeAddress ?? before else {
-            throw Refusal("this host has no network address: connect it, or give its name with --address")
+            throw PlanRefusal("this host has no network address: connect it, or give its name with --address")
         }
         return address
     }

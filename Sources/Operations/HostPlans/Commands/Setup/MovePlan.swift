@@ -2,11 +2,13 @@
 /// and address this is.
 extension HostPlan {
     /// Nil unless the member has to find the others before anything else can be done.
-    static func move(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan? {
+    static func move(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan? {
         guard host.record != nil, let store = host.store, store.isEnrolled, !store.others.isEmpty,
             host.state.progress.leavesDataAlone, request.startsAfresh != true
         else {
-            guard request.movedMembers.isEmpty else { throw Refusal("--moved is for a member of a cluster of several") }
+            guard request.movedMembers.isEmpty else {
+                throw PlanRefusal("--moved is for a member of a cluster of several")
+            }
             return nil
         }
         let moved = try movedMembers(request.movedMembers, among: store.others)
@@ -48,7 +50,7 @@ extension HostPlan {
     }
 
     /// The value of `--moved-members` for entries of the form NAME=ADDRESS.
-    private static func movedMembers(_ entries: [String], among others: [StoreFacts.Member]) throws(Refusal)
+    private static func movedMembers(_ entries: [String], among others: [StoreFacts.Member]) throws(PlanRefusal)
         -> String
     {
         var parts: [String] = []
@@ -57,11 +59,11 @@ extension HostPlan {
             guard words.count == 2, words[1] != "ADDRESS",
                 words[1].allSatisfy({ $0.isLetter || $0.isNumber || "-.:".contains($0) }),
                 words[1].count(where: { $0 == ":" }) != 1
-            else { throw Refusal("--moved takes each member's name and new address, such as store-1=10.0.0.21") }
+            else { throw PlanRefusal("--moved takes each member's name and new address, such as store-1=10.0.0.21") }
             // After a power cut, the store's file may not have the name of a new member yet.
             guard let other = others.first(where: { $0.name == words[0] }) ?? others.first(where: \.name.isEmpty) else {
                 let names = others.map(\.title).joined(separator: ", ")
-                throw Refusal("--moved: no other member is named \(words[0]); the others are: \(names)")
+                throw PlanRefusal("--moved: no other member is named \(words[0]); the others are: \(names)")
             }
             let port: Int = other.isStoreOnly ? MemberURL.port(of: other.peerURL) : 2380
             parts.append("\(words[0])=\(MemberURL.make(words[1], port: port))")
@@ -83,9 +85,9 @@ extension HostFacts {
     var hasOwnSettings: Bool { lostAddress == nil && store?.isCopy != true }
 
     /// Throws if this host's card was copied from a member that runs.
-    func checkNoCopy() throws(Refusal) {
+    func checkNoCopy() throws(PlanRefusal) {
         guard store?.isCopy == true else { return }
-        throw Refusal(
+        throw PlanRefusal(
             "this host's card is a copy of \(store?.own?.title ?? "a member"), which runs elsewhere. To make it a further "
                 + "member, run `martletctl invite` on a member, and its command here. `martletctl leave` only clears it"
         )

@@ -8,7 +8,7 @@ struct ServerTransfer {
     let takesManifests: Bool
 
     /// Throws if the host has the shared settings otherwise.
-    func check() throws(Refusal) {
+    func check() throws(PlanRefusal) {
         let (own, cluster) = (host.k3s.handMadeShared, record.shared)
         // An outline has no secret.
         let keys = own.contradictions(with: cluster).filter {
@@ -17,7 +17,7 @@ struct ServerTransfer {
         var problems = keys.map { own.difference($0, from: cluster, "in the cluster") }
         problems += differing.filter { $0.role == .policy }.map { "\($0.path) differs from the cluster's" }
         guard !problems.isEmpty else { return }
-        throw Refusal(
+        throw PlanRefusal(
             "all servers must share these settings of k3s:" + problems.map { "\n  " + $0 }.joined()
                 + "\nRemove them on this host, which then gets the cluster's. To keep them, give --keep-k3s-settings")
     }

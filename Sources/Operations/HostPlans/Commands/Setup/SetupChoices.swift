@@ -40,7 +40,7 @@ struct Secrets {
     /// - Parameter inherited: What `join`, `restore` or `--key` has brought.
     init(
         _ request: SetupRequest, inherited: RecoveryFile?, situation: HostSituation, on host: HostFacts
-    ) throws(Refusal) {
+    ) throws(PlanRefusal) {
         let known = [inherited, host.recoveryFile(.identity), host.recoveryFile(.recovery)].compactMap { $0 }
         let keys = known.flatMap(\.keys).distinct
         let named =
@@ -50,7 +50,7 @@ struct Secrets {
         file.keys = keys.isEmpty ? [host.freshKey] : keys
         if recipients.isEmpty { recipients = [file.keys[0].recipient] }
         guard file.keys.map(\.recipient).contains(where: recipients.contains) else {
-            throw Refusal(
+            throw PlanRefusal(
                 "the backups are encrypted for a key that this host lacks, and that key stays. Give its file, or the "
                     + "recovery file of another member, with --key FILE")
         }

@@ -1,12 +1,12 @@
 extension HostPlan {
     /// The plan of `setup`. On a host that has all that is asked for, it only checks.
-    package static func setup(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan {
+    package static func setup(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         var plan = try setupWithoutSaving(request, on: host)
         plan.save(request.completed(by: SetupRequest(savedOn: host)), on: host)
         return plan
     }
 
-    static func setupWithoutSaving(_ request: SetupRequest, on host: HostFacts) throws(Refusal) -> HostPlan {
+    static func setupWithoutSaving(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) -> HostPlan {
         try host.checkNoCopy()
         if let plan = try move(request, on: host) { return plan }
         if host.isStoreOnly { return try setupStoreOnly(request, on: host) }
