@@ -19,7 +19,7 @@ struct StartRuleTests {
         #expect(examination.findings.contains { $0.rule == "stranger-dials" } != hasJoined)
     }
 
-    private func findings(answering: Int, rivals: [Rival] = [], besideK3s: [String] = []) -> [Finding] {
+    private func findings(answering: Int, rivals: [SplitClusterMember] = [], besideK3s: [String] = []) -> [Finding] {
         var cluster = ClusterReport()
         cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
         var report = MemberReport()
@@ -36,7 +36,7 @@ struct StartRuleTests {
 
     @Test func aSplitIsCriticalAndNamesBothSides() throws {
         #expect(!findings(answering: 3).contains { $0.rule == "cluster-split" })
-        let rival = Rival(name: "copy", place: "https://copy:2380", kinship: "descendant")
+        let rival = SplitClusterMember(name: "copy", place: "https://copy:2380", kinship: "descendant")
         let finding = try #require(findings(answering: 3, rivals: [rival]).first { $0.rule == "cluster-split" })
         #expect(finding.severity == .critical && finding.problem.hasPrefix("m1 and copy at https://copy:2380"))
     }

@@ -61,7 +61,7 @@ import Testing
 
     @Test("a caller's time ends")
     func time() async throws {
-        let strangers = Strangers(Strangers.Limits(time: .milliseconds(10)))
+        let strangers = AnonymousConnections(AnonymousConnections.Limits(time: .milliseconds(10)))
         let server = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
         let channel = try await ClientBootstrap(group: group).connect(to: try #require(server.localAddress)).get()
         try await channel.eventLoop.submit { try strangers.watch(channel) }.get()

@@ -48,7 +48,7 @@ final class PeerSecurity: Sendable {
     ) -> PipelineSecurity? {
         guard let server else { return nil }
         let (tls, verifiesClients) = (tls, verifiesClients)
-        let strangers = tls.admitsByKey ? Strangers() : nil
+        let strangers = tls.admitsByKey ? AnonymousConnections() : nil
         return PipelineSecurity(
             install: { channel in
                 let address = channel.remoteAddress?.unmapped

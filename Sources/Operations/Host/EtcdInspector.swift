@@ -68,7 +68,7 @@ package enum EtcdInspector {
     }
 
     /// The files of a copied disk name the original's member, which a removal would take out of the cluster.
-    private static func whereabouts(of etcd: EtcdFacts, _ layout: HostLayout) async -> EtcdFacts.Whereabouts {
+    private static func whereabouts(of etcd: EtcdFacts, _ layout: HostLayout) async -> EtcdFacts.Ownership {
         guard !etcd.others.isEmpty, let address = etcd.ownAddress, !HostNetwork.leadsHere(address) else { return .here }
         guard HostNetwork.listens(address, port: 2379) else { return .unknown }
         let status = try? await withClient([MemberURL.make(address, port: 2379)], of: layout) { try await $0.status() }

@@ -154,7 +154,7 @@ package struct BackupInspector {
         var server = SavedServer()
         if let text = request.toTime, UTCTime.parse(text) == nil { try archive.checkClock(now: UTCTime.now) }
         let target = try target(of: BackupSelection(toTime: request.toTime, toRevision: request.toRevision))
-        var doubts: [BackupDoubt] = []
+        var doubts: [RestoreWarning] = []
         try archive.withState(at: target, doubt: { doubts.append($0) }) { saved, moment, title in
             backup.moment = moment.description
             backup.history = archive.chains.first { $0.title == title }?.history?.hex(width: 16) ?? ""

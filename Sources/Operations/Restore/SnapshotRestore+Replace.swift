@@ -45,7 +45,7 @@ extension SnapshotRestore {
         if let others = old.otherMembers { try checkStopped(others, plan) }
         var backupRevision: Int64 = 0
         // Without --initial-cluster the member is alone, whatever name and URLs it gets below.
-        let succession = Succession(old: old, isAlone: plan.members.count == 1, bump: plan.revisionBump)
+        let succession = RestoreNumbering(old: old, isAlone: plan.members.count == 1, bump: plan.revisionBump)
         staged.saltsClusterID = succession.isAlone
         var outcome = try restore(staged, progress, warn) { saved, staged in
             backupRevision = saved.image.currentRevision

@@ -165,7 +165,7 @@ package struct Undeletion {
             source: selection.index(of: registry.systemNamespaceKey).map { selection.objects[$0] },
             live: live[registry.systemNamespaceKey])
         let missing = selection.chosen.map { selection.objects[$0] }.filter { live[$0.key] == nil }
-        let circumstances = UndeletePlan.Circumstances(
+        let circumstances = UndeletePlan.TargetFacts(
             addresses: try await target.addresses(besides: missing), hasGarbageCollector: hasAPIServer,
             allowsUnreadable: allowsUnreadable)
         let plan = UndeletePlan(selection, live: live, limits: target.limits, circumstances: circumstances)

@@ -16,7 +16,7 @@ final class KeyRequest {
     private static let slice = TimeAmount.milliseconds(2)
 
     /// Carries a read to another thread, and its result back.
-    private final class Errand<Value>: @unchecked Sendable {
+    private final class BackgroundRead<Value>: @unchecked Sendable {
         // The event loop does not use the errand, or the scan in it, while the other thread does.
         let work: (ScannedStore) throws(StoreError) -> Value
         var result: Result<Value, StoreError>?
@@ -80,7 +80,7 @@ final class KeyRequest {
         _ work: @escaping (ScannedStore) throws(StoreError) -> Value,
         then: @escaping (Value) throws(ConsoleError) -> Void
     ) {
-        let errand = Errand(work)
+        let errand = BackgroundRead(work)
         let run: @Sendable (ScannedStore) -> Void = { store in
             do throws(StoreError) { errand.result = .success(try errand.work(store)) } catch {
                 errand.result = .failure(error)

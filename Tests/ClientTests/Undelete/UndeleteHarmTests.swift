@@ -31,7 +31,7 @@ import Testing
 
     private func plan(_ path: String, _ source: [StoredObject], live: [StoredObject] = []) -> UndeletePlan {
         let selection = UndeleteSelection(Samples.scope(path), objects: source)
-        var circumstances = UndeletePlan.Circumstances(hasGarbageCollector: true)
+        var circumstances = UndeletePlan.TargetFacts(hasGarbageCollector: true)
         for object in live { circumstances.addresses.add(object) }
         let related = Set(selection.relatedKeys)
         return UndeletePlan(

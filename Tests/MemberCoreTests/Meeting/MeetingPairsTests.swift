@@ -8,7 +8,9 @@ import Testing
 @Suite struct MeetingPairsTests {
     /// The decision, whether members look at the URLs from before a restore or a force, and the networks to try.
     private struct Rules {
-        var decide: (Standing, Standing, Meeting.Contact) -> Meeting = { Meeting.between($0, and: $1, $2) }
+        var decide: (MemberIntroduction, MemberIntroduction, Meeting.Contact) -> Meeting = {
+            Meeting.between($0, and: $1, $2)
+        }
         var visitsFormerPeers = true
         /// Whether the first can reach the second, and the second the first.
         var networks: [(Bool, Bool)] = [(true, true), (true, false), (false, true)]
@@ -187,7 +189,9 @@ import Testing
     // MARK: It can fail
 
     /// The four rules by which release 0.5.0 stopped a member with data. It reported no split.
-    private static func release05(_ own: Standing, _ other: Standing, _ contact: Meeting.Contact) -> Meeting {
+    private static func release05(_ own: MemberIntroduction, _ other: MemberIntroduction, _ contact: Meeting.Contact)
+        -> Meeting
+    {
         guard case .dialled(let url, let key, let expected) = contact else { return .strangers }
         if !own.cluster.others.isEmpty, let recorded = own.cluster.members.first(where: { $0.peerURLs == [url] }) {
             let isSameMember = own.cluster.sharesHistory(with: other.cluster) && other.cluster.memberID == recorded.id

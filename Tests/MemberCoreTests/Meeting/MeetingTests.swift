@@ -8,7 +8,8 @@ import Testing
     private static let alone = Past(.founded, hasTokens: true)
 
     private static func meeting(
-        _ own: Past, _ other: Past, on position: Int, change: (inout Standing, inout Standing) -> Void = { _, _ in }
+        _ own: Past, _ other: Past, on position: Int,
+        change: (inout MemberIntroduction, inout MemberIntroduction) -> Void = { _, _ in }
     ) -> Meeting {
         let member = other.cluster.members[position]
         var mine = RunningMember(own, own.cluster.members[0], process: 1).standing
@@ -40,7 +41,7 @@ import Testing
 
     @Test func aServingFounderIsDisplacedOnlyOnEvidence() {
         let old = Past(.founded, hasTokens: false, family: " before").grown.grown
-        func isDisplaced(_ change: (inout Standing, inout Standing) -> Void) -> Bool {
+        func isDisplaced(_ change: (inout MemberIntroduction, inout MemberIntroduction) -> Void) -> Bool {
             let meeting = Self.meeting(Past(.founded, hasTokens: false), old, on: 1, change: change)
             return if case .givesWay(.displaced) = meeting { true } else { false }
         }

@@ -140,7 +140,7 @@ struct RunningMember: CustomStringConvertible {
     let past: Past
     let member: ClusterMember
     let address: String
-    let standing: Standing
+    let standing: MemberIntroduction
     /// The URLs that its cluster records.
     let recorded: [String]
 
@@ -150,7 +150,7 @@ struct RunningMember: CustomStringConvertible {
         self.member = member
         address = isClone ? "clone" : member.name
         recorded = past.cluster.members.flatMap(\.peerURLs)
-        var standing = Standing(past.cluster)
+        var standing = MemberIntroduction(past.cluster)
         standing.cluster.memberID = member.id
         standing.leader = leader ?? member.id
         standing.cluster.hasLeader = standing.leader != .none

@@ -206,12 +206,12 @@ extension ServerUnitTests {
         }
     }
 
-    @Suite("who continues a chain") struct ChainSuccessionTests {
+    @Suite("who continues a chain") struct ChainResumptionTests {
         private let whole = [Names.file(10), Names.file(11, 20), Names.file(21, 30)]
 
         /// The leader's journal has the entries after `base`.
-        private func decide(_ names: [BackupName], base: UInt64 = 25, broken: Int? = nil) -> ChainSuccession {
-            ChainSuccession(among: BackupChain.group(names), history: 7, broken: broken.map(id)) {
+        private func decide(_ names: [BackupName], base: UInt64 = 25, broken: Int? = nil) -> ChainResumption {
+            ChainResumption(among: BackupChain.group(names), history: 7, broken: broken.map(id)) {
                 (base...40).contains($0.index.rawValue) && $0.term == Term(2)
             }
         }
@@ -219,7 +219,7 @@ extension ServerUnitTests {
         private func id(_ number: Int) -> ChainID { ChainID(number: number, history: 7) }
 
         @Test func leaderResumesOnlyAWholeChainThatItsJournalContinues() {
-            let resumed = ChainSuccession.resume(id(1), after: LogIndex(30), hasSnapshot: true)
+            let resumed = ChainResumption.resume(id(1), after: LogIndex(30), hasSnapshot: true)
             #expect(decide(whole) == resumed)
             #expect(decide(whole + [Names.file(50, chain: 4, history: 8)]) == resumed)
             #expect(decide(whole + [Names.file(35)]) == resumed)
@@ -235,12 +235,12 @@ extension ServerUnitTests {
 
         @Test func leaderLeavesAChainThatAnEarlierOneHasOvertaken() {
             let last = [Names.file(26, chain: 2), Names.file(27, 30, chain: 2)]
-            let resumed = ChainSuccession.resume(id(2), after: LogIndex(30), hasSnapshot: true)
+            let resumed = ChainResumption.resume(id(2), after: LogIndex(30), hasSnapshot: true)
             #expect(decide([Names.file(27)] + last) == .begin(id(3)))
             #expect(decide([Names.file(26)] + last) == resumed)
             #expect(decide([Names.file(27, history: 8)] + last) == resumed)
             let clone = Names.file(900, term: 5)
-            let beside = ChainSuccession(
+            let beside = ChainResumption(
                 among: BackupChain.group([clone] + last), history: 7, isForked: { $0 == clone },
                 continues: { $0.index == LogIndex(30) })
             #expect(beside == resumed)

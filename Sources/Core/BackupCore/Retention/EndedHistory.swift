@@ -4,7 +4,7 @@ import MartletStateMachine
 /// A history that the operator has ended by a restore. Its backups count as the older ones of the restored cluster.
 package struct EndedHistory: Equatable, Sendable {
     /// The files of an ended history that the restored cluster looks after.
-    struct Estate {
+    struct InheritedFiles {
         let history: UInt64
         var files: [BackupName] = []
         /// Those of `files` that have its newest state, if the restore has left that out. They never expire.
@@ -31,8 +31,8 @@ package struct EndedHistory: Equatable, Sendable {
         names.contains { $0.history == history && $0.end.index > end }
     }
 
-    func estate(among all: [BackupName], _ doubted: Set<String>) -> Estate {
-        var estate = Estate(history: history)
+    func estate(among all: [BackupName], _ doubted: Set<String>) -> InheritedFiles {
+        var estate = InheritedFiles(history: history)
         if livesOn(among: all) { return estate }
         let names = all.filter { $0.history == history }
         let forked = Set(names.filter { branch.contradicts($0) }.compactMap(\.chain))

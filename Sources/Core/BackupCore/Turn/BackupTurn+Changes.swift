@@ -158,7 +158,7 @@ extension BackupTurn {
         ledger.learn(files, member)
         let names = files.filter(ledger.isSound).map(\.name)
         let chains = BackupChain.group(names)
-        let succession = ChainSuccession(
+        let succession = ChainResumption(
             among: chains, history: history, broken: changes.broken,
             isForked: { member.lineage.branch.contradicts($0) }, continues: backlog.continues)
         var link: ChainLink

@@ -28,7 +28,7 @@ package enum Meeting: Sendable, Equatable {
     }
 
     /// What the other member's cluster is to this one's. The raw value is part of a member's report.
-    package enum Kinship: String, Sendable {
+    package enum ClusterRelation: String, Sendable {
         case descendant, ancestor, sibling
     }
 
@@ -53,10 +53,11 @@ package enum Meeting: Sendable, Equatable {
     /// They descend from one cluster and belong to two, of which at most one serves.
     case apart
     /// They descend from one cluster, and both serve. Only the operator can choose.
-    case split(Kinship)
+    case split(ClusterRelation)
     case givesWay(Reason)
 
-    package static func between(_ own: Standing, and other: Standing, _ contact: Contact) -> Meeting {
+    package static func between(_ own: MemberIntroduction, and other: MemberIntroduction, _ contact: Contact) -> Meeting
+    {
         if own.process == other.process { return .together }
         if case .dialled(let url, let key, let expected) = contact {
             let reason: Reason? =
@@ -72,7 +73,9 @@ package enum Meeting: Sendable, Equatable {
     }
 
     /// The reasons that come from a member at a URL that this one's cluster records.
-    private static func reason(of own: Standing, toYieldAt url: String, to other: Standing, key: [UInt8]) -> Reason? {
+    private static func reason(
+        of own: MemberIntroduction, toYieldAt url: String, to other: MemberIntroduction, key: [UInt8]
+    ) -> Reason? {
         guard !own.cluster.others.isEmpty,
             let recorded = own.cluster.members.first(where: { $0.peerURLs.contains(url) })
         else { return nil }
@@ -88,7 +91,7 @@ package enum Meeting: Sendable, Equatable {
     }
 
     /// The reasons of a member that is alone or has never had a leader, and whose address another cluster counts on.
-    private static func claim(on own: Standing, by other: Standing, expected: MemberID) -> Reason? {
+    private static func claim(on own: MemberIntroduction, by other: MemberIntroduction, expected: MemberID) -> Reason? {
         guard other.cluster.hasData, !other.cluster.others.isEmpty, let member = own.cluster.own else { return nil }
         let isListed: Bool = other.cluster.members.contains {
             $0.id == expected || $0.peerURLs.contains(where: member.peerURLs.contains)
@@ -120,7 +123,7 @@ package enum Meeting: Sendable, Equatable {
 
     /// Returns whether two members of one history follow no common leader. After an election or a removal, that is true
     /// of real peers for a moment.
-    private static func haveParted(_ own: Standing, _ other: Standing) -> Bool {
+    private static func haveParted(_ own: MemberIntroduction, _ other: MemberIntroduction) -> Bool {
         if own.removed.contains(other.cluster.memberID) || other.removed.contains(own.cluster.memberID) { return true }
         // Two majorities of the same voters have a member in common.
         if own.voters == other.voters, own.voters.count > 1 { return false }

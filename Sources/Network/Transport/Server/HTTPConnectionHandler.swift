@@ -10,7 +10,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    enum Spoken { case http2, http1 }
+    enum NegotiatedProtocol { case http2, http1 }
 
     private enum State {
         /// The TLS handshake is in progress.
@@ -170,7 +170,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     }
 
     /// Detects the protocol. Returns nil if there are too few bytes.
-    static func detect(_ bytes: ByteBuffer) -> Spoken? {
+    static func detect(_ bytes: ByteBuffer) -> NegotiatedProtocol? {
         bytes.withUnsafeReadableBytes { bytes in
             let length = min(bytes.count, preface.utf8CodeUnitCount)
             for index in 0..<length where bytes[index] != preface.utf8Start[index] { return .http1 }
@@ -180,7 +180,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     }
 
     /// Starts the detected protocol. `first` has the bytes that were read before.
-    func start(protocol spoken: Spoken, first: ByteBuffer) {
+    func start(protocol spoken: NegotiatedProtocol, first: ByteBuffer) {
         guard let context, let info, case .detecting = state else { return }
         let responder = loop.responder(listener: listener.name)
         switch spoken {

@@ -3,7 +3,7 @@ import MartletPrimitives
 /// The embedded etcd of this host's k3s.
 package struct EtcdFacts: Sendable {
     /// Whether the member that the files describe is this host's.
-    package enum Whereabouts: Sendable {
+    package enum Ownership: Sendable {
         case here
         /// Another host responds as this member, so this disk is a copy.
         case elsewhere
@@ -18,7 +18,7 @@ package struct EtcdFacts: Sendable {
     package var ownID: UInt64 = 0
     /// The address at which the other members reach this one; nil if it is unknown.
     package var ownAddress: String?
-    package var whereabouts = Whereabouts.here
+    package var whereabouts = Ownership.here
     package var others: [StoreFacts.Member] = []
     /// True if the cluster has removed this member.
     package var isRemoved = false

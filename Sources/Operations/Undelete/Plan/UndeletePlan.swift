@@ -44,10 +44,10 @@ struct UndeletePlan {
     /// reason is that it sees a dependent of the object before the object itself, which is a matter of chance within a
     /// transaction. So the middle of a tree comes back without owner references, and gets them when all has been seen.
     private(set) var awaitingOwners: [Int] = []
-    private let circumstances: Circumstances
+    private let circumstances: TargetFacts
 
     /// What the plan needs to know of the target, besides the related keys.
-    struct Circumstances {
+    struct TargetFacts {
         var addresses = AddressBook()
         var hasGarbageCollector = false
         var allowsUnreadable = false
@@ -55,7 +55,7 @@ struct UndeletePlan {
 
     init(
         _ selection: UndeleteSelection, live: [Bytes: StoredObject], limits: TransactionLimits,
-        circumstances: Circumstances = Circumstances()
+        circumstances: TargetFacts = TargetFacts()
     ) {
         self.selection = selection
         self.live = live

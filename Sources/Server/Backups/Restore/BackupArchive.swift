@@ -84,14 +84,14 @@ package final class BackupArchive {
 
     /// The same for a caller that decides by the doubts.
     package func withState<Result>(
-        at target: BackupTarget, doubt: (BackupDoubt) -> Void,
+        at target: BackupTarget, doubt: (RestoreWarning) -> Void,
         _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
     ) throws -> Result {
-        try describingHistories { try withChosenState(at: target, warn: { doubt(BackupDoubt($0, $1)) }, body) }
+        try describingHistories { try withChosenState(at: target, warn: { doubt(RestoreWarning($0, $1)) }, body) }
     }
 
     private func withChosenState<Result>(
-        at target: BackupTarget, warn: (BackupDoubt.Kind, String) -> Void,
+        at target: BackupTarget, warn: (RestoreWarning.Kind, String) -> Void,
         _ body: (SavedSnapshot, BackupMoment, String) throws -> Result
     ) throws -> Result {
         // Without the key, the revisions of earlier releases' snapshots are unknown.
@@ -122,7 +122,7 @@ package final class BackupArchive {
 
     /// The replay's key index is released on return, before the caller opens its copy of the store.
     private func finish(
-        _ replay: Replay, _ choice: BackupChoice, at target: BackupTarget, _ warn: (BackupDoubt.Kind, String) -> Void
+        _ replay: Replay, _ choice: BackupChoice, at target: BackupTarget, _ warn: (RestoreWarning.Kind, String) -> Void
     ) throws -> (SavedSnapshot, BackupMoment) {
         for warning in try choice.warnings(ancestors: Ancestor.list(replay.store.meta(Ancestor.metaKey))) {
             warn(.choice, warning)

@@ -6,7 +6,7 @@ package struct StartReport: Report {
     package var wasEmpty = false
     /// A description of each member of another cluster that has dialled in the last minute.
     package var strangers: [String] = []
-    package var rivals: [Rival] = []
+    package var rivals: [SplitClusterMember] = []
 
     package init() {}
 

@@ -32,7 +32,7 @@ extension Examination {
         }
     }
 
-    private mutating func addSplit(between member: ObservedMember, and rival: Rival) {
+    private mutating func addSplit(between member: ObservedMember, and rival: SplitClusterMember) {
         let descent: String =
             switch rival.kinship {
             case "descendant": "That one was restored, forced or grown from this one's data."

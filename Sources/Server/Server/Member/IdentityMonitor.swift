@@ -49,12 +49,12 @@ final class IdentityMonitor: Sendable {
             configuration: context.configuration, tls: context.flags.peerTLS, group: group, logger: context.logger)
     }
 
-    var standing: Standing {
+    var standing: MemberIntroduction {
         let (machine, raft) = (context.stateMachine, context.status.raft)
         // Read before the members, so that they are at least as new.
         let leadsAlone: Bool = raft.servesReadsLocally.load(ordering: .acquiring)
         let state: PublishedState = machine.published.withLock { $0 }
-        var standing = Standing(
+        var standing = MemberIntroduction(
             ofThisProcess: Membership(
                 clusterID: machine.identity.clusterID, memberID: machine.identity.memberID,
                 bootstrap: machine.bootstrap.load(ordering: .acquiring),
@@ -115,11 +115,11 @@ final class IdentityMonitor: Sendable {
     func answer(_ body: Bytes, _ contact: Meeting.Contact, from address: String?, isLinked: Bool = false) -> Result<
         Bytes, RPCStatus
     > {
-        guard let other = Standing(decoding: body) else {
+        guard let other = MemberIntroduction(decoding: body) else {
             return .failure(RPCStatus(.invalidArgument, "not a call of a member"))
         }
         let urls: [String] = other.cluster.own?.peerURLs ?? []
-        let own: Standing = standing
+        let own: MemberIntroduction = standing
         var place: String = urls.first ?? "an unknown address"
         // A copy names the URL of its original.
         if let address, own.cluster.own?.peerURLs.contains(place) == true { place = address }
@@ -133,7 +133,7 @@ final class IdentityMonitor: Sendable {
     /// A caller's word stops nobody. So a member that may have to give way, or that may have missed the addition of its
     /// leader, dials the caller's URLs itself.
     private func callBack(_ caller: Membership, at urls: [String], expected: MemberID) {
-        let own: Standing = standing
+        let own: MemberIntroduction = standing
         let isPeer: Bool =
             caller.clusterID == own.cluster.clusterID && own.cluster.others.contains { $0.id == caller.memberID }
         guard !isPeer, own.isAlone || !own.knowsLeader else { return }
@@ -152,11 +152,11 @@ final class IdentityMonitor: Sendable {
     /// Handles the refusal of a restored member, which is all that release 0.5 tells of its ancestors. The link has
     /// found that member's key at its URL.
     func bootstrapRestored(_ id: MemberID) {
-        let own: Standing = standing
+        let own: MemberIntroduction = standing
         guard let member = own.cluster.others.first(where: { $0.id == id }), let url = member.peerURLs.first else {
             return
         }
-        var other = Standing(Membership(clusterID: 0, memberID: id, members: []))
+        var other = MemberIntroduction(Membership(clusterID: 0, memberID: id, members: []))
         other.ancestors = [own.history]
         met(other, at: url, .dialled(url, key: member.key, expected: .none))
     }
@@ -201,7 +201,7 @@ final class IdentityMonitor: Sendable {
     private func meet(_ member: ClusterMember, over peers: PeerNetwork) async {
         let answer: Bytes? = try? await peers.call(
             to: member.id, method: PeerCallKind.meet.number, body: standing.encoded, timeout: PeerQuestions.joinTimeout)
-        guard let other = answer.flatMap(Standing.init(decoding:)) else { return }
+        guard let other = answer.flatMap(MemberIntroduction.init(decoding:)) else { return }
         if met(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
     }
 
@@ -210,7 +210,7 @@ final class IdentityMonitor: Sendable {
     private func visit(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
         let found = await questions.meet(at: url, as: standing, expected: expected, isAnonymous: isFormer)
         guard let (other, contact) = found else { return false }
-        if other.process == Standing.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
+        if other.process == MemberIntroduction.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
         if met(other, at: url, contact) == .together { learnMembers(of: other) }
         return true
     }
@@ -219,8 +219,8 @@ final class IdentityMonitor: Sendable {
 
     /// Takes this member's standing only now, so that it is not older than the other's.
     @discardableResult
-    private func met(_ other: Standing, at place: String, _ contact: Meeting.Contact) -> Meeting {
-        let own: Standing = standing
+    private func met(_ other: MemberIntroduction, at place: String, _ contact: Meeting.Contact) -> Meeting {
+        let own: MemberIntroduction = standing
         let meeting: Meeting = .between(own, and: other, contact)
         switch meeting {
         case .givesWay(.copy):
@@ -239,17 +239,17 @@ final class IdentityMonitor: Sendable {
 
     /// A member that has missed the addition of its leader cannot answer it, and would never catch up. With join tokens,
     /// only a member whose key is recorded can vouch for the keys of others (`MemberUpkeep`).
-    private func learnMembers(of peer: Standing) {
-        let own: Standing = standing
+    private func learnMembers(of peer: MemberIntroduction) {
+        let own: MemberIntroduction = standing
         guard context.configuration.pki == nil, !own.knowsLeader, !own.cluster.others.isEmpty,
             peer.cluster.members.contains(where: { $0.id == own.cluster.memberID })
         else { return }
         running.withLock { $0 }?.learn(peer.cluster.members)
     }
 
-    private func report(_ other: Standing, _ kinship: Meeting.Kinship, at place: String) {
+    private func report(_ other: MemberIntroduction, _ kinship: Meeting.ClusterRelation, at place: String) {
         let name: String = other.cluster.own?.name.nonEmpty ?? "member \(other.cluster.memberID)"
-        let rival = Rival(name: name, place: place, kinship: kinship.rawValue)
+        let rival = SplitClusterMember(name: name, place: place, kinship: kinship.rawValue)
         // Real peers name different leaders until the one that is behind has timed out.
         let patience = TimeAmount.milliseconds(3 * Int64(max(1000, context.configuration.electionMilliseconds)))
         guard context.metrics.start.noteRival(rival, confirmedAfter: patience) else { return }
@@ -259,7 +259,7 @@ final class IdentityMonitor: Sendable {
     }
 }
 
-extension Standing {
+extension MemberIntroduction {
     /// False also for a leader whose addition this member has missed.
     fileprivate var knowsLeader: Bool { cluster.members.contains { $0.id == leader } }
 }

@@ -141,7 +141,7 @@ final class PeerQuestions: Sendable {
 
     /// Returns whether this member is a copy of the process that answers at its recorded peer URLs.
     func isAddressTaken(in known: Membership) async -> Bool {
-        let own = Standing(ofThisProcess: known)
+        let own = MemberIntroduction(ofThisProcess: known)
         for url in known.own?.peerURLs ?? [] {
             guard let (other, contact) = await meet(at: url, as: own, timeout: Self.probeTimeout) else { continue }
             return Meeting.between(own, and: other, contact) == .givesWay(.copy)
@@ -158,9 +158,9 @@ final class PeerQuestions: Sendable {
     /// - Parameter isAnonymous: true to do so at once. A failed handshake would keep an empty member at that URL from
     ///   founding a cluster.
     func meet(
-        at text: String, as own: Standing, expected: MemberID = .none, isAnonymous: Bool = false,
+        at text: String, as own: MemberIntroduction, expected: MemberID = .none, isAnonymous: Bool = false,
         timeout: TimeAmount = joinTimeout
-    ) async -> (other: Standing, contact: Meeting.Contact)? {
+    ) async -> (other: MemberIntroduction, contact: Meeting.Contact)? {
         guard let url = try? ServerURL(text) else { return nil }
         let isAnonymous: Bool = isAnonymous && tls.admitsByKey
         var unchecked = PeerTLS()
@@ -171,7 +171,7 @@ final class PeerQuestions: Sendable {
             let peer: MetPeer = try await PeerNetwork.meet(
                 at: url, standing: own.encoded, tls: isAnonymous ? unchecked : tls,
                 from: configuration.memberLocalAddress, timeout: timeout, group: group)
-            guard let other = Standing(peer.answer) else { return nil }
+            guard let other = MemberIntroduction(peer.answer) else { return nil }
             // An answer without TLS proves nothing in a cluster that has it.
             if isAnonymous || tls.admitsByKey && peer.key.isEmpty { return (other, .anonymous) }
             return (other, .dialled(text, key: tls.admitsByKey ? peer.key : [], expected: expected))

@@ -20,7 +20,7 @@ final class StartNotes: Sendable {
     private static let rivalsMax = 8
 
     private struct Sighting {
-        var rival: Rival
+        var rival: SplitClusterMember
         let firstAt: NIODeadline
         var forgottenAt: NIODeadline
         var isConfirmed = false
@@ -40,7 +40,7 @@ final class StartNotes: Sendable {
     var suspectsSplit: Bool { sightings.withLock { $0.contains { .now() < $0.forgottenAt } } }
 
     /// Notes a rival, which is reported once it is seen again after `patience`. Returns true at that moment.
-    func noteRival(_ rival: Rival, confirmedAfter patience: TimeAmount) -> Bool {
+    func noteRival(_ rival: SplitClusterMember, confirmedAfter patience: TimeAmount) -> Bool {
         let now: NIODeadline = .now()
         return sightings.withLock { sightings in
             sightings.removeAll { now >= $0.forgottenAt }

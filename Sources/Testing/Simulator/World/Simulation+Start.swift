@@ -119,9 +119,9 @@ extension Machine {
     }
 
     /// What this process tells another that it meets; nil without a process.
-    fileprivate var standing: Standing? {
+    fileprivate var standing: MemberIntroduction? {
         guard let driver, let cluster = membership(of: id) else { return nil }
-        var standing = Standing(cluster)
+        var standing = MemberIntroduction(cluster)
         standing.process = UInt64(index)
         standing.history = cluster.clusterID ^ cluster.bootstrap
         standing.isAlone = driver.raft.servesReadsLocally

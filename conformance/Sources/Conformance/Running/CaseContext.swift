@@ -23,13 +23,13 @@ package final class CaseContext: Sendable {
     /// The calls of this context take the forms that Kubernetes' API server sends: see `CaseContext+APIServer`.
     package let isAPIServer: Bool
 
-    private struct Debris {
+    private struct Leftovers {
         var leases: Set<Int64> = []
         var streams: [MessageStream] = []
         var channels: [RPCChannel] = []
     }
 
-    private let debris = Mutex(Debris())
+    private let debris = Mutex(Leftovers())
 
     package init(
         target: Target, prefix: String, endpoint: Int = 0, level: Level, server: PrivateServer? = nil,
@@ -113,7 +113,7 @@ package final class CaseContext: Sendable {
 
     private func removeDebris() async {
         let left = debris.withLock { debris in
-            defer { debris = Debris() }
+            defer { debris = Leftovers() }
             return debris
         }
         for stream in left.streams { stream.cancel() }

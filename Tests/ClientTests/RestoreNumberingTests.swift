@@ -3,14 +3,15 @@ import Testing
 
 @testable import MartletRestore
 
-@Suite("a restore over old data") struct SuccessionTests {
+@Suite("a restore over old data") struct RestoreNumberingTests {
     private static let step: Int64 = 1_000_000_000
 
-    private func succession(_ revision: Int64?, isAlone: Bool, bump: Int64 = step, isUnused: Bool = false) -> Succession
+    private func succession(_ revision: Int64?, isAlone: Bool, bump: Int64 = step, isUnused: Bool = false)
+        -> RestoreNumbering
     {
         var old = ReplacedData(revision: revision, clusterID: revision == nil ? nil : 7)
         old.isUnused = isUnused
-        return Succession(old: old, isAlone: isAlone, bump: bump)
+        return RestoreNumbering(old: old, isAlone: isAlone, bump: bump)
     }
 
     @Test func oneMemberCountsFromTheNewerOfBothRevisions() throws {

@@ -1,5 +1,5 @@
 /// A reason why a restored state may not be the one that the operator wants.
-package struct BackupDoubt: Equatable, Sendable {
+package struct RestoreWarning: Equatable, Sendable {
     package enum Kind: Sendable {
         /// An older snapshot takes the place of a bad one, without loss.
         case badSnapshot

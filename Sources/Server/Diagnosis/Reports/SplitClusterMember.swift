@@ -1,5 +1,5 @@
 /// A member of another cluster that descends from the same data as the reporting member's, and serves too.
-package struct Rival: Report {
+package struct SplitClusterMember: Report {
     package var name = ""
     /// Its peer URL, or the address from which it calls.
     package var place = ""

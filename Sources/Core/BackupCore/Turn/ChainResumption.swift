@@ -1,7 +1,7 @@
 package import MartletPrimitives
 
 /// What a leader does with the chains at its place. The members agree on nothing beyond their log.
-package enum ChainSuccession: Equatable, Sendable {
+package enum ChainResumption: Equatable, Sendable {
     /// Adds pieces to a chain, from the entry after this one.
     case resume(ChainID, after: LogIndex, hasSnapshot: Bool)
     case begin(ChainID)

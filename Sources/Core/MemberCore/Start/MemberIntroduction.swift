@@ -2,7 +2,7 @@ package import MartletPrimitives
 import MartletStateMachine
 
 /// What a running member tells of itself when it meets another (`Meeting`).
-package struct Standing: Sendable, Equatable {
+package struct MemberIntroduction: Sendable, Equatable {
     /// Its cluster, as far as it has applied the log. `memberID` is its own.
     package var cluster: Membership
     /// The members that its cluster has removed.
@@ -31,7 +31,7 @@ package struct Standing: Sendable, Equatable {
     ///
     /// Within a history, no ID that was ever a member's is forgotten, and no removal is undone. So two tables of which
     /// neither contains the other are those of siblings.
-    func descends(from other: Standing) -> Bool {
+    func descends(from other: MemberIntroduction) -> Bool {
         guard cluster.clusterID == other.cluster.clusterID, cluster.bootstrap == other.cluster.bootstrap else {
             return ancestors.contains(other.history)
         }
@@ -41,7 +41,7 @@ package struct Standing: Sendable, Equatable {
     }
 
     /// Returns whether both have a history in common, as their own or as an ancestor.
-    func isKin(of other: Standing) -> Bool {
+    func isKin(of other: MemberIntroduction) -> Bool {
         !Set([history] + ancestors).isDisjoint(with: [other.history] + other.ancestors)
     }
 

@@ -7,7 +7,7 @@ import MartletToolSupport
 ///
 /// A member that is restored alone can choose both. Several members must agree on them, though each has other old data.
 /// So they follow the flags, and a member refuses flags that do not suffice.
-struct Succession {
+struct RestoreNumbering {
     let old: ReplacedData
     let isAlone: Bool
     /// `--bump-revision`, or its default.

@@ -8,7 +8,7 @@ import MartletWire
 /// The message by which members that meet describe themselves: `uint64 cluster_id = 1; uint64 member_id = 2; bytes
 /// members = 3; uint64 founding = 4; uint64 process = 5; bool is_empty = 6; uint64 leader = 7; repeated uint64 removed =
 /// 8; repeated uint64 ancestors = 9; bool is_beside = 10`. Repeated numbers are not packed.
-extension Standing {
+extension MemberIntroduction {
     /// The number of this process.
     static let thisProcess: UInt64 = .random(in: 1...UInt64.max)
 
@@ -63,8 +63,8 @@ extension Standing {
         }
     }
 
-    private static func read(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> Standing? {
-        var standing = Standing(Membership(clusterID: 0, memberID: .none, members: []))
+    private static func read(_ bytes: UnsafeRawBufferPointer) throws(WireError) -> MemberIntroduction? {
+        var standing = MemberIntroduction(Membership(clusterID: 0, memberID: .none, members: []))
         var reader = ProtoReader(bytes)
         while let tag = try reader.nextField() {
             switch tag {

@@ -5,7 +5,7 @@ import Synchronization
 /// The connections to a peer port whose callers have shown no certificate. They may only ask to join or to meet, so they
 /// get little time, few bytes and few connections. The members' connections and memory stay free for the members. Any
 /// thread.
-final class Strangers: Sendable {
+final class AnonymousConnections: Sendable {
     struct Limits: Sendable {
         /// Half of the fewest connections that a peer port takes. One more closes the oldest, so that idle callers
         /// cannot keep out a joiner, or a member that is in its handshake.
