@@ -96,57 +96,55 @@ let package = Package(
         // The core: no I/O of its own, no clock, no threads.
         core("MartletPrimitives", ["CMartletPlatform"]),
         core("MartletVersioning", []),
-        core("MartletIOInterfaces", ["MartletPrimitives", "CMartletPlatform"]),
+        core("MartletIOInterfaces", ["CMartletPlatform", "MartletPrimitives"]),
         core("MartletWire", ["MartletPrimitives"]),
         core("MartletRaftCore", ["MartletPrimitives"]),
-        core("MartletWriteAheadLog", ["MartletPrimitives", "MartletIOInterfaces"]),
-        core("MartletMVCC", ["MartletPrimitives", "MartletWire", "CMartletPlatform", collections]),
-        core("MartletWatch", ["MartletPrimitives", "MartletWire", "MartletMVCC", collections]),
-        core("MartletSnapshots", ["MartletPrimitives", "MartletMVCC", "CMartletZlib"]),
-        core("MartletLeasing", ["MartletPrimitives", "MartletMVCC", heap]),
+        core("MartletWriteAheadLog", ["MartletIOInterfaces", "MartletPrimitives"]),
+        core("MartletMVCC", ["CMartletPlatform", "MartletPrimitives", "MartletWire", collections]),
+        core("MartletWatch", ["MartletMVCC", "MartletPrimitives", "MartletWire", collections]),
+        core("MartletSnapshots", ["CMartletZlib", "MartletMVCC", "MartletPrimitives"]),
+        core("MartletLeasing", ["MartletMVCC", "MartletPrimitives", heap]),
         core("MartletAuth", ["MartletPrimitives", "MartletWire", trees]),
         core(
             "MartletStateMachine",
-            ["MartletPrimitives", "MartletWire", "MartletRaftCore", "MartletMVCC", "MartletLeasing", "MartletAuth"]),
+            ["MartletAuth", "MartletLeasing", "MartletMVCC", "MartletPrimitives", "MartletRaftCore", "MartletWire"]),
         core(
             "MartletEtcdFormats",
             [
-                "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletRaftCore", "MartletMVCC",
-                "MartletSnapshots", "MartletStateMachine",
+                "MartletIOInterfaces", "MartletMVCC", "MartletPrimitives", "MartletRaftCore", "MartletSnapshots",
+                "MartletStateMachine", "MartletWire",
             ],
             in: "Sources/Server"),
         library(
-            "MartletDiagnosis", ["MartletPrimitives", "MartletWire", "MartletMVCC", collections], in: "Sources/Server"),
+            "MartletDiagnosis", ["MartletMVCC", "MartletPrimitives", "MartletWire", collections], in: "Sources/Server"),
         // The names of backups, and all decisions about them.
-        core("MartletBackupCore", ["MartletPrimitives", "MartletMVCC", "MartletStateMachine", collections]),
+        core("MartletBackupCore", ["MartletMVCC", "MartletPrimitives", "MartletStateMachine", collections]),
         // The decisions of a member: run by the server's threads and by the simulator alike.
         core(
             "MartletMemberCore",
             [
-                "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletRaftCore", "MartletWriteAheadLog",
-                "MartletMVCC", "MartletLeasing", "MartletAuth",
-                "MartletStateMachine", collections,
+                "MartletAuth", "MartletIOInterfaces", "MartletLeasing", "MartletMVCC", "MartletPrimitives",
+                "MartletRaftCore", "MartletStateMachine", "MartletWire", "MartletWriteAheadLog", collections,
             ]),
 
         // The machine: what the core reaches through its protocols.
         library(
-            "MartletSystemIO", ["MartletIOInterfaces", "MartletPrimitives", "CMartletPlatform"], in: "Sources/System"),
+            "MartletSystemIO", ["CMartletPlatform", "MartletIOInterfaces", "MartletPrimitives"], in: "Sources/System"),
         core(
-            "MartletLMDBStore", ["MartletMVCC", "MartletPrimitives", "CMartletLMDB", "CMartletPlatform"],
+            "MartletLMDBStore", ["CMartletLMDB", "CMartletPlatform", "MartletMVCC", "MartletPrimitives", collections],
             in: "Sources/System"),
 
         // Their counterparts in memory, and a whole cluster of cores from one seed.
         core(
-            "MartletFakes", ["MartletIOInterfaces", "MartletMVCC", "MartletPrimitives", "CMartletPlatform"],
+            "MartletFakes", ["CMartletPlatform", "MartletIOInterfaces", "MartletMVCC", "MartletPrimitives"],
             in: "Sources/Testing"),
-        core("MartletCodecFuzzing", ["MartletWire", "MartletPrimitives"], in: "Sources/Testing"),
+        core("MartletCodecFuzzing", ["MartletPrimitives", "MartletWire"], in: "Sources/Testing"),
         core(
             "MartletSimulator",
             [
-                "MartletFakes", "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletRaftCore",
-                "MartletWriteAheadLog", "MartletMVCC", "MartletWatch",
-                "MartletSnapshots",
-                "MartletLeasing", "MartletAuth", "MartletStateMachine", "MartletMemberCore", collections, heap,
+                "MartletAuth", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletMVCC",
+                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletSnapshots", "MartletStateMachine",
+                "MartletWatch", "MartletWire", "MartletWriteAheadLog", heap,
             ], in: "Sources/Testing"),
         core(
             "MartletBackupSimulator", ["MartletBackupCore", "MartletPrimitives", "MartletStateMachine", heap],
@@ -154,244 +152,222 @@ let package = Package(
         core(
             "MartletFileFuzzing",
             [
-                "MartletFakes", "MartletPrimitives", "MartletIOInterfaces", "MartletWire", "MartletMVCC",
-                "MartletSnapshots", "MartletLeasing", "MartletStateMachine",
-                "MartletEtcdFormats",
+                "MartletEtcdFormats", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletMVCC",
+                "MartletPrimitives", "MartletSnapshots", "MartletStateMachine", "MartletWire",
             ],
             in: "Sources/Testing"),
         executable(
             "martlet-simulate",
             [
-                "MartletSystemIO", "MartletSimulator", "MartletBackupSimulator", "MartletIOInterfaces",
-                "MartletPrimitives", arguments,
+                "MartletBackupSimulator", "MartletIOInterfaces", "MartletPrimitives", "MartletSimulator",
+                "MartletSystemIO", arguments,
             ]),
 
         // The shell: sockets, threads, configuration.
         library("MartletYAML", ["CMartletLibYAML", "MartletPrimitives"], in: "Sources/System"),
         library(
-            "MartletTransportSecurity",
-            ["MartletPrimitives", "CMartletOpenSSL", "CMartletPlatform", nio, posix, concurrencyHelpers],
+            "MartletTransportSecurity", ["CMartletOpenSSL", "MartletPrimitives", concurrencyHelpers, nio],
             in: "Sources/Network"),
         library(
             "MartletTransport",
             [
-                "MartletPrimitives", "CMartletNghttp2", "CMartletPlatform", "CMartletResolver", "CMartletZlib",
-                "MartletTransportSecurity", nio, posix, http1,
-                webSocket, concurrencyHelpers, collections,
+                "CMartletNghttp2", "CMartletPlatform", "CMartletResolver", "CMartletZlib", "MartletPrimitives",
+                "MartletTransportSecurity", collections, concurrencyHelpers, http1, nio, posix, webSocket,
             ], in: "Sources/Network"),
         library(
             "MartletDataTransfer",
             [
-                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces",
-                "MartletWriteAheadLog", "MartletMVCC", "MartletSnapshots",
-                "MartletLeasing",
-                "MartletStateMachine",
-                "MartletEtcdFormats", "MartletMemberCore", "MartletTransportSecurity", "CMartletPlatform",
-                "CMartletZlib", "MartletWire", "MartletBackupCore",
+                "CMartletPlatform", "CMartletZlib", "MartletBackupCore", "MartletEtcdFormats", "MartletIOInterfaces",
+                "MartletLMDBStore", "MartletLeasing", "MartletMVCC", "MartletMemberCore", "MartletPrimitives",
+                "MartletSnapshots", "MartletStateMachine", "MartletSystemIO", "MartletTransportSecurity", "MartletWire",
+                "MartletWriteAheadLog",
             ], in: "Sources/Server"),
         library(
             "MartletBackups",
             [
-                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces", "MartletWire",
-                "MartletMVCC", "MartletSnapshots", "MartletLeasing",
-                "MartletStateMachine", "MartletMemberCore",
-                "MartletDataTransfer", "MartletTransportSecurity", "CMartletCurl", "CMartletOpenSSL", "CMartletZlib",
-                "MartletBackupCore",
+                "CMartletCurl", "CMartletOpenSSL", "CMartletZlib", "MartletBackupCore", "MartletDataTransfer",
+                "MartletIOInterfaces", "MartletLMDBStore", "MartletLeasing", "MartletMVCC", "MartletMemberCore",
+                "MartletPrimitives", "MartletSnapshots", "MartletStateMachine", "MartletSystemIO",
+                "MartletTransportSecurity", "MartletWire",
             ], in: "Sources/Server"),
         // The messages of the API as swift-protobuf types. The server does not link them.
         library("MartletEtcdAPI", [protobuf], in: "Sources/Libraries", exclude: ["Protos"]),
         library(
             "MartletClient",
             [
-                "MartletPrimitives", "MartletEtcdAPI", "MartletWire", "MartletTransport", "MartletTransportSecurity",
-                nio, posix, http1,
-                concurrencyHelpers, protobuf,
+                "MartletEtcdAPI", "MartletPrimitives", "MartletTransport", "MartletTransportSecurity", "MartletWire",
+                concurrencyHelpers, http1, nio, posix, protobuf,
             ], in: "Sources/Libraries"),
         library(
             "MartletPeers",
             [
-                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces", "MartletWire",
-                "MartletRaftCore", "MartletMVCC", "MartletSnapshots",
-                "MartletTransport",
-                "MartletTransportSecurity", nio, posix, logging, concurrencyHelpers, collections,
+                "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC", "MartletPrimitives", "MartletRaftCore",
+                "MartletSnapshots", "MartletSystemIO", "MartletTransport", "MartletTransportSecurity", "MartletWire",
+                collections, concurrencyHelpers, logging, nio, posix,
             ], in: "Sources/Network"),
         library(
             "MartletConsole",
             [
-                "MartletPrimitives", "MartletMVCC", "MartletDiagnosis", "MartletTransport", "MartletTransportSecurity",
-                "CMartletConsolePage", nio,
-                collections,
+                "CMartletConsolePage", "MartletDiagnosis", "MartletMVCC", "MartletPrimitives", "MartletTransport",
+                "MartletTransportSecurity", collections, nio,
             ],
             in: "Sources/Server"),
         library(
             "MartletServer",
             [
-                "MartletLMDBStore", "MartletSystemIO", "MartletPrimitives", "MartletIOInterfaces", "MartletWire",
-                "MartletRaftCore", "MartletWriteAheadLog", "MartletMVCC",
-                "MartletWatch", "MartletLeasing", "MartletAuth",
-                "MartletSnapshots", "MartletStateMachine", "MartletMemberCore", "MartletTransport",
-                "MartletTransportSecurity", "MartletEtcdFormats",
-                "MartletDataTransfer", "MartletConsole", "MartletDiagnosis", "MartletBackups", "MartletBackupCore",
-                "CMartletZlib", "MartletVersioning",
-                "MartletPeers", "MartletYAML", "CMartletOpenSSL", "CMartletPlatform", nio, posix, logging, collections,
-                concurrencyHelpers,
+                "CMartletPlatform", "CMartletZlib", "MartletAuth", "MartletBackupCore", "MartletBackups",
+                "MartletConsole", "MartletDataTransfer", "MartletDiagnosis", "MartletEtcdFormats",
+                "MartletIOInterfaces", "MartletLMDBStore", "MartletLeasing", "MartletMVCC", "MartletMemberCore",
+                "MartletPeers", "MartletPrimitives", "MartletRaftCore", "MartletSnapshots", "MartletStateMachine",
+                "MartletSystemIO", "MartletTransport", "MartletTransportSecurity", "MartletVersioning", "MartletWatch",
+                "MartletWire", "MartletWriteAheadLog", "MartletYAML", collections, concurrencyHelpers, logging, nio,
+                posix,
             ], in: "Sources/Server"),
-        executable("martlet", ["MartletSystemIO", "MartletServer", "MartletIOInterfaces"]),
+        executable("martlet", ["MartletIOInterfaces", "MartletServer", "MartletSystemIO"]),
 
         // Libraries and tools for clients.
         library(
             "RemoteStore",
             [
-                "MartletPrimitives", "MartletClient", "MartletEtcdAPI", "MartletTransport", "MartletTransportSecurity",
+                "MartletClient", "MartletEtcdAPI", "MartletPrimitives", "MartletTransport", "MartletTransportSecurity",
                 "MartletYAML", nio, posix, protobuf,
             ],
             in: "Sources/Libraries"),
         library(
             "EmbeddedStore",
             [
-                "MartletSystemIO", "MartletIOInterfaces", "RemoteStore", "MartletServer", "MartletClient",
-                "MartletTransport", nio, posix, logging,
+                "MartletClient", "MartletIOInterfaces", "MartletServer", "MartletSystemIO", "MartletTransport",
+                "RemoteStore", logging, nio, posix,
             ],
             in: "Sources/Libraries"),
         library(
             "MartletKine",
             [
-                "MartletSystemIO", "MartletIOInterfaces", "MartletPrimitives", "MartletWire", "MartletMVCC",
-                "MartletLeasing", "MartletStateMachine", "MartletMemberCore",
-                "MartletDataTransfer", "MartletDiagnosis", "MartletClient", "MartletEtcdAPI", "MartletTransport",
-                "MartletTransportSecurity",
+                "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletEtcdAPI", "MartletIOInterfaces",
+                "MartletLeasing", "MartletMVCC", "MartletMemberCore", "MartletPrimitives", "MartletStateMachine",
+                "MartletSystemIO", "MartletTransport", "MartletTransportSecurity", "MartletWire",
             ], in: "Sources/Operations"),
         library(
             "MartletUndelete",
             [
-                "MartletPrimitives", "MartletMVCC", "MartletDataTransfer", "MartletBackups", "MartletClient",
-                "MartletEtcdAPI", "RemoteStore", "MartletTransport",
+                "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletEtcdAPI", "MartletMVCC",
+                "MartletPrimitives", "MartletTransport", "RemoteStore",
             ],
             in: "Sources/Operations"),
-        library("ResourceStore", ["RemoteStore", "EmbeddedStore"], in: "Sources/Libraries"),
+        library("ResourceStore", ["EmbeddedStore", "RemoteStore"], in: "Sources/Libraries"),
         library(
             "MartletServerProcesses",
             [
-                "MartletSystemIO", "MartletIOInterfaces", "MartletClient", "MartletEtcdAPI", "MartletTransportSecurity",
+                "MartletClient", "MartletEtcdAPI", "MartletIOInterfaces", "MartletSystemIO", "MartletTransportSecurity",
                 nio, posix,
             ],
             in: "Sources/Testing"),
         library(
             "MartletToolSupport",
             [
-                "MartletPrimitives", "MartletIOInterfaces", "MartletSystemIO", "MartletEtcdAPI", "RemoteStore",
-                "MartletTransport", "MartletYAML", arguments,
-                protobuf,
+                "MartletEtcdAPI", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", "MartletTransport",
+                "RemoteStore", arguments, protobuf,
             ], in: "Sources/Operations"),
         library("MartletHostPlans", ["MartletPrimitives"], in: "Sources/Operations"),
         library(
             "MartletHost",
             [
-                "MartletHostPlans", "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletEtcdAPI",
-                "MartletIOInterfaces", "MartletKine", "MartletMemberCore",
-                "MartletMVCC",
-                "MartletPrimitives", "RemoteStore", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport",
-                "MartletTransport",
-                "MartletTransportSecurity", "MartletWire", "MartletYAML", nio, posix, protobuf,
+                "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletEtcdAPI", "MartletHostPlans",
+                "MartletIOInterfaces", "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPrimitives",
+                "MartletStateMachine", "MartletSystemIO", "MartletToolSupport", "MartletTransport",
+                "MartletTransportSecurity", "MartletWire", "MartletYAML", "RemoteStore", nio, posix, protobuf,
             ], in: "Sources/Operations"),
         library(
             "MartletRestore",
             [
-                "MartletHost", "MartletHostPlans", "MartletBackups", "MartletClient", "MartletDataTransfer",
-                "MartletIOInterfaces", "MartletMemberCore", "MartletMVCC",
-                "MartletPrimitives", "RemoteStore", "MartletStateMachine", "MartletSystemIO", "MartletToolSupport",
-                "MartletTransport",
-                "CMartletOpenSSL", "MartletYAML", "MartletTransportSecurity", nio, posix,
+                "CMartletOpenSSL", "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletHost",
+                "MartletHostPlans", "MartletIOInterfaces", "MartletMVCC", "MartletMemberCore", "MartletPrimitives",
+                "MartletStateMachine", "MartletSystemIO", "MartletToolSupport", "MartletTransport",
+                "MartletTransportSecurity", "MartletYAML", nio, posix,
             ], in: "Sources/Operations"),
         library(
             "MartletDoctor",
             [
-                "MartletHost", "MartletHostPlans", "MartletClient", "MartletDataTransfer", "MartletDiagnosis",
-                "MartletEtcdAPI", "MartletIOInterfaces", "MartletLeasing",
-                "MartletLMDBStore", "MartletMemberCore", "MartletMVCC", "MartletPrimitives", "RemoteStore",
-                "MartletStateMachine", "MartletSystemIO",
-                "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletWriteAheadLog", nio,
-                posix, concurrencyHelpers,
+                "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletEtcdAPI", "MartletHost",
+                "MartletHostPlans", "MartletIOInterfaces", "MartletLMDBStore", "MartletLeasing", "MartletMVCC",
+                "MartletMemberCore", "MartletPrimitives", "MartletStateMachine", "MartletSystemIO",
+                "MartletToolSupport", "MartletTransport", "MartletTransportSecurity", "MartletWriteAheadLog",
+                "RemoteStore", concurrencyHelpers, nio, posix,
             ], in: "Sources/Operations"),
         library(
             "MartletHostSteps",
             [
-                "MartletDoctor", "MartletHost", "MartletHostPlans", "MartletRestore", "MartletBackups", "MartletClient",
-                "MartletDataTransfer", "MartletEtcdAPI",
-                "MartletIOInterfaces", "MartletKine", "MartletMemberCore", "MartletPeers", "MartletPrimitives",
-                "MartletSystemIO", "MartletToolSupport", "MartletTransport",
-                "MartletTransportSecurity", "MartletVersioning", nio, protobuf,
+                "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDoctor", "MartletEtcdAPI",
+                "MartletHost", "MartletHostPlans", "MartletIOInterfaces", "MartletKine", "MartletMemberCore",
+                "MartletPeers", "MartletPrimitives", "MartletRestore", "MartletSystemIO", "MartletToolSupport",
+                "MartletTransport", "MartletTransportSecurity", "MartletVersioning", nio,
             ], in: "Sources/Operations"),
         executable(
             "martletctl",
             [
-                "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletRestore", "MartletDoctor",
-                "MartletUndelete",
-                "MartletLMDBStore", "MartletSystemIO", "MartletToolSupport", "RemoteStore", "MartletClient",
-                "MartletEtcdAPI", "MartletTransport",
-                "MartletTransportSecurity", "MartletMemberCore", "MartletVersioning", "MartletKine", "MartletPeers",
-                "MartletStateMachine", "MartletDataTransfer", "MartletMVCC", "MartletIOInterfaces", "MartletPrimitives",
-                "CMartletPlatform", arguments, nio,
-                "MartletBackups", "MartletDiagnosis", "MartletLeasing", "MartletWriteAheadLog", posix,
-                concurrencyHelpers, protobuf,
+                "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor",
+                "MartletEtcdAPI", "MartletHost", "MartletHostPlans", "MartletHostSteps", "MartletIOInterfaces",
+                "MartletKine", "MartletMVCC", "MartletMemberCore", "MartletPeers", "MartletPrimitives",
+                "MartletRestore", "MartletSnapshots", "MartletSystemIO", "MartletToolSupport", "MartletTransport",
+                "MartletTransportSecurity", "MartletUndelete", "MartletVersioning", "RemoteStore", arguments,
+                concurrencyHelpers, nio, posix, protobuf,
             ]),
         executable(
             "martlet-bench",
             [
-                "MartletToolSupport", "MartletServerProcesses", "RemoteStore", "MartletClient", "MartletEtcdAPI",
-                "MartletWire", "MartletPrimitives",
-                "MartletTransport", "MartletTransportSecurity", arguments, nio, posix, concurrencyHelpers, protobuf,
+                "MartletClient", "MartletEtcdAPI", "MartletPrimitives", "MartletServerProcesses", "MartletToolSupport",
+                "MartletTransport", "MartletTransportSecurity", "MartletWire", "RemoteStore", arguments,
+                concurrencyHelpers, nio, posix, protobuf,
             ]),
 
         // The conformance suite: knows the API, and nothing of the server.
         library(
             "MartletConformance",
             [
-                "MartletSystemIO", "MartletServerProcesses", "MartletClient", "MartletEtcdAPI", "MartletWire",
-                "MartletPrimitives", "MartletIOInterfaces", "MartletTransport",
-                "MartletTransportSecurity", "MartletYAML", nio, posix, protobuf,
+                "MartletClient", "MartletEtcdAPI", "MartletIOInterfaces", "MartletPrimitives", "MartletServerProcesses",
+                "MartletSystemIO", "MartletTransport", "MartletTransportSecurity", "MartletWire", "MartletYAML", nio,
+                posix, protobuf,
             ],
             in: "conformance/Sources"),
         executable(
             "martlet-conformance",
             [
-                "MartletSystemIO", "MartletConformance", "MartletServerProcesses", "MartletClient",
-                "MartletTransportSecurity", "MartletIOInterfaces", arguments,
+                "MartletClient", "MartletConformance", "MartletIOInterfaces", "MartletSystemIO",
+                "MartletTransportSecurity", arguments,
             ],
             in: "conformance/Sources"),
 
         tests("PrimitivesTests", ["MartletPrimitives"]),
-        tests("WireTests", ["MartletCodecFuzzing", "MartletWire", "MartletEtcdAPI", "MartletPrimitives", protobuf]),
-        tests("RaftCoreTests", ["MartletRaftCore", "MartletPrimitives"], resources: [.copy("Data")]),
+        tests("WireTests", ["MartletCodecFuzzing", "MartletEtcdAPI", "MartletPrimitives", "MartletWire", protobuf]),
+        tests("RaftCoreTests", ["MartletPrimitives", "MartletRaftCore"], resources: [.copy("Data")]),
         tests(
             "WriteAheadLogTests",
-            ["MartletFakes", "MartletSystemIO", "MartletWriteAheadLog", "MartletIOInterfaces", "MartletPrimitives"]),
+            ["MartletFakes", "MartletIOInterfaces", "MartletPrimitives", "MartletSystemIO", "MartletWriteAheadLog"]),
         tests(
             "MVCCTests",
             [
-                "MartletFakes", "MartletLMDBStore", "MartletSystemIO", "MartletMVCC", "MartletIOInterfaces",
-                "MartletWire", "MartletPrimitives",
+                "CMartletLMDB", "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC",
+                "MartletPrimitives", "MartletSystemIO", "MartletWire",
             ]),
-        tests("WatchTests", ["MartletFakes", "MartletWatch", "MartletMVCC", "MartletWire", "MartletPrimitives"]),
+        tests("WatchTests", ["MartletFakes", "MartletMVCC", "MartletPrimitives", "MartletWatch", "MartletWire"]),
         tests(
             "SnapshotsTests",
             [
-                "MartletFakes", "MartletLMDBStore", "MartletSystemIO", "MartletSnapshots", "MartletMVCC",
-                "MartletIOInterfaces", "MartletWire", "MartletEtcdAPI", "MartletPrimitives",
-                "MartletServer", "MartletStateMachine",
-                "MartletClient", "MartletTransport", nio, posix, logging,
+                "MartletClient", "MartletEtcdAPI", "MartletFakes", "MartletIOInterfaces", "MartletLMDBStore",
+                "MartletMVCC", "MartletPrimitives", "MartletServer", "MartletSnapshots", "MartletStateMachine",
+                "MartletSystemIO", "MartletTransport", "MartletWire", logging, nio, posix,
             ]),
         tests(
             "EtcdFormatsTests",
             [
-                "MartletSystemIO", "MartletEtcdFormats", "MartletIOInterfaces", "MartletPrimitives",
-                "MartletStateMachine", "MartletWire",
+                "MartletEtcdFormats", "MartletIOInterfaces", "MartletPrimitives", "MartletStateMachine",
+                "MartletSystemIO", "MartletWire",
             ]),
         tests(
             "DataTransferTests",
             [
-                "MartletFakes", "MartletSystemIO", "MartletDataTransfer", "MartletIOInterfaces", "MartletMVCC",
-                "MartletPrimitives", "MartletStateMachine", "MartletWire",
+                "MartletDataTransfer", "MartletFakes", "MartletIOInterfaces", "MartletMVCC", "MartletPrimitives",
+                "MartletStateMachine", "MartletSystemIO", "MartletWire",
             ]),
         tests("FileFuzzingTests", ["MartletFileFuzzing", "MartletPrimitives"]),
         tests("DiagnosisTests", ["MartletDiagnosis", "MartletPrimitives"]),
@@ -399,65 +375,61 @@ let package = Package(
         tests(
             "HostTests",
             [
-                "MartletHost", "MartletHostPlans", "MartletDoctor", "MartletRestore", "MartletKine", "MartletBackups",
-                "MartletDiagnosis", "MartletPrimitives", "MartletStateMachine",
+                "MartletBackups", "MartletDiagnosis", "MartletDoctor", "MartletHost", "MartletHostPlans", "MartletKine",
+                "MartletPrimitives", "MartletRestore", "MartletStateMachine",
             ]),
         tests(
             "BackupCoreTests",
             ["MartletBackupCore", "MartletBackupSimulator", "MartletPrimitives", "MartletStateMachine"]),
         tests("LeasingTests", ["MartletLeasing", "MartletMVCC", "MartletPrimitives"]),
-        tests("AuthTests", ["MartletAuth", "MartletWire", "MartletPrimitives"]),
+        tests("AuthTests", ["MartletAuth", "MartletPrimitives", "MartletWire"]),
         tests(
             "MemberCoreTests",
             [
-                "MartletFakes", "MartletMemberCore", "MartletStateMachine", "MartletRaftCore", "MartletWriteAheadLog",
-                "MartletIOInterfaces", "MartletMVCC", "MartletWire",
-                "MartletLeasing", "MartletAuth", "MartletSnapshots", "MartletPrimitives", "MartletSimulator",
+                "MartletAuth", "MartletFakes", "MartletIOInterfaces", "MartletLeasing", "MartletMVCC",
+                "MartletMemberCore", "MartletPrimitives", "MartletRaftCore", "MartletSimulator", "MartletSnapshots",
+                "MartletStateMachine", "MartletWire", "MartletWriteAheadLog",
             ]),
         tests(
             "TransportSecurityTests",
             [
-                "MartletSystemIO", "MartletTestSupport", "MartletServerProcesses", "MartletTransportSecurity",
-                "MartletIOInterfaces", nio, posix, embedded,
+                "MartletIOInterfaces", "MartletServerProcesses", "MartletSystemIO", "MartletTestSupport",
+                "MartletTransportSecurity", concurrencyHelpers, embedded, nio, posix,
             ]),
         tests(
             "TransportTests",
             [
-                "MartletTestSupport", "MartletServerProcesses", "MartletTransport", "MartletTransportSecurity",
-                "MartletPrimitives", nio, posix, embedded,
+                "CMartletNghttp2", "MartletPrimitives", "MartletServerProcesses", "MartletTestSupport",
+                "MartletTransport", concurrencyHelpers, embedded, nio, posix,
             ]),
         tests(
             "PeersTests",
             [
-                "MartletLMDBStore", "MartletSystemIO", "MartletTestSupport", "MartletServerProcesses", "MartletPeers",
-                "MartletPrimitives", "MartletIOInterfaces",
-                "MartletWire", "MartletRaftCore", "MartletMVCC", "MartletHost",
-                "MartletSnapshots",
-                "MartletTransport", "MartletTransportSecurity", nio, posix, logging,
+                "MartletHost", "MartletIOInterfaces", "MartletLMDBStore", "MartletMVCC", "MartletPeers",
+                "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses", "MartletSnapshots", "MartletSystemIO",
+                "MartletTestSupport", "MartletTransport", "MartletTransportSecurity", "MartletWire", concurrencyHelpers,
+                logging, nio, posix,
             ]),
         tests(
             "SimulatorTests",
             [
-                "MartletSimulator", "MartletPrimitives", "MartletIOInterfaces", "MartletRaftCore", "MartletMemberCore",
-                "MartletStateMachine", "MartletMVCC",
-                "MartletWire", "MartletServerProcesses",
+                "MartletPrimitives", "MartletRaftCore", "MartletServerProcesses", "MartletSimulator",
+                "MartletStateMachine",
             ]),
         tests(
             "ConformanceTests",
             [
-                "MartletConformance", "MartletConformanceRuns", "MartletClient", "MartletTransport", "MartletWire",
-                "MartletEtcdAPI", "MartletPrimitives", nio, posix,
-                protobuf,
+                "MartletClient", "MartletConformance", "MartletConformanceRuns", "MartletEtcdAPI", "MartletPrimitives",
+                "MartletTransport", "MartletWire", nio, posix, protobuf,
             ]),
         library("MartletConformanceRuns", ["MartletConformance"], in: "Tests"),
         tests("ConformanceUnitTests", ["MartletConformance", "MartletPrimitives"]),
-        tests("ResourceCodecTests", ["RemoteStore", "MartletPrimitives", "MartletYAML"]),
+        tests("ResourceCodecTests", ["MartletPrimitives", "MartletYAML", "RemoteStore"]),
         tests(
             "ResourceStoreTests",
             [
-                "MartletTestSupport", "MartletServerProcesses", "ResourceStore", "RemoteStore", "EmbeddedStore",
-                "MartletClient", "MartletEtcdAPI",
-                "MartletPrimitives",
+                "EmbeddedStore", "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTestSupport",
+                "RemoteStore", "ResourceStore",
             ]),
         // Programs as users write them: with the default settings, and only the products that they import.
         .target(name: "ProgramOfRelease1", dependencies: ["ResourceStore"], path: "Tests/Programs/ProgramOfRelease1"),
@@ -473,72 +445,69 @@ let package = Package(
         tests(
             "EmbeddedStoreTests",
             [
-                "MartletTestSupport", "EmbeddedStore", "ResourceStore", "ProgramOfRelease1", "ProgramOfRelease2",
-                "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ManualExamples",
+                "EmbeddedStore", "ManualExamples", "MartletTestSupport", "ProgramOfRelease1", "ProgramOfRelease2",
+                "ProgramOfRelease3", "ProgramOfRelease5", "ProgramOfRelease6", "ResourceStore",
             ]),
         tests(
             "ClientTests",
             [
-                "martletctl", "MartletToolSupport", "MartletClient", "RemoteStore", "MartletTransport",
-                "MartletEtcdAPI", "MartletPrimitives",
-                "MartletDataTransfer", "MartletDiagnosis", "MartletUndelete", "MartletDoctor", "MartletHost",
-                "MartletHostPlans", "MartletRestore", arguments, protobuf,
+                "MartletBackups", "MartletClient", "MartletDataTransfer", "MartletDiagnosis", "MartletDoctor",
+                "MartletEtcdAPI", "MartletHost", "MartletPrimitives", "MartletRestore", "MartletToolSupport",
+                "MartletTransport", "MartletUndelete", "RemoteStore", "martletctl", arguments, protobuf,
             ]),
         tests(
             "BenchTests",
             [
-                "martlet-bench", "MartletToolSupport", "RemoteStore", "MartletEtcdAPI", "MartletPrimitives", arguments,
+                "MartletEtcdAPI", "MartletPrimitives", "MartletToolSupport", "RemoteStore", "martlet-bench", arguments,
                 protobuf,
             ]),
         tests(
             "BenchCommandTests",
             [
-                "martlet-bench", "MartletTestSupport", "MartletServerProcesses", "MartletToolSupport", "RemoteStore",
-                "MartletClient", "MartletEtcdAPI",
-                "MartletPrimitives", arguments, protobuf, nio,
+                "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTestSupport", "MartletToolSupport",
+                "martlet-bench", arguments, nio,
             ]),
         // Processes, clients and folders for the tests from outside.
         library(
             "MartletTestSupport",
             [
-                "MartletServerProcesses", "MartletClient", "MartletTransport", "MartletEtcdAPI", nio, posix,
-                concurrencyHelpers,
+                "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTransport", concurrencyHelpers,
+                nio, posix,
             ],
             in: "Tests"),
-        tests("FirstStepsTests", ["MartletConformanceRuns", "MartletTestSupport", "MartletServerProcesses"]),
+        tests("FirstStepsTests", ["MartletConformanceRuns", "MartletServerProcesses", "MartletTestSupport"]),
         tests(
             "ServerUnitTests",
             [
                 "MartletBackups", "MartletDiagnosis", "MartletEtcdAPI", "MartletMemberCore", "MartletPeers",
-                "MartletPrimitives", "MartletServer", "MartletServerProcesses",
-                "MartletStateMachine", "MartletTestSupport", "MartletTransport", "MartletYAML", nio, posix, logging,
-                concurrencyHelpers, protobuf,
+                "MartletPrimitives", "MartletServer", "MartletServerProcesses", "MartletStateMachine",
+                "MartletTestSupport", "MartletTransport", "MartletYAML", concurrencyHelpers, logging, nio, posix,
+                protobuf,
             ]),
         tests(
             "ServerTests",
             [
-                "MartletFakes", "MartletBackups", "MartletDataTransfer", "MartletMVCC",
-                "MartletTestSupport", "MartletServerProcesses", "MartletServer", "MartletMemberCore", "MartletPeers",
-                "MartletStateMachine", "MartletClient", "MartletConsole",
-                "MartletTransport",
-                "MartletEtcdAPI", "MartletPrimitives", "MartletWire", nio, posix, logging, concurrencyHelpers, protobuf,
+                "MartletBackups", "MartletClient", "MartletConsole", "MartletDataTransfer", "MartletDiagnosis",
+                "MartletEtcdAPI", "MartletFakes", "MartletMVCC", "MartletPrimitives", "MartletServer",
+                "MartletServerProcesses", "MartletStateMachine", "MartletTestSupport", "MartletTransport",
+                "MartletWire", concurrencyHelpers, nio, posix, protobuf,
             ]),
         tests(
             "ReleaseTests",
             [
-                "MartletTestSupport", "MartletServerProcesses", "MartletClient", "MartletTransport", "MartletEtcdAPI",
+                "MartletClient", "MartletEtcdAPI", "MartletServerProcesses", "MartletTestSupport", "MartletTransport",
                 "MartletVersioning", nio, protobuf,
             ],
             resources: [.copy("Data")]),
         // What the clients of a cluster have seen, and the check that it is linearizable.
         library("MartletHistories", ["MartletEtcdAPI", concurrencyHelpers], in: "Tests"),
-        tests("HistoriesTests", ["MartletHistories", "MartletEtcdAPI"]),
+        tests("HistoriesTests", ["MartletEtcdAPI", "MartletHistories"]),
         tests(
             "ClusterTests",
             [
-                "MartletTestSupport", "MartletServerProcesses", "MartletClient", "MartletTransport", "MartletEtcdAPI",
-                "MartletPrimitives", "MartletWire", nio, posix,
-                "MartletMemberCore", "MartletHistories", concurrencyHelpers, protobuf,
+                "MartletClient", "MartletEtcdAPI", "MartletHistories", "MartletMemberCore", "MartletPrimitives",
+                "MartletServerProcesses", "MartletTestSupport", "MartletTransport", "MartletWire", concurrencyHelpers,
+                nio, posix, protobuf,
             ]),
     ]
 )
@@ -548,7 +517,7 @@ if Context.environment["MARTLET_FUZZ"] == "1" {
     package.targets.append(
         executable(
             "martlet-fuzz",
-            ["MartletCodecFuzzing", "MartletWire", "MartletTransport", "MartletFileFuzzing", nio, embedded]))
+            ["MartletCodecFuzzing", "MartletFileFuzzing", "MartletTransport", "MartletWire", embedded, nio]))
 }
 
 // These targets only plan and print, and optimising them would take a sixth of the release build. Loops over keys,
