@@ -105,7 +105,7 @@ extension HostPlan {
             ignoresMembers: request.ignoresMembers, endsHistory: request.endsHistory)
         var marking: [Step] = [.mark(.restoring(command: request.command(choosing: backup.choice)))]
         switch host.state.progress {
-        case .importing, .importAbandoned, .importedEtcd, .emptying, .bootstrap, .joining, .left:
+        case .importing, .importAbandoned, .importedEtcd, .emptying, .bootstrapping, .joining, .left:
             // These marks say what the store's data is, and hold until the restore has replaced it.
             marking = []
         case .joined, .restored:

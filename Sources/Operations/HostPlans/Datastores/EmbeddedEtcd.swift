@@ -5,7 +5,7 @@
 extension SetupPlanner {
     /// From here on, the store knows the way back, and the mark need not.
     static let notingImportOfEtcd: [Step] = [
-        .put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.bootstrap),
+        .put(key: HostKey.etcdOrigin, value: EtcdOrigin.imported.rawValue), .mark(.bootstrapping),
     ]
 
     mutating func importEtcd() -> [Step] {

@@ -1,12 +1,12 @@
 /// The move from k3s' SQLite to the store.
 extension SetupPlanner {
-    /// SQLite has the cluster until the mark says `bootstrap`, so a repetition before that imports it again.
+    /// SQLite has the cluster until the mark says `bootstrapping`, so a repetition before that imports it again.
     mutating func importSQLite() -> [Step] {
         cluster = host.k3s.cluster
         plan.tell("k3s", "\(host.k3s.versionPrefix)on SQLite: stop it, and import its data. Pods keep running")
         var steps: [Step] = [.mark(.importing)] + stoppingK3s + goal.recoverySteps
         steps += clearingStore() + [.importSQLite, succession]
-        steps += connectingK3s + [.mark(.bootstrap)]
+        steps += connectingK3s + [.mark(.bootstrapping)]
         steps += configuringMember + host.enabling(.martlet) + [.startMember(.clusterInit)]
         return steps + startingServices(enabling: host.enabling(.volatileStore)) + startingK3s
     }

@@ -13,7 +13,7 @@ package enum Unfinished: Equatable, Sendable {
     /// The store is to be given up for an empty one.
     case emptying
     /// The store is new, and may not exist yet.
-    case bootstrap
+    case bootstrapping
     /// The services may run with other settings than their files have.
     case changing
     /// As `changing`, and the user has chosen the store's data over those of a reinstalled k3s.
@@ -37,7 +37,7 @@ package enum Unfinished: Equatable, Sendable {
         let lines = text.split(whereSeparator: \.isNewline).map { String($0) }
         let detail = lines.count > 1 ? lines[1] : ""
         let all: [Unfinished] = [
-            .importing, .emptying, .bootstrap, .trying, .joining(invitation: detail), .joined(invitation: detail),
+            .importing, .emptying, .bootstrapping, .trying, .joining(invitation: detail), .joined(invitation: detail),
             .restoring(command: detail), .restored, .leaving, .left, .adopting,
             .importingEtcd(isShared: detail == "shared"), .leavingEtcd(member: UInt64(detail) ?? 0),
             .returning(K3sDatastore(rawValue: detail) ?? .etcd),
@@ -62,7 +62,7 @@ package enum Unfinished: Equatable, Sendable {
         case .leavingEtcd: "leaving-etcd"
         case .returning: "returning"
         case .emptying: "emptying"
-        case .bootstrap: "founding"
+        case .bootstrapping: "founding"
         case .changing: "changing"
         case .adopting: "adopting"
         case .trying: "trying"

@@ -41,7 +41,7 @@ package struct HostState: Equatable, Sendable {
         /// The store is to be given up for an empty one.
         case emptying
         /// The store is new, and may not exist yet.
-        case bootstrap
+        case bootstrapping
         /// k3s' datastore still has the cluster, and the store may contain anything.
         case importing(K3sDatastore)
         /// SQLite has disappeared during its import, for example because k3s was uninstalled.
@@ -107,7 +107,7 @@ package struct HostState: Equatable, Sendable {
         case .changing: .changing
         case .adopting: .adopting
         case .emptying: .emptying
-        case .bootstrap: .bootstrap
+        case .bootstrapping: .bootstrapping
         case .importing: k3s.hasSQLite ? .importing(.sqlite) : .importAbandoned
         case .importingEtcd: k3s.etcd != nil ? .importing(.etcd) : .importedEtcd
         case .joining(let invitation): .joining(invitation: invitation)
@@ -130,7 +130,7 @@ extension HostState.Progress {
         case .idle: nil
         case .untried: ("The trial of this host's backups", "martletctl setup")
         case .changing: ("A change of this host's settings", "martletctl setup")
-        case .adopting, .emptying, .bootstrap, .importing, .importAbandoned, .importedEtcd:
+        case .adopting, .emptying, .bootstrapping, .importing, .importAbandoned, .importedEtcd:
             ("The setup of this host", "martletctl setup")
         case .joining, .joined: ("The join of this host", "martletctl setup")
         case .restoring(let command): ("A restore on this host", command)

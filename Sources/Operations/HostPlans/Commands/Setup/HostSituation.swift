@@ -31,7 +31,7 @@ enum HostSituation: Equatable {
             self = state.progress == .importing(.sqlite) ? .onSQLite : ofK3s
         case .importing(let datastore): self = .importing(datastore)
         case .emptying: self = ofK3s
-        case .bootstrap where !host.hasK3sOwnData: self = .interrupted
+        case .bootstrapping where !host.hasK3sOwnData: self = .interrupted
         case .joined: self = .joined
         case .restored: self = .restored
         case .joining where request.key == nil || host.store?.contents == nil:
@@ -41,7 +41,7 @@ enum HostSituation: Equatable {
         case .left: throw HostFacts.refusalOfInterruptedLeave
         case .adopting where host.store != nil: self = host.hasK3sOwnData ? .reinstalled : .interrupted
         case .idle, .untried: self = try Self.choose(request, keeping: .settled, on: host)
-        case .changing, .adopting, .bootstrap, .importAbandoned, .importedEtcd, .restoring, .leaving:
+        case .changing, .adopting, .bootstrapping, .importAbandoned, .importedEtcd, .restoring, .leaving:
             self = try Self.choose(request, keeping: .interrupted, on: host)
         }
     }

@@ -68,7 +68,7 @@ struct SetupPlanner {
         }
         var steps: [Step] = [.mark(.emptying)] + stoppingK3s + goal.recoverySteps
         steps += clearingStore() + [succession]
-        steps += connectingK3s + [.mark(.bootstrap)]
+        steps += connectingK3s + [.mark(.bootstrapping)]
         steps += configuringMember + host.enabling(.martlet) + [.startMember(.clusterInit)]
         return steps + startingServices(enabling: host.enabling(.volatileStore)) + startingK3s
     }
@@ -84,7 +84,7 @@ struct SetupPlanner {
         keepStore()
         // These two marks say that the store is new, which stays true until the command has finished.
         return switch goal.state.progress {
-        case .bootstrap: changingSettings(under: .bootstrap)
+        case .bootstrapping: changingSettings(under: .bootstrapping)
         case .importedEtcd: changingSettings(under: .importingEtcd(isShared: goal.state.awaitsServers))
         default: changingSettings(under: markOfChange)
         }
