@@ -173,7 +173,7 @@ final class Recorder: PeerDelegate {
 
     func membersBytes() -> Bytes { Bytes(utf8: "members of \(name)") }
 
-    func answer(
+    func respond(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) {

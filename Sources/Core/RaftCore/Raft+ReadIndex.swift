@@ -21,7 +21,7 @@ extension Raft {
     mutating func handleForwardedRead(_ message: Message) {
         guard role == .leader, message.entries.count == 1, reads.count < configuration.pendingReadsMax else { return }
         let origin: ReadQueue.Origin = .remote(message.from, message.entries[0].payload)
-        if confirmsLeadership(message) { answer(origin, index: log.commit) } else { reads.add(origin) }
+        if confirmsLeadership(message) { respond(origin, index: log.commit) } else { reads.add(origin) }
     }
 
     /// A follower asks after its reads have begun, so a question that names this term proves as much as the answer to a
@@ -68,11 +68,11 @@ extension Raft {
     mutating func confirmReads() {
         if !reads.hasRounds { return }
         for (origin, index) in reads.confirm(through: tracker.confirmedReadRound(commit: log.commit)) {
-            answer(origin, index: index)
+            respond(origin, index: index)
         }
     }
 
-    private mutating func answer(_ origin: ReadQueue.Origin, index: LogIndex) {
+    private mutating func respond(_ origin: ReadQueue.Origin, index: LogIndex) {
         switch origin {
         case .local(let context): readStates.append(ReadState(context: context, index: index))
         case .remote(let member, let context):

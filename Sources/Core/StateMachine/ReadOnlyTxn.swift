@@ -16,7 +16,7 @@ extension StateMachine {
         do throws(ApplyFailure) {
             outcome = try request.withUnsafeBytes { (bytes) throws(ApplyFailure) -> ApplyOutcome in
                 let view = try decoding { () throws(WireError) in try TxnRequestView(decoding: bytes) }
-                return try txn.answer(view, header: header)
+                return try txn.respond(view, header: header)
             }
         } catch {
             switch error {
@@ -40,7 +40,7 @@ private struct ReadOnlyTxn {
     /// The size of the rows that the compares have read.
     var comparedBytes = 0
 
-    mutating func answer(_ request: TxnRequestView, header: ResponseHeader) throws(ApplyFailure) -> ApplyOutcome {
+    mutating func respond(_ request: TxnRequestView, header: ResponseHeader) throws(ApplyFailure) -> ApplyOutcome {
         var answer = ResponseBuilder()
         try execute(request, &answer)
         var header = header

@@ -43,10 +43,10 @@ extension ObjectCollection {
             throw expired(error, prefix: prefix, start: start)
         }
         try check(version, storeIsAt: page.revision)
-        return try answer(page, prefix: prefix, revision: revision > 0 ? revision : page.revision)
+        return try respond(page, prefix: prefix, revision: revision > 0 ? revision : page.revision)
     }
 
-    private func answer(
+    private func respond(
         _ page: StorageClient.Page, prefix: String, revision: Int64
     ) throws(ObjectStoreError) -> ObjectList<Object> {
         var items: [Object] = []

@@ -53,7 +53,7 @@ package protocol PeerDelegate: AnyObject, Sendable {
     func membersBytes() -> Bytes
 
     /// Answers a call that `member` has forwarded. `reply` must be called exactly once, on any thread, now or later.
-    func answer(
+    func respond(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void)
 

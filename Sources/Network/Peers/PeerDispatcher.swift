@@ -43,14 +43,14 @@ final class PeerDispatcher: RPCDispatcher {
         if call.method.index == PeerProtocol.Method.join.rawValue {
             guard core.keys != nil else { return call.fail(RPCStatus(.unimplemented, "the cluster takes no tokens")) }
             return delegate.respondToJoin(Bytes(copying: message)) { result in
-                call.eventLoop.execute { call.answer(result) }
+                call.eventLoop.execute { call.respond(result) }
             }
         }
         let certificate = call.connection?.peerIdentity as? PeerCertificate
         if call.method.index == PeerProtocol.Method.meet.rawValue {
             let address: String? = call.connection?.remoteAddress?.unmapped.ipAddress
             let isAnonymous: Bool = core.keys != nil && certificate == nil
-            return call.answer(delegate.meet(Bytes(copying: message), from: address, isAnonymous: isAnonymous))
+            return call.respond(delegate.meet(Bytes(copying: message), from: address, isAnonymous: isAnonymous))
         }
         if core.keys != nil, certificate.map({ delegate.hasMember(withKey: $0.keyDigest) }) != true {
             return call.fail(RPCStatus(.permissionDenied, "the caller's key is not that of a member"))
@@ -299,8 +299,8 @@ private final class CallResponse: RPCStreamHandler {
         }
         isAsked = true
         let call = call
-        delegate.answer(method: request.method, body: request.body, from: member) { result in
-            call.eventLoop.execute { call.answer(result) }
+        delegate.respond(method: request.method, body: request.body, from: member) { result in
+            call.eventLoop.execute { call.respond(result) }
         }
     }
 
@@ -312,7 +312,7 @@ private final class CallResponse: RPCStreamHandler {
 }
 
 extension RPCCall {
-    fileprivate func answer(_ result: Result<Bytes, RPCStatus>) {
+    fileprivate func respond(_ result: Result<Bytes, RPCStatus>) {
         switch result {
         case .success(let body):
             reply(size: body.count) { target in body.withUnsafeBytes { target.copyMemory(from: $0) } }

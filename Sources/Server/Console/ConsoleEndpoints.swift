@@ -71,7 +71,7 @@ package final class ConsoleEndpoints: HTTPResponder {
             }
             guard path.hasPrefix("/api/") else { return reply.send(try file(path)) }
             try policy.checkOrigin(request)
-            try answer(String(path.dropFirst("/api/".count)), request, reply)
+            try respond(String(path.dropFirst("/api/".count)), request, reply)
         } catch { reply.send(error) }
     }
 
@@ -89,7 +89,7 @@ package final class ConsoleEndpoints: HTTPResponder {
         return HTTPResponse(status: 200, headers: [("content-type", type)], body: body)
     }
 
-    private func answer(_ name: String, _ request: HTTPRequest, _ reply: HTTPReply) throws(ConsoleError) {
+    private func respond(_ name: String, _ request: HTTPRequest, _ reply: HTTPReply) throws(ConsoleError) {
         if name == "sign-in", let keys { return keys.signIn(request, reply) }
         let viewer = try keys?.identify(request) ?? .withoutKeys
         let query = HTTPQuery(request.query)
@@ -106,7 +106,7 @@ package final class ConsoleEndpoints: HTTPResponder {
             guard let kind = KeyRequest.Kind(rawValue: name) else { throw .notFound }
             let scope = try viewer.keys.get()
             guard let keys else { throw .notFound }
-            try KeyRequest(request, reply, keys, scope, viewer, monitor).answer(kind, query)
+            try KeyRequest(request, reply, keys, scope, viewer, monitor).respond(kind, query)
         }
     }
 }

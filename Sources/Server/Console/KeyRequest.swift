@@ -49,7 +49,7 @@ final class KeyRequest {
         if isAdmitted { monitor.keyRequests.withLock { $0.giveBack(for: viewer) } }
     }
 
-    func answer(_ kind: Kind, _ query: HTTPQuery) throws(ConsoleError) {
+    func respond(_ kind: Kind, _ query: HTTPQuery) throws(ConsoleError) {
         guard isAdmitted else { throw ConsoleError(429, "etcdserver: too many requests") }
         switch kind {
         case .usage: try sendUsage(query)

@@ -66,7 +66,7 @@ final class KineStandIn: Sendable {
         }
     }
 
-    private func answer(_ request: Etcdserverpb_RangeRequest) -> Etcdserverpb_RangeResponse? {
+    private func respond(_ request: Etcdserverpb_RangeRequest) -> Etcdserverpb_RangeResponse? {
         guard let found = matches(request) else { return nil }
         var response = Etcdserverpb_RangeResponse()
         response.header.revision = revision.load(ordering: .relaxed)
@@ -99,7 +99,7 @@ final class KineStandIn: Sendable {
 
         func unary(_ call: RPCCall, message: UnsafeRawBufferPointer) {
             guard let request = try? Etcdserverpb_RangeRequest(serializedBytes: [UInt8](message)),
-                let bytes: [UInt8] = try? kine.answer(request)?.serializedBytes()
+                let bytes: [UInt8] = try? kine.respond(request)?.serializedBytes()
             else { return call.fail(RPCStatus(.unknown, "Illegal mix of collations")) }
             call.reply(bytes)
         }

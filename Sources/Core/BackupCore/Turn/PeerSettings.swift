@@ -72,7 +72,7 @@ struct PeerSettings: Sendable {
         doubtful = doubtful.filter { id in answers[id] == nil && member.others.contains { $0.id == id } }
     }
 
-    func answer(of id: MemberID) -> Response? { answers[id] }
+    func response(of id: MemberID) -> Response? { answers[id] }
 
     /// Decides for a member without a recipient.
     func verdictOnClearText(_ member: BackupMember) -> Verdict {

@@ -66,7 +66,7 @@ final class LogHistory: LogStorage {
     }
 
     /// Takes the answer to a read; empty when there was nothing to read.
-    func answer(_ entries: [Entry]) {
+    func respond(_ entries: [Entry]) {
         isReading = false
         ticksSinceUse = 0
         cache = entries

@@ -30,9 +30,9 @@ extension Replica {
             persisted = max(persisted, index)
         case .logBegins(let index): logStart = max(logStart, index)
         case .logEntries(let entries):
-            history.answer(entries)
+            history.respond(entries)
             raft.retryReplication()
-        case .logUnavailable: history.answer([])
+        case .logUnavailable: history.respond([])
         case .read(let context):
             if !reads.add(context: context, tick: tick, countMax: options.waitingReadsMax) {
                 refusedReads.append(context)
@@ -219,7 +219,7 @@ extension Replica {
         append(ready, to: &actions)
         if !ready.messages.isEmpty { actions.messages.append(contentsOf: ready.messages) }
         for state in ready.readStates {
-            for read in reads.answer(state.context) {
+            for read in reads.respond(state.context) {
                 actions.reads.append(ReadState(context: read.context, index: state.index))
             }
         }

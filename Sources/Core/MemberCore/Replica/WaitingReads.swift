@@ -53,7 +53,7 @@ struct WaitingReads {
     }
 
     /// Removes an answered question and returns its reads. The result is empty for a question that was taken back.
-    mutating func answer(_ number: UInt64) -> [Read] {
+    mutating func respond(_ number: UInt64) -> [Read] {
         guard let position = questions.firstIndex(where: { $0.number == number }) else { return [] }
         let reads = questions.remove(at: position).reads
         count -= reads.count

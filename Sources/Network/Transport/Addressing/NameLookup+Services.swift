@@ -40,14 +40,14 @@ extension NameLookup {
             let label = service.rawValue + (scheme == .https ? "-ssl" : "") + (name.isEmpty ? "" : "-" + name)
             let question = "_\(label)._tcp.\(domain)"
             do throws(Failure) {
-                found += try records(in: answer(to: question), scheme: scheme)
+                found += try records(in: response(to: question), scheme: scheme)
             } catch { failures.append("lookup \(question): \(error)") }
         }
         if found.isEmpty { throw Failure(description: "dns lookup errors: " + failures.joined(separator: " and ")) }
         return found
     }
 
-    private static func answer(to question: String) throws(Failure) -> [UInt8] {
+    private static func response(to question: String) throws(Failure) -> [UInt8] {
         var message = [UInt8](repeating: 0, count: messageBytesMax)
         let count = res_search(question, internetClass, serviceType, &message, Int32(messageBytesMax))
         guard count >= 0 else {

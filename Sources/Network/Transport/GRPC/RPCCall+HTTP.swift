@@ -41,7 +41,7 @@ extension RPCCall {
     }
 
     /// Sends a part of the response that `HTTPReply` has received.
-    func answer(_ part: HTTPReply.Part) {
+    func respond(_ part: HTTPReply.Part) {
         guard isLive, let server else { return }
         if server.loop.memory.isExhausted {
             // Thousands of streams can ask for large responses, such as metrics, before anything is sent.

@@ -300,7 +300,7 @@ final class HTTP1Handler: ChannelDuplexHandler {
     }
 
     /// Sends a part of the response to request `number`.
-    func answer(_ part: HTTPReply.Part, sequence number: Int) {
+    func respond(_ part: HTTPReply.Part, sequence number: Int) {
         guard let head = serving, number == sequence, context != nil else { return }
         switch part {
         case .whole(let response):

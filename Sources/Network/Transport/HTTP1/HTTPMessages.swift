@@ -258,9 +258,9 @@ package final class HTTPReply: @unchecked Sendable {
 
     private static func deliver(_ part: Part, to target: Target) {
         switch target {
-        case .http1(let handler, let sequence): handler.answer(part, sequence: sequence)
-        case .http2(let call): call.answer(part)
-        case .webSocket(let socket): socket.answer(part)
+        case .http1(let handler, let sequence): handler.respond(part, sequence: sequence)
+        case .http2(let call): call.respond(part)
+        case .webSocket(let socket): socket.respond(part)
         case .none: break
         }
     }

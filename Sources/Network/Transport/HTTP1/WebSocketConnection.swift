@@ -105,13 +105,13 @@ final class WebSocketConnection: ChannelInboundHandler {
     }
 
     /// Sends a part of the response. A part ends within a line or with its newline.
-    func answer(_ part: HTTPReply.Part) {
+    func respond(_ part: HTTPReply.Part) {
         switch part {
         case .head(let response): send(text: response.body)
         case .body(let bytes): send(text: bytes)
         case .whole(let response):
             send(text: response.body)
-            answer(.end)
+            respond(.end)
         case .end:
             if isWithinMessage { send(text: ByteBuffer(integer: Self.newline)) }
             producer = nil

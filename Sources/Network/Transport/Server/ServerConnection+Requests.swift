@@ -86,7 +86,7 @@ extension ServerConnection {
         if call.isPlainHTTP {
             if let input = call.input { return call.pass(bytes, to: input) }
             guard call.inbound.count + bytes.count <= limits.httpBodyBytesMax else {
-                return call.answer(.whole(HTTPResponse(status: 413, text: "request body too large\n")))
+                return call.respond(.whole(HTTPResponse(status: 413, text: "request body too large\n")))
             }
             hold(bytes, call)
         } else if call.method.kind.takesOneMessage {

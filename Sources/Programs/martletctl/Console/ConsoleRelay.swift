@@ -39,7 +39,7 @@ final class ConsoleRelay: HTTPResponder {
         let hasOwnUser = client.configuration.credentials != nil || client.configuration.token != nil
         if !hasOwnUser, let token = request.header("authorization") { passed.headers.append(("Authorization", token)) }
         let response = reply.eventLoop.makeFutureWithTask { [client, passed] in
-            await ConsoleRelay.answer(passed, client)
+            await ConsoleRelay.respond(passed, client)
         }
         response.whenSuccess { reply.send($0) }
     }
@@ -57,7 +57,7 @@ final class ConsoleRelay: HTTPResponder {
         return isPlain && (rest == "/console" || rest.hasPrefix("/console/")) ? rest : nil
     }
 
-    private static func answer(_ request: HTTPClient.Request, _ client: EtcdClient) async -> HTTPResponse {
+    private static func respond(_ request: HTTPClient.Request, _ client: EtcdClient) async -> HTTPResponse {
         do throws(ClientError) {
             let answer = try await client.send(request, timeout: timeout)
             return HTTPResponse(

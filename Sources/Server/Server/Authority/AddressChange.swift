@@ -70,7 +70,7 @@ struct AddressChange {
     }
 
     /// The other member's side: dials each URL of the request, and looks for the caller's key there.
-    static func answer(
+    static func respond(
         _ body: Bytes, from caller: ClusterMember?, _ pki: MemberPKI,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) {

@@ -44,15 +44,15 @@ struct JoinService {
     let peers: PeerNetwork
     let logger: Logger
 
-    func answer(_ body: Bytes, then reply: @escaping Reply) {
+    func respond(_ body: Bytes, then reply: @escaping Reply) {
         do throws(RPCStatus) {
-            if let trial = JoinTrial(decoding: body) { return try answer(trial, then: reply) }
+            if let trial = JoinTrial(decoding: body) { return try respond(trial, then: reply) }
             goOn(try candidate(body), then: reply)
         } catch { reply(.failure(error)) }
     }
 
     /// Refuses what a join would refuse, and a server that this member cannot dial.
-    private func answer(_ trial: JoinTrial, then reply: @escaping Reply) throws(RPCStatus) {
+    private func respond(_ trial: JoinTrial, then reply: @escaping Reply) throws(RPCStatus) {
         let (token, url) = (trial.token, trial.peerURL)
         try checkSeal(of: token, advice: "run `martletctl invite`")
         var member = ClusterMember(id: token.member, name: trial.name, peerURLs: [url.description], isLearner: true)

@@ -104,7 +104,7 @@ struct MemberUpkeep: Sendable {
         let (own, kind) = (stateMachine.identity.memberID, PeerCallKind.leader(request))
         guard leader == own else { return await ask(leader, kind, body) != nil }
         let (results, end) = AsyncStream<Bool>.makeStream()
-        side.answer(method: kind.number, body: body, from: own) { end.yield((try? $0.get()) != nil) }
+        side.respond(method: kind.number, body: body, from: own) { end.yield((try? $0.get()) != nil) }
         return await results.first { _ in true } ?? false
     }
 

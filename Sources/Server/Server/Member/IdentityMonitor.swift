@@ -112,7 +112,7 @@ final class IdentityMonitor: Sendable {
     /// Answers a member that describes itself. One without a certificate learns nothing, unless it is kin.
     ///
     /// - Parameter isLinked: true if it takes this member for its peer.
-    func answer(_ body: Bytes, _ contact: Meeting.Contact, from address: String?, isLinked: Bool = false) -> Result<
+    func respond(_ body: Bytes, _ contact: Meeting.Contact, from address: String?, isLinked: Bool = false) -> Result<
         Bytes, RPCStatus
     > {
         guard let other = MemberIntroduction(decoding: body) else {

@@ -216,7 +216,7 @@ final class PeerSide: PeerDelegate {
     func bootstrapRestored(_ member: MemberID) { identityMonitor.bootstrapRestored(member) }
 
     func meet(_ body: Bytes, from address: String?, isAnonymous: Bool) -> Result<Bytes, RPCStatus> {
-        identityMonitor.answer(body, isAnonymous ? .anonymous : .called, from: address)
+        identityMonitor.respond(body, isAnonymous ? .anonymous : .called, from: address)
     }
 
     func called(by caller: PeerCaller) { identityMonitor.called(by: caller) }
@@ -282,22 +282,22 @@ final class PeerSide: PeerDelegate {
 
     // MARK: Forwarded requests
 
-    func answer(
+    func respond(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) {
         let kind = PeerCallKind(number: method)
         if case .storedHash(let subject) = kind {
-            return StoredHashCheck.answer(subject, body, stateMachine, inboxes) { reply(.success($0)) }
+            return StoredHashCheck.respond(subject, body, stateMachine, inboxes) { reply(.success($0)) }
         }
         if kind == .repair { return reply(repair.offerStore(to: member, body)) }
         if kind == .backupAnnouncement { return reply(.success(backups.announcement(configuration.backup))) }
         if kind == .members { return reply(.success(membersBytes())) }
         if kind == .settings { return reply(.success(Bytes(Array(FollowedSettings(configuration).text.utf8)))) }
-        if kind == .meet { return reply(identityMonitor.answer(body, .called, from: nil, isLinked: true)) }
+        if kind == .meet { return reply(identityMonitor.respond(body, .called, from: nil, isLinked: true)) }
         if kind == .dialBack, let pki = configuration.pki {
             let caller = stateMachine.published.withLock { $0.table[member] }
-            return AddressChange.answer(body, from: caller, pki, reply: reply)
+            return AddressChange.respond(body, from: caller, pki, reply: reply)
         }
         if kind == .authorityKey, let pki = configuration.pki {
             return reply(pki.authorityKey(for: stateMachine.published.withLock { $0.table[member] }))
@@ -316,13 +316,13 @@ final class PeerSide: PeerDelegate {
         }
         guard let loop = loop.withLock({ $0 }) else { return reply(.failure(RPCStatus(.notLeader))) }
         loop.eventLoop.execute {
-            loop.value.leaderResponses.answer(request, body) { reply($0.mapError { RPCStatus($0) }) }
+            loop.value.leaderResponses.respond(request, body) { reply($0.mapError { RPCStatus($0) }) }
         }
     }
 
     func respondToJoin(_ body: Bytes, reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void) {
         guard let loop = loop.withLock({ $0 }) else { return reply(.failure(RPCStatus(.noLeader))) }
-        loop.eventLoop.execute { loop.value.joins?.answer(body, then: reply) }
+        loop.eventLoop.execute { loop.value.joins?.respond(body, then: reply) }
     }
 }
 

@@ -57,7 +57,7 @@ final class BackendThread {
             publish()
         }
         inboxes.defragment.close()
-        for caller in callers + newCallers() { caller.answer(nil) }
+        for caller in callers + newCallers() { caller.respond(nil) }
     }
 
     /// Commits all applied entries that are not in the store yet, as far as the disk has room. Called at the end of the
@@ -126,7 +126,7 @@ final class BackendThread {
         metrics.defragmentDuration.observe(nanoseconds: nanoseconds)
         disks.isDefragmenting.store(false, ordering: .relaxed)
         if case .done = result { logger.info("finished defragment", metadata: ["took": .duration(nanoseconds)]) }
-        for caller in callers { caller.answer(result) }
+        for caller in callers { caller.respond(result) }
         callers = []
     }
 

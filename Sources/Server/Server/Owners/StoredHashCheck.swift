@@ -102,7 +102,7 @@ final class StoredHashCheck: Sendable {
     }
 
     /// Answers another member's call with encoded marks. The answer is empty if this member has no comparable hash.
-    static func answer(
+    static func respond(
         _ subject: Subject, _ body: Bytes, _ stateMachine: StateMachine, _ inboxes: Inboxes,
         reply: @escaping @Sendable (Bytes) -> Void
     ) {

@@ -160,7 +160,7 @@ final class StoreRepair: AbsentMember {
     }
     func openSnapshot(for request: Message) throws -> OutgoingSnapshot { throw busy }
 
-    func answer(
+    func respond(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) { reply(.failure(busy)) }

@@ -40,17 +40,17 @@ final class ClusterService {
 
     func memberList(_ call: RPCCall, _ message: UnsafeRawBufferPointer) {
         guard let request = try? MemberListRequest(decoding: message) else { return call.fail(RPCStatus(.malformed)) }
-        let answer = { [stateMachine, headers] in
+        let respond = { [stateMachine, headers] in
             let members = stateMachine.published.withLock { $0.members }
             // Like in etcd, the header has no revision.
             let response = MemberListResponse(
                 header: headers.make(revision: 0), members: members.map { MartletWire.Member($0) })
             call.reply(response.encoded().array + MemberRoles.encode(members).array)
         }
-        guard request.linearizable else { return answer() }
+        guard request.linearizable else { return respond() }
         requests.linearize { error in
             if let error { return call.fail(RPCStatus(error)) }
-            answer()
+            respond()
         }
     }
 
@@ -93,9 +93,9 @@ final class ClusterService {
             return call.fail(RPCStatus(.badLeaderTransferee))
         }
         // Like in etcd, the answer has no header.
-        let answer = { call.reply(size: 0) { _ in } }
+        let respond = { call.reply(size: 0) { _ in } }
         // The target leads already.
-        guard target != own else { return answer() }
+        guard target != own else { return respond() }
         guard !members.contains(where: { $0.id == target && $0.isStoreOnly }) else {
             return call.fail(RPCStatus(.failedPrecondition, "that member is store-only: choose a server as the leader"))
         }
@@ -104,7 +104,7 @@ final class ClusterService {
         }
         leaderWaiters.wait(for: target) { error in
             if let error { return call.fail(RPCStatus(error)) }
-            answer()
+            respond()
         }
     }
 }

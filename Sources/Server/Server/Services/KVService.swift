@@ -59,14 +59,14 @@ final class KVService {
         do throws(RequestError) {
             let request = try RequestChecks.range(message)
             if request.serializable || raft.servesReadsLocally.load(ordering: .acquiring) {
-                return answer(call, request)
+                return respond(call, request)
             }
             let copy = Bytes(copying: message)
             requests.linearize { [self] error in
                 if let error { return call.fail(RPCStatus(error)) }
                 copy.withUnsafeBytes { bytes in
                     guard let request = try? RangeRequestView(decoding: bytes) else { return }
-                    answer(call, request)
+                    respond(call, request)
                 }
             }
         } catch {
@@ -74,7 +74,7 @@ final class KVService {
         }
     }
 
-    private func answer(_ call: RPCCall, _ request: RangeRequestView) {
+    private func respond(_ call: RPCCall, _ request: RangeRequestView) {
         let start = NIODeadline.now()
         var hasSucceeded = true
         defer { durations.noteRange(hasSucceeded: hasSucceeded, since: start) }
@@ -190,10 +190,10 @@ final class KVService {
             if request.isReadOnly {
                 call.isReadOnly = true
                 let copy = Bytes(copying: message)
-                if request.isSerializable { return transactions.answer(call, copy) }
+                if request.isSerializable { return transactions.respond(call, copy) }
                 return requests.linearize { [transactions] error in
                     if let error { return call.fail(RPCStatus(error)) }
-                    transactions.answer(call, copy)
+                    transactions.respond(call, copy)
                 }
             }
             guard admission.admits(call, growth: SpaceQuota.cost(request)) else { return }

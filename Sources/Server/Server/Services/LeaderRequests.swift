@@ -68,7 +68,7 @@ final class LeaderRequests {
         }
         switch step {
         case .answer:
-            answers.answer(call.request, body) { result in
+            answers.respond(call.request, body) { result in
                 settle(result.mapError { PeerCallFailure(status: RPCStatus($0), wasSent: true) })
             }
         case .ask(let member): ask(member, call, body, then: settle)

@@ -31,7 +31,8 @@ final class LeaderResponses {
 
     /// - Parameter action: called once, now or later on the same loop; with `.notLeader` when this member does not
     ///   lead.
-    func answer(_ request: LeaderRequest, _ body: Bytes, then action: @escaping (Result<Bytes, RequestError>) -> Void) {
+    func respond(_ request: LeaderRequest, _ body: Bytes, then action: @escaping (Result<Bytes, RequestError>) -> Void)
+    {
         if request.changesMembers { return membership.change(request, body, then: action) }
         do throws(RequestError) {
             try leases.begin(

@@ -129,12 +129,12 @@ private final class KeepAliveCall: RPCStreamHandler {
             guard call.isLive else { return }
             switch result {
             case .failure(let status): call.fail(status)
-            case .success(let bytes): answer(ids, LeaderRequest.unpack(bytes) ?? [])
+            case .success(let bytes): respond(ids, LeaderRequest.unpack(bytes) ?? [])
             }
         }
     }
 
-    private func answer(_ ids: [Int64], _ answers: [Int64]) {
+    private func respond(_ ids: [Int64], _ answers: [Int64]) {
         var answered = 0
         for (id, seconds) in zip(ids, answers) {
             if seconds == LeaderRequest.pendingRenewal { break }

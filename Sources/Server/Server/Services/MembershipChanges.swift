@@ -64,8 +64,9 @@ final class MembershipChanges {
 
     /// Checks and proposes a change. Reads the state linearizably first, because a leader with a slow disk can apply
     /// later than other members.
-    func change(_ request: LeaderRequest, _ body: Bytes, then answer: @escaping (Result<Bytes, RequestError>) -> Void) {
-        let action = request == .memberPromote ? countingPromotion(answer) : answer
+    func change(_ request: LeaderRequest, _ body: Bytes, then respond: @escaping (Result<Bytes, RequestError>) -> Void)
+    {
+        let action = request == .memberPromote ? countingPromotion(respond) : respond
         let proposal: MembershipProposal
         do throws(RequestError) {
             proposal = try MembershipProposal(request, decoding: body, addresses: addresses)

@@ -15,7 +15,7 @@ struct ReadOnlyTransactions {
     let pinned: PinnedResponses
     let work: LongWork
 
-    func answer(_ call: RPCCall, _ request: Bytes) {
+    func respond(_ call: RPCCall, _ request: Bytes) {
         let permit: Authorization.ReadPermit?
         do throws(RequestError) { permit = try self.permit(call, request) } catch { return call.fail(RPCStatus(error)) }
         let (stateMachine, header) = (stateMachine, headers.current)

@@ -65,7 +65,7 @@ final class StartListener: AbsentMember {
     func openSnapshot(for request: Message) throws -> OutgoingSnapshot { throw Self.starting }
     func beginSnapshot(_ message: Message, from member: MemberID) throws -> any SnapshotSink { throw Self.starting }
 
-    func answer(
+    func respond(
         method: UInt32, body: Bytes, from member: MemberID,
         reply: @escaping @Sendable (Result<Bytes, RPCStatus>) -> Void
     ) { reply(.failure(Self.starting)) }

@@ -78,7 +78,7 @@ extension Simulation {
     // MARK: Answers
 
     /// Gives a client the result of its write.
-    func answer(_ id: UInt64, _ outcome: ApplyOutcome, at machine: Machine) throws(Violation) {
+    func respond(_ id: UInt64, _ outcome: ApplyOutcome, at machine: Machine) throws(Violation) {
         guard let asked = waiting[id], case .write(let request, let key) = asked.kind else { return }
         waiting[id] = nil
         guard let answer = Response(outcome, to: request) else {

@@ -159,7 +159,7 @@ extension Simulation {
         switch (waiter, end) {
         case (.client(let id), .failed(let error)): try fail(id, error)
         case (.client(let id), .readable): try respondToRead(id, at: machine, driver)
-        case (.client(let id), .applied(let outcome)): try answer(id, outcome, at: machine)
+        case (.client(let id), .applied(let outcome)): try respond(id, outcome, at: machine)
         case (.admission, _): for id in machine.front?.admission.takeWaiting() ?? [] { try fail(id, .noSpace) }
         case (.publication(let step), let end): try continuePublication(machine, step: step, end)
         case (.leader(let id, let attempt), let end): try goOn(id, attempt, end, at: machine, driver)

@@ -125,7 +125,7 @@ enum ConcurrencyCases {
         let operations = history.all
         let last = try await context.put("last", "x")
         var log = WatchLog()
-        while log.lastRevision < last { try log.take(try await watch.answer()) }
+        while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
         if let violation = RevisionHistory(operations, log: log.changes).violation() { throw CaseFailure(violation) }
     }
 

@@ -114,7 +114,7 @@ enum FaultCases {
         let last = try await context.put("load/last", "x")
         let watch = try await context.watch("load/", from: first)
         var log = WatchLog()
-        while log.lastRevision < last { try log.take(try await watch.answer()) }
+        while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
         try log.checkComplete(acknowledged)
     }
 
@@ -176,7 +176,7 @@ enum FaultCases {
             await load.run(writers: 2, count: 40)
             let last = try await context.put("load/round\(round)", "x")
             let watch = try await context.watch("load/", from: max(first, log.lastRevision + 1))
-            while log.lastRevision < last { try log.take(try await watch.answer()) }
+            while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
             try log.checkComplete(load.acknowledged)
             await server.end(isKilled: round != 1)
             try await server.start()

@@ -49,7 +49,7 @@ enum GuaranteeCases {
             for _ in 0..<10 { try await watch.requestProgress() }
             var seen: Int64 = 0
             while seen < current {
-                let response = try await watch.answer()
+                let response = try await watch.nextResponse()
                 if response.created { continue }
                 if let last = response.events.last {
                     seen = last.kv.modRevision
@@ -75,7 +75,7 @@ enum GuaranteeCases {
             try await group.waitForAll()
         }
         _ = try await watch.events(1000)
-        let answer = try await watch.answer(within: .seconds(20))
+        let answer = try await watch.nextResponse(within: .seconds(20))
         try context.expectEqual(answer.events.count, 1000, "events in the answer")
         let revisions = Set(answer.events.map(\.kv.modRevision))
         try context.expectEqual(revisions.count, 1, "revisions of the expiry")
@@ -103,7 +103,7 @@ enum GuaranteeCases {
         let last = try await context.put("load/last", "x")
         for watch in watches {
             var log = WatchLog()
-            while log.lastRevision < last { try log.take(try await watch.answer()) }
+            while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
             try log.checkComplete(load.acknowledged)
         }
     }

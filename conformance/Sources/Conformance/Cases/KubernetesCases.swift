@@ -74,7 +74,7 @@ enum KubernetesCases {
             let watch = try await context.watch("load/", from: first, endpoint: round)
             var log = WatchLog(isStrict: false)
             let goal = load.newestRevision
-            while log.lastRevision < goal { try log.take(try await watch.answer()) }
+            while log.lastRevision < goal { try log.take(try await watch.nextResponse()) }
             try log.checkComplete(load.acknowledged.filter { $0.key <= goal })
             watch.stream.cancel()
         }
@@ -95,7 +95,7 @@ enum KubernetesCases {
         let all = history.acknowledged.merging(load.acknowledged) { _, new in new }
         for watch in watches {
             var log = WatchLog(isStrict: false)
-            while log.lastRevision < last { try log.take(try await watch.answer(within: .seconds(20))) }
+            while log.lastRevision < last { try log.take(try await watch.nextResponse(within: .seconds(20))) }
             try log.checkComplete(all)
         }
     }
@@ -225,7 +225,7 @@ enum KubernetesCases {
                 status.message, "etcdserver: mvcc: required revision has been compacted", "the error of the next page")
         }
         let watch = try await context.watch("pods/", from: listed + 1)
-        let answer = try await watch.answer()
+        let answer = try await watch.nextResponse()
         try context.expect(
             answer.compactRevision > 0 || answer.events.first?.kv.modRevision == listed + 1,
             "the watch neither begins with revision \(listed + 1), nor is it cancelled with compact_revision")

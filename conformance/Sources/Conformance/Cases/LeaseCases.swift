@@ -24,7 +24,7 @@ enum LeaseCases {
             var deleted: [Int64: Set<Data>] = [:]
             var count = 0
             while count < 400 {
-                for event in try await watch.answer(within: .seconds(20)).events where event.type == .delete {
+                for event in try await watch.nextResponse(within: .seconds(20)).events where event.type == .delete {
                     deleted[event.kv.modRevision, default: []].insert(event.kv.key)
                     count += 1
                 }

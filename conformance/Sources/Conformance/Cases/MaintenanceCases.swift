@@ -50,7 +50,7 @@ enum MaintenanceCases {
             await writing.value
             let last = try await context.put("load/last", "x")
             var log = WatchLog()
-            while log.lastRevision < last { try log.take(try await watch.answer()) }
+            while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
             try log.checkComplete(load.acknowledged)
         },
         Case(

@@ -46,7 +46,7 @@ enum RevisionCases {
         await writing.value
         let last = try await context.put("load/last", "x")
         var log = WatchLog()
-        while log.lastRevision < last { try log.take(try await watch.answer()) }
+        while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
         try log.checkComplete(load.acknowledged)
         var expected: [String: String] = [:]
         for (_, changes) in log.changes.sorted(by: { $0.key < $1.key }) {

@@ -87,7 +87,7 @@ enum WatchCases {
         let last = try await context.put("load/last", "x")
         for watch in watches {
             var log = WatchLog()
-            while log.lastRevision < last { try log.take(try await watch.answer()) }
+            while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
             try log.checkComplete(load.acknowledged)
         }
     }
@@ -105,7 +105,7 @@ enum WatchCases {
         let last = try await context.put("load/last", "x")
         for watch in watches {
             var log = WatchLog()
-            while log.lastRevision < last { try log.take(try await watch.answer()) }
+            while log.lastRevision < last { try log.take(try await watch.nextResponse()) }
             try log.checkComplete(load.acknowledged)
         }
     }
@@ -241,7 +241,7 @@ enum WatchCases {
         }
         let watch = try await context.watch("load/", from: first)
         var log = WatchLog()
-        while log.eventCount < 5121 { try log.take(try await watch.answer()) }
+        while log.eventCount < 5121 { try log.take(try await watch.nextResponse()) }
         try context.expectEqual(log.eventCount, 5121, "events")
         try context.expect(try await watch.next(within: .milliseconds(150)) == nil, "more events than were made")
     }
@@ -253,7 +253,7 @@ enum WatchCases {
         var log = WatchLog()
         var wasFragment = false
         while log.eventCount < 10 {
-            let response = try await watch.answer()
+            let response = try await watch.nextResponse()
             if isFragmented, response.events.count > 1 {
                 let bytes = try response.serializedData().count
                 try context.expect(bytes < 4_000_000, "a part of \(response.events.count) events has \(bytes) bytes")
@@ -319,7 +319,7 @@ enum WatchCases {
         }
         var cancelled: Set<Int64> = []
         while cancelled.count < 20 {
-            let response = try await stream.answer()
+            let response = try await stream.nextResponse()
             try context.expect(
                 !cancelled.contains(response.watchID), "an answer of watch \(response.watchID) after its end")
             if response.canceled { cancelled.insert(response.watchID) }
@@ -339,7 +339,7 @@ enum WatchCases {
         }
         var created: Int64 = 0
         while created < 40 {
-            let response = try await stream.answer()
+            let response = try await stream.nextResponse()
             if response.created {
                 created += 1
                 try context.expectEqual(response.watchID, created, "order of created answers")
@@ -369,7 +369,7 @@ enum WatchCases {
             var rows = Dictionary(uniqueKeysWithValues: view.rows.map { ($0.key, $0) })
             var seen: Int64 = 0
             while seen < last {
-                for event in try await view.watch.answer().events {
+                for event in try await view.watch.nextResponse().events {
                     rows[event.kv.key] = event.type == .put ? event.kv : nil
                     seen = event.kv.modRevision
                 }
@@ -388,7 +388,7 @@ enum WatchCases {
         try await context.compact(current)
         var log = WatchLog()
         while log.lastRevision < current {
-            let response = try await watch.answer()
+            let response = try await watch.nextResponse()
             if response.canceled {
                 try context.expectEqual(response.compactRevision, current, "compact_revision")
                 return

@@ -175,7 +175,7 @@ package struct WatchReader: Sendable {
     }
 
     /// The next response. Fails the case if there is none within the time limit.
-    package func answer(within limit: Duration = .seconds(10)) async throws -> Etcdserverpb_WatchResponse {
+    package func nextResponse(within limit: Duration = .seconds(10)) async throws -> Etcdserverpb_WatchResponse {
         guard let response = try await next(within: limit.patient) else {
             throw CaseFailure("no answer on the watch stream within \(limit.patient)")
         }
@@ -186,7 +186,7 @@ package struct WatchReader: Sendable {
     @discardableResult
     package func create(_ create: Etcdserverpb_WatchCreateRequest) async throws -> Etcdserverpb_WatchResponse {
         try await send(create)
-        let response = try await answer()
+        let response = try await nextResponse()
         guard response.created, !response.canceled else {
             throw CaseFailure("a watch was not created: \(response.cancelReason), created \(response.created)")
         }
@@ -216,7 +216,7 @@ package struct WatchReader: Sendable {
     /// Requests a progress notification and waits for it. Skips the events before it.
     package func progress() async throws {
         try await requestProgress()
-        while try await !answer().events.isEmpty {}
+        while try await !nextResponse().events.isEmpty {}
     }
 
     /// The next `count` events, from one or more responses.

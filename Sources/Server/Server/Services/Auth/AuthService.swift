@@ -108,7 +108,7 @@ final class AuthService {
     // MARK: Questions
 
     func status(_ call: RPCCall) {
-        answer(call) { [authorization, headers] _ throws(RequestError) in
+        respond(call) { [authorization, headers] _ throws(RequestError) in
             AuthStatusResponse(
                 header: headers.current, isEnabled: authorization.isEnabled, authRevision: authorization.table.revision
             ).encoded()
@@ -116,14 +116,14 @@ final class AuthService {
     }
 
     func users(_ call: RPCCall) {
-        answer(call) { [authorization, headers] _ throws(RequestError) in
+        respond(call) { [authorization, headers] _ throws(RequestError) in
             if authorization.isEnabled { try authorization.requireRoot(call) }
             return AuthUserListResponse(header: headers.current, users: authorization.table.userNames).encoded()
         }
     }
 
     func roles(_ call: RPCCall) {
-        answer(call) { [authorization, headers] _ throws(RequestError) in
+        respond(call) { [authorization, headers] _ throws(RequestError) in
             if authorization.isEnabled { try authorization.requireRoot(call) }
             return AuthRoleListResponse(header: headers.current, roles: authorization.table.roleNames).encoded()
         }
@@ -134,7 +134,7 @@ final class AuthService {
         guard let name = (try? AuthNamesRequest(decoding: message))?.first else {
             return call.fail(RPCStatus(.malformed))
         }
-        answer(call) { [authorization, headers] caller throws(RequestError) in
+        respond(call) { [authorization, headers] caller throws(RequestError) in
             if authorization.isEnabled, caller.name != name { try authorization.requireRoot(call) }
             guard let user = authorization.table.user(name) else { throw .auth(.userNotFound) }
             return AuthUserGetResponse(header: headers.current, roles: user.roles).encoded()
@@ -146,7 +146,7 @@ final class AuthService {
         guard let name = (try? AuthNamesRequest(decoding: message))?.first else {
             return call.fail(RPCStatus(.malformed))
         }
-        answer(call) { [authorization, headers] caller throws(RequestError) in
+        respond(call) { [authorization, headers] caller throws(RequestError) in
             let table = authorization.table
             if authorization.isEnabled, table.user(caller.name)?.roles.contains(name) != true {
                 try authorization.requireRoot(call)
@@ -162,7 +162,7 @@ final class AuthService {
 
     /// Answers linearizably: runs `body` once this member has applied all changes that were acknowledged before the
     /// call.
-    private func answer(_ call: RPCCall, _ body: @escaping (Caller) throws(RequestError) -> Bytes) {
+    private func respond(_ call: RPCCall, _ body: @escaping (Caller) throws(RequestError) -> Bytes) {
         requests.linearize { [authorization] error in
             do throws(RequestError) {
                 if let error { throw error }

@@ -73,7 +73,7 @@ final class ContestCall: RPCStreamHandler {
                 update(contender, from: entry.existingValue) { [self] in
                     contender.waitUntilFirst { [self] result in
                         guard let confirmation = succeed(result) else { return }
-                        call.reply(answer(contender, entry.header, confirmation))
+                        call.reply(respond(contender, entry.header, confirmation))
                     }
                 }
             }
