@@ -54,7 +54,7 @@ import Testing
         let resting = turn.patienceNanoseconds
         func step(_ items: [LogItem]) throws -> Bool {
             try turn.write(items, into: &actions)
-            try turn.lookAfterSegments(now: 0, into: &actions)
+            try turn.maintainSegments(now: 0, into: &actions)
             return turn.keepsDamagedSegment
         }
         #expect(try !step([.append(Self.batch(1, index: 1, bytes: 10))]))

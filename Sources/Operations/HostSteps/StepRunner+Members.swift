@@ -102,7 +102,7 @@ extension StepRunner {
                 throw CommandError.failure(
                     "it has stopped:\n\(try UnitState.reason(of: .martlet, since: beginning))")
             }
-            try watch.look()
+            try watch.inspect()
             guard HostFiles.exists(StoreConnector.keyDirectory + "ca.key"),
                 HostFiles.exists(HostRecord().certificateFile),
                 let list = try? await StoreConnector.withClient(nil, { try await $0.memberList() }),
@@ -174,7 +174,7 @@ struct LearnerMonitor {
     init(since beginning: Int) { self.beginning = beginning }
 
     /// Throws if the other members cannot dial this one.
-    mutating func look() throws {
+    mutating func inspect() throws {
         guard ContinuousClock.now > next else { return }
         next = .now + Self.interval
         let lines = try UnitState.log(of: .martlet, since: beginning, count: 200).split(separator: "\n")

@@ -231,7 +231,7 @@ final class StepRunner {
         let serves: Bool? = try await poll(forSeconds: seconds) {
             let state = try UnitState(unit)
             if state.isActive || state.hasEnded { return state.isActive }
-            if unit == .martlet { try watch.look() }
+            if unit == .martlet { try watch.inspect() }
             return nil
         }
         guard serves != true else { return }

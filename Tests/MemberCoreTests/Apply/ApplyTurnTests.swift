@@ -109,16 +109,16 @@ import Testing
         turn = ApplyTurn(stateMachine: fixture.stateMachine, quota: SpaceQuota(bytes: 3000))
         try step(.entries([fixture.put("a", bytes: 4000)]))
         let alarm = Alarm(member: TurnFixture.member, kind: .noSpace)
-        #expect(turn.lookAfterStore(now: 0, view: view).alarms == [AlarmProposal(.raise, alarm)])
+        #expect(turn.maintainStore(now: 0, view: view).alarms == [AlarmProposal(.raise, alarm)])
         try step(.entries([fixture.entry(.alarm(action: 1, member: TurnFixture.member.rawValue, kind: 1))]))
         #expect(actions.published?.hasNoSpaceAlarm == true && actions.published?.hasQuotaAlarm == true)
-        #expect(turn.lookAfterStore(now: 0, view: view).alarms == [])
+        #expect(turn.maintainStore(now: 0, view: view).alarms == [])
         // The space of the deleted value is free after the compaction was persisted, so its commit must not wait.
         try step(.entries([fixture.entry(.delete(DeleteOperation(key: "a"))), fixture.entry(.compact(3))]))
-        #expect(turn.lookAfterStore(now: 0, view: view).wantsCommit)
+        #expect(turn.maintainStore(now: 0, view: view).wantsCommit)
         try fixture.persistAll()
-        while turn.lookAfterStore(now: 0, view: view).hasMore {}
-        let later = turn.lookAfterStore(now: AlarmMonitor.hold, view: view)
+        while turn.maintainStore(now: 0, view: view).hasMore {}
+        let later = turn.maintainStore(now: AlarmMonitor.hold, view: view)
         #expect(later.alarms == [AlarmProposal(.clear, alarm)] && later.liveBytes < 3000)
     }
 
@@ -129,13 +129,13 @@ import Testing
         view.isFollower = true
         // The compaction is in the next batch, and its removals wait for a slow disk.
         try step(.entries((0..<5).map { _ in fixture.put("a", bytes: 1000) }))
-        let before = turn.lookAfterStore(now: 0, view: view)
+        let before = turn.maintainStore(now: 0, view: view)
         try step(.entries([fixture.entry(.compact(6))]))
-        for upkeep in [before, turn.lookAfterStore(now: 60 * Self.second, view: view)] {
+        for upkeep in [before, turn.maintainStore(now: 60 * Self.second, view: view)] {
             #expect(upkeep.alarms == [] && upkeep.liveBytes > 5000 && upkeep.countedBytes < 2000)
         }
         try fixture.persistAll()
-        let later = (61..<70).map { turn.lookAfterStore(now: $0 * Self.second, view: view) }
+        let later = (61..<70).map { turn.maintainStore(now: $0 * Self.second, view: view) }
         #expect(later.allSatisfy { $0.alarms == [] } && later[8].liveBytes < 2000)
     }
 
@@ -145,23 +145,23 @@ import Testing
         turn = ApplyTurn(stateMachine: fixture.stateMachine, quota: SpaceQuota(bytes: 3000))
         view.isFollower = true
         try step(.entries((0..<5).map { _ in fixture.put("a", bytes: 1000) }))
-        #expect(turn.lookAfterStore(now: 0, view: view).alarms == [])
-        #expect(turn.lookAfterStore(now: Self.second, view: view).alarms == raise)
+        #expect(turn.maintainStore(now: 0, view: view).alarms == [])
+        #expect(turn.maintainStore(now: Self.second, view: view).alarms == raise)
         turn = ApplyTurn(stateMachine: fixture.stateMachine, quota: SpaceQuota(bytes: 3000))
         try step(.entries([fixture.put("b", bytes: 4000)]))
-        #expect(turn.lookAfterStore(now: 0, view: view).alarms == raise)
+        #expect(turn.maintainStore(now: 0, view: view).alarms == raise)
     }
 
     @Test("A full disk raises an alarm of its own, and room clears it")
     mutating func fullDisk() throws {
         view.isDiskFull = true
         let alarm = Alarm(member: TurnFixture.member, kind: .diskFull)
-        #expect(turn.lookAfterStore(now: 0, view: view).alarms == [AlarmProposal(.raise, alarm)])
+        #expect(turn.maintainStore(now: 0, view: view).alarms == [AlarmProposal(.raise, alarm)])
         try step(.entries([fixture.entry(.alarm(action: 1, member: TurnFixture.member.rawValue, kind: 100))]))
         #expect(actions.published?.hasDiskAlarm == true && actions.published?.hasNoSpaceAlarm == false)
-        #expect(turn.lookAfterStore(now: Self.second, view: view).alarms == [])
+        #expect(turn.maintainStore(now: Self.second, view: view).alarms == [])
         view.isDiskFull = false
-        let cleared = turn.lookAfterStore(now: Self.second + AlarmMonitor.hold, view: view)
+        let cleared = turn.maintainStore(now: Self.second + AlarmMonitor.hold, view: view)
         #expect(cleared.alarms == [AlarmProposal(.clear, alarm)])
     }
 
@@ -174,14 +174,14 @@ import Testing
         try turn.step([.entries(entries)], now: 0, view: view, into: &actions)
         try fixture.persistAll()
         let versions = fixture.store.numbers().versions
-        let asked = (0..<3).map { _ in turn.lookAfterStore(now: 0, view: view).mustHashCompactions }
+        let asked = (0..<3).map { _ in turn.maintainStore(now: 0, view: view).mustHashCompactions }
         #expect(asked == [true, false, false])
         turn.hashingRefused()
-        #expect(turn.lookAfterStore(now: 0, view: view).mustHashCompactions)
+        #expect(turn.maintainStore(now: 0, view: view).mustHashCompactions)
         #expect(fixture.store.numbers().versions == versions)
         try fixture.store.makeReader().hashCompactions()
         try turn.step([.compactionsHashed], now: 0, view: view, into: &actions)
-        #expect(turn.lookAfterStore(now: 0, view: view).sweptRevision == 3)
+        #expect(turn.maintainStore(now: 0, view: view).sweptRevision == 3)
         #expect(fixture.store.numbers().versions == versions - 1)
     }
 

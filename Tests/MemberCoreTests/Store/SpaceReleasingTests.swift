@@ -60,14 +60,14 @@ import Testing
     func byItself() throws {
         var releasing = SpaceReleasing()
         let sizes = BackendSizes(fileBytes: 100 << 20, inUseBytes: 95 << 20)
-        releasing.look(BackendSizes(fileBytes: 100 << 20, inUseBytes: 99 << 20), isFull: true, now: 5)
+        releasing.inspect(BackendSizes(fileBytes: 100 << 20, inUseBytes: 99 << 20), isFull: true, now: 5)
         #expect(releasing.isIdle && !releasing.mustLook(now: 6))
-        releasing.look(sizes, isFull: true, now: 5)
+        releasing.inspect(sizes, isFull: true, now: 5)
         #expect(!releasing.isIdle && releasing.isUrgent)
         try finish(&releasing, now: 5)
-        releasing.look(sizes, isFull: true, now: 6)
+        releasing.inspect(sizes, isFull: true, now: 6)
         #expect(releasing.isIdle)
-        releasing.look(sizes, isFull: true, now: 5 + SpaceReleasing.ownPeriod)
+        releasing.inspect(sizes, isFull: true, now: 5 + SpaceReleasing.ownPeriod)
         #expect(!releasing.isIdle)
     }
 
@@ -79,12 +79,12 @@ import Testing
             BackendSizes(fileBytes: 200 << 20, inUseBytes: 150 << 20)
         )
         let patience = SpaceReleasing.excessPatience
-        releasing.look(free, isFull: false, now: 0)
+        releasing.inspect(free, isFull: false, now: 0)
         // A busy store uses the free pages again.
-        releasing.look(used, isFull: false, now: patience - 1)
-        releasing.look(free, isFull: false, now: patience)
+        releasing.inspect(used, isFull: false, now: patience - 1)
+        releasing.inspect(free, isFull: false, now: patience)
         #expect(releasing.isIdle)
-        releasing.look(free, isFull: false, now: 2 * patience)
+        releasing.inspect(free, isFull: false, now: 2 * patience)
         #expect(!releasing.isIdle && !releasing.isUrgent)
         // An automatic pass does not wait for removals, and its pauses are longer.
         #expect(isBegin(releasing.next(hasRemovals: true, now: 2 * patience)))
@@ -101,11 +101,11 @@ import Testing
         #expect(releasing.isUrgent && isPersist(releasing.next(hasRemovals: true, now: 50)))
         try finish(&releasing, now: 50)
         // After a pass that returned no space, the next one comes much later.
-        releasing.look(free, isFull: false, now: 3 * patience)
+        releasing.inspect(free, isFull: false, now: 3 * patience)
         try finish(&releasing, now: 3 * patience)
-        releasing.look(free, isFull: false, now: 5 * patience)
+        releasing.inspect(free, isFull: false, now: 5 * patience)
         #expect(releasing.isIdle)
-        releasing.look(free, isFull: false, now: 3 * patience + SpaceReleasing.excessPeriod)
+        releasing.inspect(free, isFull: false, now: 3 * patience + SpaceReleasing.excessPeriod)
         #expect(!releasing.isIdle)
     }
 }

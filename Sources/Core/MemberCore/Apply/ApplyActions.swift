@@ -75,7 +75,7 @@ package struct ApplyActions {
     }
 }
 
-/// The results of `ApplyTurn.lookAfterStore`.
+/// The results of `ApplyTurn.maintainStore`.
 package struct ApplyUpkeep {
     /// The longest time between two turns. The backend thread also wakes the apply thread after each commit.
     private static let tickNanoseconds: UInt64 = 1_000_000_000

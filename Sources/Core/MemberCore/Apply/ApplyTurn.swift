@@ -2,7 +2,7 @@
 // the replica, and manages the store's space (alarms, removal of compacted history).
 //
 // Callers: `ApplyThread` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `step`, carries out
-// the actions, then calls `lookAfterStore` and carries those out.
+// the actions, then calls `maintainStore` and carries those out.
 //
 // Invariants: a membership change is reported to the replica before its entry is reported as applied. An answer is sent
 // only after the state that it depends on is published (the order of `ApplyActions`).
@@ -118,7 +118,7 @@ package struct ApplyTurn {
 
     /// Raises or clears the space alarms, and does one step of removing compacted history. Called after the actions of
     /// `step` are carried out, because no client waits for it.
-    package mutating func lookAfterStore(now: UInt64, view: ApplyView) -> ApplyUpkeep {
+    package mutating func maintainStore(now: UInt64, view: ApplyView) -> ApplyUpkeep {
         let numbers = store.numbers()
         var upkeep = ApplyUpkeep()
         upkeep.liveBytes = numbers.liveBytes
@@ -129,7 +129,7 @@ package struct ApplyTurn {
         return upkeep
     }
 
-    /// Records that the hashing that the last `lookAfterStore` asked for cannot begin now. The next call asks again.
+    /// Records that the hashing that the last `maintainStore` asked for cannot begin now. The next call asks again.
     package mutating func hashingRefused() { isHashing = false }
 
     private mutating func sweep(versions: Int, now: UInt64, into upkeep: inout ApplyUpkeep) {

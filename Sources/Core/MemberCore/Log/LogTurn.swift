@@ -2,7 +2,7 @@
 // reserves segments ahead of need, and reads entries back for members that lag.
 //
 // Callers: `LogOwner` in production and `MemberDriver` in the simulator. Each takes its inbox, calls `write`, hands on the
-// results, then calls `lookAfterSegments` and hands those on too.
+// results, then calls `maintainSegments` and hands those on too.
 //
 // Invariant: nothing is reported durable, and no vote or acknowledgement is sent, before the sync that covers it.
 
@@ -106,7 +106,7 @@ package struct LogTurn {
     ///
     /// - Parameter now: monotonic nanoseconds.
     /// - Throws: when the log can no longer be trusted; the process must stop.
-    package mutating func lookAfterSegments(now: UInt64, into actions: inout LogActions) throws(WALError) {
+    package mutating func maintainSegments(now: UInt64, into actions: inout LogActions) throws(WALError) {
         actions.removeAll()
         if let cut { try writer.cut(through: cut) }
         cut = nil

@@ -47,7 +47,7 @@ package final class MemberStart {
     ///   - backend: the store's file, or the reason why it does not open.
     ///   - verifiesAll: true to read every record of the store, because an earlier run has found damage.
     ///   - noted: nil if the note is missing or cannot be read.
-    package func look(
+    package func inspect(
         at backend: Result<any Backend, StartError>, verifiesAll: Bool, noted: Membership?, allowsRepair: Bool
     ) throws(StartError) {
         var disk = StartFacts.Disk()

@@ -82,7 +82,7 @@ struct SpaceReleasing {
     /// Starts a pass automatically when enough of the file's pages are free.
     ///
     /// - Parameter isFull: the disk is full.
-    mutating func look(_ sizes: BackendSizes, isFull: Bool, now: UInt64) {
+    mutating func inspect(_ sizes: BackendSizes, isFull: Bool, now: UInt64) {
         nextLook = now + Self.lookPeriod
         let free = sizes.fileBytes - sizes.inUseBytes
         let hasExcess = free >= Self.excessBytesMin && free > sizes.inUseBytes

@@ -250,7 +250,7 @@ package struct StoreTurn {
 
     /// Returns the pass whose next slice the owner must run with `BackendWriter.releaseSpace`; nil if no slice is due.
     package mutating func nextSlice(_ view: StoreView, now: UInt64) -> SpaceRelease? {
-        if releasing.mustLook(now: now) { releasing.look(writer.sizes, isFull: isFull || view.isLogFull, now: now) }
+        if releasing.mustLook(now: now) { releasing.inspect(writer.sizes, isFull: isFull || view.isLogFull, now: now) }
         if releasing.isIdle { return nil }
         let numbers = store.numbers()
         let isRemoving = !numbers.isSwept || hasRemovals(numbers) || urgentThrough != nil

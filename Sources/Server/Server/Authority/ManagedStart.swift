@@ -37,7 +37,7 @@ struct ManagedStart {
 
     private mutating func run() async throws -> ServerConfiguration {
         for _ in 0..<MemberStart.stepsMax {
-            try look()
+            try inspect()
             switch StartPlan.next(findings) {
             case .makeKey: try makeKey()
             case .makeAuthority: try makeAuthority()
@@ -52,7 +52,7 @@ struct ManagedStart {
 
     // MARK: The look
 
-    private mutating func look() throws {
+    private mutating func inspect() throws {
         findings.name = given.name
         findings.forces = given.forceNewCluster
         findings.content =

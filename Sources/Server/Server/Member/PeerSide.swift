@@ -277,7 +277,7 @@ final class PeerSide: PeerDelegate {
         case .repairing(let receivedBytes): raft.peerRepairs.withLock { $0[member] = receivedBytes }
         case nil: break
         }
-        repair.look()
+        repair.inspect()
     }
 
     // MARK: Forwarded requests

@@ -81,7 +81,7 @@ final class ApplyThread {
         if actions.wakesReplica { inboxes.replica.runTurnOrWake() }
         // A guest's turn with reads alone changes nothing that needs upkeep. A step of a sweep is short, and uses no
         // disk.
-        if thread.isCurrent || actions.published != nil { nextUpkeep = lookAfterStore(now: end) }
+        if thread.isCurrent || actions.published != nil { nextUpkeep = maintainStore(now: end) }
         return nextUpkeep
     }
 
@@ -143,8 +143,8 @@ final class ApplyThread {
     }
 
     /// Carries out the upkeep of the store. Returns the time of its next step.
-    private func lookAfterStore(now: UInt64) -> UInt64 {
-        let upkeep = turn.lookAfterStore(now: now, view: view)
+    private func maintainStore(now: UInt64) -> UInt64 {
+        let upkeep = turn.maintainStore(now: now, view: view)
         status.applied.liveBytes.store(upkeep.liveBytes, ordering: .relaxed)
         status.applied.countedBytes.store(upkeep.countedBytes, ordering: .relaxed)
         for alarm in upkeep.alarms { propose(alarm, liveBytes: upkeep.liveBytes) }

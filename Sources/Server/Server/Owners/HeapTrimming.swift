@@ -68,7 +68,7 @@ struct Heap {
     private var usedMicroseconds = 0
 
     /// Checks the memory of the process, and returns free memory to the system if there is enough of it.
-    mutating func look(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
+    mutating func inspect(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
         defer { usedMicroseconds = Glibc.clock() }
         guard Glibc.clock() - usedMicroseconds < Self.idleMicroseconds else { return Self.check(clock) }
         return HeapTrimPacing.Outcome(lookNanoseconds: 0, isIdle: true)

@@ -74,7 +74,7 @@ final class LogOwner {
         write(items)
         // A joining member has no configuration and thus no peers yet, but it must answer the members that write to it.
         if !actions.messages.isEmpty { peers.send(actions.messages) }
-        if actions.events.isEmpty { lookAfterSegments() }
+        if actions.events.isEmpty { maintainSegments() }
         return actions.events.isEmpty ? nil : actions.events
     }
 
@@ -95,7 +95,7 @@ final class LogOwner {
         while inboxes.log.takeAll(into: &items, waiting: turn.patienceNanoseconds) {
             write(items)
             handOn()
-            lookAfterSegments()
+            maintainSegments()
             handOn()
         }
         close()
@@ -118,10 +118,10 @@ final class LogOwner {
     }
 
     /// Reserves and removes segments. Called after the results of `write` were handed on.
-    private func lookAfterSegments() {
+    private func maintainSegments() {
         turn.damagedSegment = disks.damagedSegment.load(ordering: .relaxed)
         useDisk { () throws(WALError) in
-            try turn.lookAfterSegments(now: clock.now(), into: &actions)
+            try turn.maintainSegments(now: clock.now(), into: &actions)
         }
         if turn.keepsDamagedSegment {
             inboxes.wantsCommit.store(true, ordering: .releasing)

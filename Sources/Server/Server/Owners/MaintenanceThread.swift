@@ -35,7 +35,7 @@ final class MaintenanceThread {
             while inbox.takeAll(into: &jobs, waiting: patience(check.pacing, trimming)) {
                 for job in jobs { try job.run(reader) }
                 if trimming.isDue(now: clock.now()) {
-                    let outcome = heap.look(clock)
+                    let outcome = heap.inspect(clock)
                     trimming.looked(outcome, now: clock.now())
                 }
                 if jobs.isEmpty, check.pacing.isDue(now: clock.now()) { try check.step(reader, clock) }

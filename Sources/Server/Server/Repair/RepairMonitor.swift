@@ -67,7 +67,7 @@ final class RepairMonitor: Sendable {
     /// Call this when the member has caught up and serves clients.
     func noteServing() {
         if isRepaired { state.withLock { $0.clearsUntil = .now() + Self.lateAlarmTime } }
-        look()
+        inspect()
     }
 
     /// Call this when a majority is known to have other data. Returns whether the member restarts for a repair.
@@ -92,7 +92,7 @@ final class RepairMonitor: Sendable {
     }
 
     /// Called with each probe of another member.
-    func look() {
+    func inspect() {
         updateNote()
         let alarm = Alarm(member: stateMachine.identity.memberID, kind: .corrupt)
         let isAccused = stateMachine.published.withLock { $0.alarms.contains(alarm) }

@@ -39,7 +39,7 @@ final class HealthService {
     fileprivate func forget(_ watch: HealthWatch) { watches[ObjectIdentifier(watch)] = nil }
 
     /// Notifies open watches if the member's health has changed. Called several times a second.
-    func tick() { for watch in Array(watches.values) { watch.look() } }
+    func tick() { for watch in Array(watches.values) { watch.inspect() } }
 
     /// A joined member is healthy during elections too, because the other members have no leader either. etcd does the
     /// same.
@@ -86,11 +86,11 @@ private final class HealthWatch: RPCStreamHandler {
 
     func received(message: UnsafeRawBufferPointer) {
         asked = Bytes(copying: message)
-        look()
+        inspect()
     }
 
     /// Sends the status if it differs from the last one sent.
-    fileprivate func look() {
+    fileprivate func inspect() {
         guard let asked, call.isLive else { return }
         let status = asked.withUnsafeBytes { service.health(asked: $0) }
         guard status != told else { return }
@@ -102,7 +102,7 @@ private final class HealthWatch: RPCStreamHandler {
     func cancelled() { service.forget(self) }
 
     func shuttingDown() {
-        look()
+        inspect()
         service.forget(self)
         call.finish()
     }

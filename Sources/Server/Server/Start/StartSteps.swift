@@ -89,7 +89,7 @@ final class StartSteps {
         case .installSnapshot:
             try SnapshotInstall.publish(in: configuration.layout.snap, SystemFileSystem())
             logger.info("applied snapshot", metadata: earlier.snapshotFields)
-        case .look: try look()
+        case .look: try inspect()
         case .ask(let question): try ask(question)
         case .fetchStore(let reason, let isUsable):
             directory = nil
@@ -108,7 +108,7 @@ final class StartSteps {
         }
     }
 
-    private func look() throws {
+    private func inspect() throws {
         let wasDamaged: Bool = DamageMarker(configuration).isSet
         var backend: Result<any Backend, StartError>
         do throws(StartError) {
@@ -117,7 +117,7 @@ final class StartSteps {
             backend = .success(opened.backend)
         } catch { backend = .failure(error) }
         let note = RepairNote(reading: configuration)
-        try start.look(
+        try start.inspect(
             at: backend, verifiesAll: wasDamaged, noted: note?.membership, allowsRepair: note?.allowsRepair ?? true)
     }
 

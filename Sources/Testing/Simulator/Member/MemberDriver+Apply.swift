@@ -18,7 +18,7 @@ extension MemberDriver {
         if options.rests, !applyActions.wakesReplica { silentEvents += applyActions.replicaEvents.count }
         try passOn(items)
         output.readable += applyActions.readable
-        lookAfterStore()
+        maintainStore()
     }
 
     private var applyView: ApplyView {
@@ -42,8 +42,8 @@ extension MemberDriver {
         }
     }
 
-    private func lookAfterStore() {
-        let upkeep = withBug(applier.lookAfterStore(now: now, view: applyView))
+    private func maintainStore() {
+        let upkeep = withBug(applier.maintainStore(now: now, view: applyView))
         liveBytes = upkeep.countedBytes
         hasMoreToSweep = upkeep.hasMore
         for alarm in upkeep.alarms { propose(alarm) }

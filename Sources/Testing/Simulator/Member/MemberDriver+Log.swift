@@ -12,14 +12,14 @@ extension MemberDriver {
         logInbox.removeFirst(items.count)
         try write(items)
         replicaInbox += logActions.events
-        try appender.lookAfterSegments(now: now, into: &logActions)
+        try appender.maintainSegments(now: now, into: &logActions)
         replicaInbox += logActions.events
     }
 
     /// Writes the log within the replica's turn. Returns true if the log has answers for the replica.
     func answersItself() throws(WALError) -> Bool {
         try write(replicaActions.logItems)
-        if logActions.events.isEmpty { try appender.lookAfterSegments(now: now, into: &logActions) }
+        if logActions.events.isEmpty { try appender.maintainSegments(now: now, into: &logActions) }
         return !logActions.events.isEmpty
     }
 

@@ -61,7 +61,7 @@ extension MemberParts {
             switch start.next() {
             case .serve: return try start.serve(random: &random)
             case .refuse(let refusal): throw StartError(refusal.text(Remedies(dataDirectory: options.dataDirectory)))
-            case .look: try start.look(at: .success(backend), verifiesAll: false, noted: nil, allowsRepair: true)
+            case .look: try start.inspect(at: .success(backend), verifiesAll: false, noted: nil, allowsRepair: true)
             case let step: try start.execute(step, random: &random)
             }
         }

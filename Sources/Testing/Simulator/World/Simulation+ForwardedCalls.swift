@@ -88,7 +88,7 @@ extension Simulation {
         driver.now = machine.clock.now(at: now)
         switch step {
         case .attempt: try beginAttempt(call, at: machine, driver)
-        case .look: try look(call, driver)
+        case .look: try inspect(call, driver)
         case .answered(.success(let bytes)): try finish(call, .success(bytes))
         case .answered(.failure(let error)):
             try execute(call.call.next(after: LeaderCall.Failure(error), now: driver.now), call, error)
@@ -120,7 +120,7 @@ extension Simulation {
         }
     }
 
-    private func look(_ call: ForwardedCall, _ driver: MemberDriver) throws(Violation) {
+    private func inspect(_ call: ForwardedCall, _ driver: MemberDriver) throws(Violation) {
         guard let asked = call.asked else { return }
         let target = machines[asked.member]
         let isBroken =

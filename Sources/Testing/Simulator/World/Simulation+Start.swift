@@ -47,7 +47,7 @@ extension Simulation {
         switch step {
         case .settleLayout: start.findings.layout = .ours
         case .look:
-            try start.look(
+            try start.inspect(
                 at: .success(machine.openBackend(bug: options.bug)), verifiesAll: machine.needsRepair,
                 noted: machine.note, allowsRepair: true)
         case .ask(let question): ask(question, for: machine, &start.findings.peers)

@@ -26,7 +26,7 @@ extension Simulation {
     func prepareKeys(of machine: Machine) -> StartOutcome? {
         var findings = AuthorityFacts()
         while let keys = machine.keys {
-            look(at: machine, keys, into: &findings)
+            inspect(at: machine, keys, into: &findings)
             switch StartPlan.next(findings) {
             case .makeKey: machine.keys?.key = MetaKeys.bigEndian(machine.random.next())
             case .makeAuthority: machine.keys?.hasAuthorityKey = true
@@ -43,7 +43,7 @@ extension Simulation {
         return nil
     }
 
-    private func look(at machine: Machine, _ keys: MachineKeys, into findings: inout AuthorityFacts) {
+    private func inspect(at machine: Machine, _ keys: MachineKeys, into findings: inout AuthorityFacts) {
         findings.name = machine.flags.findings.name
         findings.forces = machine.flags.forceNewCluster
         findings.token = machine.flags.token == nil ? .absent : .given
