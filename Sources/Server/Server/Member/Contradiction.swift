@@ -6,7 +6,7 @@ extension RaftError {
     func stopReason(_ remedies: Remedies) -> String { "\(self): \(lostWritesAdvice(remedies))" }
 }
 
-extension RepairRules.SnapshotRefusal {
+extension RepairRules.RepairRefusal {
     /// A comparison of states can begin a repair before Raft has met the other history. The advice is the same.
     func stopReason(_ remedies: Remedies) -> String {
         let cause: String = self == .otherFounding ? ", which was founded anew with the same members" : ""

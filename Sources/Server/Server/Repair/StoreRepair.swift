@@ -173,7 +173,7 @@ final class StoreRepair: AbsentMember {
 
 extension StoreRepair: StoreRecipient {
     func check(_ header: SnapshotHeader, receivedBytes: Int) throws {
-        guard header.clusterID == note.clusterID else { throw SnapshotReceiver.RepairRefusal.otherCluster }
+        guard header.clusterID == note.clusterID else { throw SnapshotReceiver.SnapshotRefusal.otherCluster }
         state.withLock { $0.receivedBytes = receivedBytes }
     }
 

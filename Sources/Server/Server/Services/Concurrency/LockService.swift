@@ -62,7 +62,7 @@ final class ContestCall: RPCStreamHandler {
         client = ServiceClient(for: call, dispatcher: dispatcher)
     }
 
-    func begin(lease: Int64, then answer: @escaping Response) {
+    func begin(lease: Int64, then respond: @escaping Response) {
         call.watchEnd(with: self)
         client.lease(lease) { [self] result in
             guard let lease = succeed(result) else { return }
