@@ -5,6 +5,7 @@ import ProgramOfRelease2
 import ProgramOfRelease3
 import ProgramOfRelease5
 import ProgramOfRelease6
+import ProgramOfRelease7
 import ResourceStore
 import Testing
 
@@ -37,6 +38,15 @@ import Testing
         #expect(try await runPreconditions() == ["objects: 1", "conflict", "deleted: Opaque"])
     }
 
+    @Test("a program of 0.7.0 runs")
+    func seventhRelease() async throws {
+        let expected = [
+            "configmap/old created", "configmap/web created", "shows blue: true", "configmap/web configured",
+            "pruned /registry/configmaps/shop/old", "unreadable",
+        ]
+        #expect(try await runPipeline() == expected)
+    }
+
     @Test("the manual's Widget example is a whole file that runs")
     func widget() async throws {
         let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(path: "../..")
@@ -67,7 +77,7 @@ import Testing
     @Test("martletctl, which imports RemoteStore, links no server")
     func noServer() throws {
         func hasServer(_ path: String) throws -> Bool {
-            try Data(contentsOf: URL(fileURLWithPath: path)).range(of: Data("MartletServer".utf8)) != nil
+            try Data(contentsOf: URL(fileURLWithPath: path)).range(of: Data("RunningMember".utf8)) != nil
         }
         #expect(try hasServer(Binaries.martlet()))
         #expect(try !hasServer(Binaries.martlet() + "ctl"))

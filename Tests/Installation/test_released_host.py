@@ -17,6 +17,12 @@ HAS_SERVER_FILES = f"""
     grep -rq 'service-cidr.*10.96' /etc/rancher; grep -q Policy /srv/audit.yaml
     grep -q mirror.example.com /etc/rancher/k3s/registries.yaml; test -e {SERVER}/manifests/own.yaml.skip
 """
+HAS_PATIENT_TIMERS = f"""
+    grep -q ELECTION_TIMERS=patient /etc/martlet/host.conf
+    grep -q renew-deadline=40s {K3S_SETTINGS}/martlet-elections.yaml
+"""
+JOIN_BACKUP_GROUP = "groupadd --gid 52379 martlet-backups; usermod --append --groups martlet-backups martlet"
+TAKE_OVER_DATA = "find /var/lib -maxdepth 1 -name 'martlet*' ! -uid 0 -exec chown -R martlet: {} +"
 
 
 @unittest.skipIf(REAL_K3S, "the stand-in has written the host's objects")
@@ -24,14 +30,14 @@ class ReleasedHost(HostCase):
     def setUp(self) -> None:
         super().setUp()
         self.host = K3sHost(self, "store-2", self.nas)
-        run(f"cp -r {DATA}/0.5.0 {DATA}/0.6.0 {self.host.home}")
-        self.host.run("groupadd --gid 52379 martlet-backups; usermod --append --groups martlet-backups martlet")
+        run(f"cp -r {DATA}/0.5.0 {DATA}/0.6.0 {DATA}/0.7.0 {self.host.home}")
+        self.host.run(JOIN_BACKUP_GROUP)
 
     def wipe(self, backups: str) -> None:
         """Leaves a new machine, and on its share the backups of that directory with the release's group."""
         self.host.wipe()
         self.host.run(f"""
-            rm -rf /srv/*.yaml {BACKUPS}; mkdir {BACKUPS}
+            rm -rf /srv/*.yaml /srv/policies {BACKUPS}; mkdir {BACKUPS}
             tar -C {BACKUPS} --strip-components 1 -xzf {backups}/place.tar.gz
             chown -R martlet:52379 {BACKUPS}; chmod 2770 {BACKUPS}
         """)
@@ -41,7 +47,7 @@ class ReleasedHost(HostCase):
         self.wipe(archive.rpartition("/")[0])
         self.host.run(f"""
             tar -C / -xpzf {archive}.tar.gz
-            find /var/lib -maxdepth 1 -name 'martlet*' ! -uid 0 -exec chown -R martlet: {{}} +
+            {TAKE_OVER_DATA}
             {then}
         """)
         self.host.reboot(self)
@@ -66,6 +72,7 @@ class ReleasedHost(HostCase):
         self.command(host, "martletctl setup --yes; grep -q NOTIFY=http /etc/martlet/host.conf")
         self.command(host, f"martletctl restore --to-revision {revision} --yes")
         self.expect({"from-sqlite", "after-setup", "deleted-later"})
+        host.run(has_settings)
 
         self.wipe(f"{release}/host")
         self.command(host, f"martletctl restore {BACKUPS} --key {release}/host/martlet-recovery.key --yes")
@@ -79,6 +86,22 @@ class ReleasedHost(HostCase):
     def test_hosts_that_came_from_sqlite(self) -> None:
         self.restore_and_go_back("0.5.0", revision=10)
         self.restore_and_go_back("0.6.0", revision=13, has_settings=HAS_SERVER_FILES)
+
+    def test_patient_timers_and_the_flags_of_an_interrupted_setup(self) -> None:
+        self.listen_for_messages(port=8099)
+        has_settings = HAS_SERVER_FILES + HAS_PATIENT_TIMERS + "test -e /srv/policies/../audit.yaml"
+        self.restore_and_go_back("0.7.0", revision=18, has_settings=has_settings)
+
+        self.boot("0.7.0/host/setup-unfinished", then=f"rm -r {BACKUPS}")
+        self.host.run_installer(variables="K3S_TOKEN=test-token-of-the-fixture")
+        self.finish_as_doctor_says()
+        self.host.run(f"""
+            grep -q 'NOTIFY=http.*/notify' /etc/martlet/host.conf
+            grep -q 'HEARTBEAT=http.*/heartbeat' /etc/martlet/host.conf
+            grep -q ETCD_NAME=kept-name /etc/martlet/setup.env
+            ls {BACKUPS}/*.age
+        """)
+        self.expect({"from-sqlite"})
 
     def test_stored_blocks_stop_k3s_without_its_settings(self) -> None:
         for directory, names in [("host", FROM_SQLITE), ("host-from-etcd", FROM_ETCD)]:

@@ -53,6 +53,30 @@ class HostCase(Case):
     def revision(self, host: K3sHost, store: str = STORE) -> int:
         return int(json.loads(host.run(f"{store} get / -w json"))["header"]["revision"])
 
+    def listen_for_messages(self, port: int = 0) -> tuple[str, list[bytes]]:
+        messages: list[bytes] = []
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self) -> None:  # noqa: N802
+                messages.append(self.rfile.read(int(self.headers["Content-Length"])))
+                self.send_response(200)
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+
+            def do_GET(self) -> None:  # noqa: N802
+                messages.append(b"GET " + self.path.encode())
+                self.send_response(200)
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+
+            def log_message(self, *_: object) -> None:
+                pass
+
+        server = self.enterContext(http.server.ThreadingHTTPServer(("10.0.0.5", port), Handler))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        return f"http://10.0.0.5:{server.server_port}/lab", messages
+
 
 class Walk(HostCase):
     def test_from_sqlite_to_three_hosts_and_back(self) -> None:
@@ -77,30 +101,6 @@ class Walk(HostCase):
         host.await_write()
         written = self.written()
         self.assertEqual(written - host.objects(), set())
-
-    def listen_for_messages(self) -> tuple[str, list[bytes]]:
-        messages: list[bytes] = []
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_POST(self) -> None:  # noqa: N802
-                messages.append(self.rfile.read(int(self.headers["Content-Length"])))
-                self.send_response(200)
-                self.send_header("Content-Length", "0")
-                self.end_headers()
-
-            def do_GET(self) -> None:  # noqa: N802
-                messages.append(b"GET " + self.path.encode())
-                self.send_response(200)
-                self.send_header("Content-Length", "0")
-                self.end_headers()
-
-            def log_message(self, *_: object) -> None:
-                pass
-
-        server = self.enterContext(http.server.ThreadingHTTPServer(("10.0.0.5", 0), Handler))
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        self.addCleanup(server.shutdown)
-        return f"http://10.0.0.5:{server.server_port}/lab", messages
 
     def set_up(self) -> None:
         host = self.first

@@ -31,8 +31,10 @@ import Testing
 
     /// The members of an unpacked `data.tar.gz`. With their quota the stored alarm stays.
     private func members(of name: String, in folder: TemporaryFolder) throws -> [TestServer] {
-        let quota = ["--quota-backend-bytes", "100000"]
-        for (kind, size) in [("cluster", 3), ("pair", 2)] where name.hasSuffix(kind) {
+        let hasAlarm = !name.hasPrefix("0.7.0/log-only")
+        let quota = hasAlarm ? ["--quota-backend-bytes", "100000"] : []
+
+        for (kind, size) in [("log-only-cluster", 3), ("cluster", 3), ("pair", 2)] where name.hasSuffix(kind) {
             return try (1...size).map {
                 try server("m\($0)", directory: folder.path("\(kind)/m\($0)"), peerPort: $0 * 10_000 + 2380, quota)
             }
@@ -54,7 +56,8 @@ import Testing
             "0.1.0/single", "0.1.0/log-only", "0.1.0/cluster", "0.2.0/single", "0.2.0/cluster", "0.3.0/single",
             "0.3.0/cluster", "0.4.0/single", "0.4.0/cluster", "0.4.0/pair", "0.4.0/backup-chain/restored",
             "0.5.0/single", "0.5.0/cluster", "0.5.0/pair", "0.5.0/backup-chain/restored", "0.6.0/single",
-            "0.6.0/cluster", "0.6.0/pair", "0.6.0/backup-chain/restored",
+            "0.6.0/cluster", "0.6.0/pair", "0.6.0/backup-chain/restored", "0.7.0/single", "0.7.0/cluster",
+            "0.7.0/log-only", "0.7.0/log-only-cluster",
         ])
     func directory(_ name: String) async throws {
         let released = try ReleasedState(name)
@@ -116,7 +119,8 @@ import Testing
             ("0.3.0/single", "etcd-format.snapshot.gz"), ("0.4.0/single", "martlet-format.snapshot"),
             ("0.4.0/single", "etcd-format.snapshot.gz"), ("0.5.0/single", "martlet-format.snapshot"),
             ("0.5.0/single", "etcd-format.snapshot.gz"), ("0.6.0/single", "martlet-format.snapshot"),
-            ("0.6.0/single", "etcd-format.snapshot.gz"),
+            ("0.6.0/single", "etcd-format.snapshot.gz"), ("0.7.0/single", "martlet-format.snapshot"),
+            ("0.7.0/single", "etcd-format.snapshot.gz"),
         ])
     func snapshot(_ name: String, file: String) async throws {
         let released = try ReleasedState(name)
@@ -134,7 +138,7 @@ import Testing
             ("0.3.0", "plain"), ("0.3.0", "encrypted"), ("0.4.0", "plain"), ("0.4.0", "encrypted"), ("0.4.0", "timer"),
             ("0.4.0", "restored"), ("0.5.0", "plain"), ("0.5.0", "encrypted"), ("0.5.0", "timer"),
             ("0.5.0", "restored"), ("0.6.0", "plain"), ("0.6.0", "encrypted"), ("0.6.0", "timer"),
-            ("0.6.0", "restored"),
+            ("0.6.0", "restored"), ("0.7.0", "plain"),
         ])
     func chain(_ release: String, kind: String) async throws {
         let released = try ReleasedState("\(release)/backup-chain/\(kind)")

@@ -85,7 +85,7 @@ spec:
                 app: martlet
       containers:
       - name: martlet
-        image: martlet:0.7.0
+        image: martlet:0.8.0
         env:
         - name: POD_NAME
           valueFrom:
