@@ -8,5 +8,5 @@ import Testing
 /// `MARTLET_CHAOS_SEED` repeats the schedule of a seed that failed in `make soak`.
 ///
 /// Every test starts processes that need CPU time. `MachineShare` decides which tests may run at the same time.
-@Suite("Cluster", .besideOthers, .timeLimit(.minutes(20)))
+@Suite("Cluster", .needsOptimisedServer, .besideOthers, .timeLimit(.minutes(20)))
 enum ClusterTests {}

@@ -8,5 +8,5 @@ import Testing
 /// - `MARTLET_REFERENCE`: the folder of the `etcd` and `etcdctl` that the server is compared with.
 ///
 /// Most tests spend their time waiting, so a few of them run at the same time (`MachineShare`).
-@Suite("Server", .besideOthers, .timeLimit(.minutes(20)))
+@Suite("Server", .needsOptimisedServer, .besideOthers, .timeLimit(.minutes(20)))
 enum ServerTests {}

@@ -1,5 +1,18 @@
 import Foundation
-import Testing
+package import Testing
+
+extension Trait where Self == ConditionTrait {
+    /// The test puts real servers under load, for which the debug build of plain `swift test` is too slow.
+    package static var needsOptimisedServer: Self {
+        let isNamed = Binaries.environment("MARTLET_BIN") != nil
+        return .enabled(if: isNamed, Binaries.skipReason("needs the optimised server in MARTLET_BIN"))
+    }
+
+    /// The test needs a tool or a right, which is there if `isPresent` returns true.
+    package static func needs(_ what: String, isPresent: @escaping @Sendable () async throws -> Bool) -> Self {
+        .enabled(Binaries.skipReason("needs " + what), isPresent)
+    }
+}
 
 /// The paths of the programs that tests start. A test that lacks another project's program is skipped, except in CI.
 package enum Binaries {
@@ -27,7 +40,7 @@ package enum Binaries {
     /// A program of the reference release: `etcd`, `etcdctl` or `etcdutl`.
     package static func reference(_ name: String) throws -> String {
         guard let folder = environment("MARTLET_REFERENCE") else {
-            try lack("needs etcd in MARTLET_REFERENCE, which `make test-servers` provides")
+            try lack("needs etcd in MARTLET_REFERENCE")
         }
         return try executable(folder + "/" + name, "MARTLET_REFERENCE")
     }
@@ -35,7 +48,11 @@ package enum Binaries {
     /// Ends a test that lacks a tool.
     package static func lack(_ reason: String) throws -> Never {
         if environment("MARTLET_STRICT") == "1" { throw TestFailure(reason) }
-        try Test.cancel("\(reason)")
+        try Test.cancel(skipReason(reason))
+    }
+
+    fileprivate static func skipReason(_ reason: String) -> Comment {
+        "\(reason); `make test-servers` runs this test"
     }
 
     private static func executable(_ path: String, _ source: String) throws -> String {

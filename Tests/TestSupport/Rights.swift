@@ -5,7 +5,7 @@ package import Testing
 extension Trait where Self == ConditionTrait {
     /// The test makes namespaces, mounts file systems or uses loop devices. Root in a plain container may not.
     package static var needsMounts: Self {
-        .enabled("needs root with the right to mount") { await Rights.mayMount.value }
+        .needs("root with the right to mount") { await Rights.mayMount.value }
     }
 }
 

@@ -5,8 +5,9 @@ import Testing
 
 /// The folder that `scripts/clients` fills.
 let clientsFolder = URL(fileURLWithPath: #filePath).appending(path: "../../../../.build/clients").standardized.path
-let needsClients = ConditionTrait.enabled(
-    if: FileManager.default.fileExists(atPath: clientsFolder), "needs `scripts/clients .build/clients`")
+let needsClients = ConditionTrait.needs("the clients in .build/clients") {
+    FileManager.default.fileExists(atPath: clientsFolder)
+}
 
 extension ClusterTests {
     @Suite("clients of the JSON gateway", needsClients) struct OtherClientsTests {

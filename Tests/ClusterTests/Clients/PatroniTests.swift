@@ -68,7 +68,7 @@ extension ClusterTests {
     @Suite("Patroni", needsClients) struct PatroniTests {
         @Test(
             "The replica takes over when the primary and Martlet's leader are killed together",
-            .enabled("needs user namespaces") { try await Shell.run(DatabaseNode.machine + ["true"]).exitStatus == 0 })
+            .needs("user namespaces") { try await Shell.run(DatabaseNode.machine + ["true"]).exitStatus == 0 })
         func failOver() async throws {
             let folder = try TemporaryFolder("patroni")
             try await withCluster(3) { cluster in

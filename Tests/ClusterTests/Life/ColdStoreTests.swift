@@ -6,7 +6,7 @@ import Testing
 
 extension ClusterTests {
     /// Members whose records are only in the store's file, as after a restart.
-    @Suite("a cold store", .enabled("needs a C compiler") { await SlowDisk.isAvailable })
+    @Suite("a cold store", .needs("a C compiler") { await SlowDisk.isAvailable })
     struct ColdStore {
         private static let value = Data(repeating: 7, count: 2000)
         private static let keyCount = 5000
@@ -60,7 +60,7 @@ extension ClusterTests {
             return request
         }
 
-        @Test("all code is locked in memory, also if it has not run", .enabled(if: geteuid() == 0, "needs root"))
+        @Test("all code is locked in memory, also if it has not run", .needs("root") { geteuid() == 0 })
         func lockedCode() async throws {
             try await withCluster(1) { cluster in
                 let file = try #require(FileHandle(forReadingAtPath: "/proc/\(cluster.members[0].server.pid)/smaps"))

@@ -107,7 +107,7 @@ extension ClusterTests {
 
         @Test(
             "a leader with a slow disk knows a lease that another member has granted",
-            .enabled("needs a C compiler") { await SlowDisk.isAvailable })
+            .needs("a C compiler") { await SlowDisk.isAvailable })
         func renewalBeforeItsLeaderHasApplied() async throws {
             try await withCluster(3, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()
@@ -130,7 +130,7 @@ extension ClusterTests {
 
         @Test(
             "a leader with a slow disk knows that another member has revoked a lease",
-            .enabled("needs a C compiler") { await SlowDisk.isAvailable })
+            .needs("a C compiler") { await SlowDisk.isAvailable })
         func revocationBeforeItsLeaderHasApplied() async throws {
             try await withCluster(3, hasSlowDisks: true) { cluster in
                 let (leader, followers) = try await cluster.roles()

@@ -9,7 +9,7 @@ extension ClusterTests {
     /// Disks that work, but slowly. `SlowDisk` says how the delays are made.
     @Suite(
         "slow disks",
-        .enabled("needs a C compiler for the library that delays syncs: none of cc, clang, gcc works here") {
+        .needs("a C compiler for the library that delays syncs: none of cc, clang, gcc works here") {
             await SlowDisk.isAvailable
         })
     struct SlowDisks {

@@ -107,7 +107,7 @@ extension ServerTests {
             }
         }
 
-        @Test(.enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
+        @Test(.needs("the right to mount") { try await SmallDisk.isPermitted() })
         func diskThatFillsLateIsNamedByEveryCommand() async throws {
             try await FaultyPlace.run(continuous) { place in
                 try await place.server.start()

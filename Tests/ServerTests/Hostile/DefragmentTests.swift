@@ -79,7 +79,7 @@ extension ServerTests {
 
         @Test(
             "on a full disk, compaction and defragment make room for new writes",
-            .enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
+            .needs("the right to mount") { try await SmallDisk.isPermitted() })
         func fullDisk() async throws {
             // The disk has room for two segments of the log, and the store fills it before the third one is reserved.
             try await SmallDisk.withServer(megabytes: 224) { server, _ in try await Self.fillAndEmpty(server) }

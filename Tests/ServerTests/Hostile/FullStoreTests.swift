@@ -54,7 +54,7 @@ extension ServerTests {
 
         @Test(
             "on a full disk writes are refused, reads continue, and new room is used",
-            .enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
+            .needs("the right to mount") { try await SmallDisk.isPermitted() })
         func disk() async throws {
             try await SmallDisk.withServer(megabytes: 320) { server, disk in try await fillDisk(server, disk.folder) }
         }

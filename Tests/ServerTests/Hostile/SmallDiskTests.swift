@@ -12,7 +12,7 @@ extension ServerTests {
 
         @Test(
             "under an API server, history gives way on a disk that is smaller than the quota",
-            .enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
+            .needs("the right to mount") { try await SmallDisk.isPermitted() })
         func historyGivesWay() async throws {
             try await SmallDisk.withServer(megabytes: 96) { server, _ in
                 let client = try server.client()
@@ -29,7 +29,7 @@ extension ServerTests {
 
         @Test(
             "a disk of 128 MiB can repeatedly be filled, compacted and written again",
-            .enabled("a file system cannot be mounted here") { try await SmallDisk.isPermitted() })
+            .needs("the right to mount") { try await SmallDisk.isPermitted() })
         func overwrites() async throws {
             try await SmallDisk.withServer(megabytes: 128) { server, _ in
                 var client = try server.client()

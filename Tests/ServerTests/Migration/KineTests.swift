@@ -277,7 +277,7 @@ extension ServerTests {
             }
         }
 
-        @Test("the new files get the owner of the directory that they fill", .enabled(if: geteuid() == 0, "needs root"))
+        @Test("the new files get the owner of the directory that they fill", .needs("root") { geteuid() == 0 })
         func owner() async throws {
             try await withPlanned(count: 1) { members in
                 let files = FileManager.default

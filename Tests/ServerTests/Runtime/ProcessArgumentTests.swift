@@ -8,7 +8,7 @@ extension ServerTests {
     @Suite("arguments") struct Arguments {
         @Test(
             "flags work if /proc cannot be read",
-            .enabled("nothing can be mounted here") { try await SmallDisk.isPermitted() })
+            .needs("the right to mount") { try await SmallDisk.isPermitted() })
         func withoutProc() async throws {
             let hidden = ["unshare", "-m", "/bin/sh", "-c", "mount -t tmpfs none /proc && exec \"$0\" \"$@\""]
             let server = try TestServer(.martlet, wrapper: hidden)

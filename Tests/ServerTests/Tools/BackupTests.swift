@@ -59,7 +59,7 @@ extension ServerTests {
 
         @Test(
             "a bucket keeps the newest backups, and a wrong secret is reported",
-            .enabled(if: Binaries.environment("MARTLET_MINIO") != nil, "needs MinIO's server in MARTLET_MINIO"))
+            .needs("MinIO's server in MARTLET_MINIO") { Binaries.environment("MARTLET_MINIO") != nil })
         func bucket() async throws {
             let folder = try TemporaryFolder("bucket")
             defer { folder.remove() }
