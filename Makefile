@@ -128,9 +128,11 @@ image: build
 # All files of a download, and their checksums, in .build/download. ARCHES=amd64 leaves the cross build out.
 ARCHES := amd64 arm64
 .PHONY: release
-release:
+release: libraries
+	./packaging/pin-dependencies
 	for arch in $(ARCHES); do $(MAKE) --no-print-directory package image ARCH=$$arch || exit; done
 	@$(MAKE) --no-print-directory package-conformance
+	./packaging/pin-dependencies --check
 	./packaging/collect-release .build/download $(ARCHES)
 
 # Checks the files in .github/workflows.
