@@ -7,7 +7,7 @@ import MartletSystemIO
 /// The changes from which a data directory is rebuilt. Each is durable when it returns, and may be repeated after a
 /// crash.
 struct DurableSteps {
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     private let files = SystemFileSystem()
     /// Called before each change. Tests interrupt the work here.
@@ -99,10 +99,10 @@ struct DurableSteps {
             let (source, target) = (try files.open(path, .readOnly), try files.open(part, .createExclusive))
             let size = try source.size()
             if keepsHoles { try target.truncate(size) } else { try target.preallocate(size) }
-            let zeros = Bytes([UInt8](repeating: 0, count: Self.pieceBytes))
-            for offset in stride(from: 0, to: size, by: Self.pieceBytes) {
-                let piece = try source.read(count: Self.pieceBytes, at: offset)
-                if piece != zeros { try piece.withUnsafeBytes { try target.write($0, at: offset) } }
+            let zeros = Bytes([UInt8](repeating: 0, count: Self.chunkBytes))
+            for offset in stride(from: 0, to: size, by: Self.chunkBytes) {
+                let chunk = try source.read(count: Self.chunkBytes, at: offset)
+                if chunk != zeros { try chunk.withUnsafeBytes { try target.write($0, at: offset) } }
             }
             try target.syncData()
             try files.giveToOwner(of: path, part)

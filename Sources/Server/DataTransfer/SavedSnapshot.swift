@@ -18,7 +18,7 @@ package struct SavedSnapshot {
         case store(StoreFile)
     }
 
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     package var image: DataDirectoryRestore.Image
     /// Stands for the source in errors.
@@ -92,7 +92,7 @@ package struct SavedSnapshot {
             image = Self.image(try store.makeWriter().header)
             guard image.appliedIndex > .zero else { throw TransferError("\(path) holds no data") }
         } else {
-            if checksHash { try forEachIncrementalFile(of: Self.pieces(file, "verifying", progress)) { _ in }.finish() }
+            if checksHash { try forEachChunk(of: Self.chunks(file, "verifying", progress)) { _ in }.finish() }
             let store = try EtcdStore(file)
             content = .etcd(store)
             image = DataDirectoryRestore.Image(
@@ -153,7 +153,7 @@ package struct SavedSnapshot {
             case .store(let source): try Self.copy(try source.makeWriter(), into: backend, progress, adjusting: adjust)
             case .martlet(let file):
                 let restore = try SnapshotRestore(into: backend)
-                let trailer = try forEachIncrementalFile(of: Self.pieces(file, "copying", progress)) {
+                let trailer = try forEachChunk(of: Self.chunks(file, "copying", progress)) {
                     try restore.append($0)
                 }
                 // The format's own checksums come first, because their errors name the place of the damage.
@@ -192,15 +192,15 @@ package struct SavedSnapshot {
         }
     }
 
-    static func pieces(_ file: any File) -> (Int) throws -> Bytes { { try file.read(count: pieceBytes, at: $0) } }
+    static func chunks(_ file: any File) -> (Int) throws -> Bytes { { try file.read(count: chunkBytes, at: $0) } }
 
-    private static func pieces(
+    private static func chunks(
         _ file: any File, _ step: String, _ progress: @escaping TransferProgress
     ) throws -> (Int) throws -> Bytes {
         let sizeBytes = try file.size()
         return { offset in
             progress(step, offset, sizeBytes)
-            return try pieces(file)(offset)
+            return try chunks(file)(offset)
         }
     }
 

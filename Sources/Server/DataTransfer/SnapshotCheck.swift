@@ -41,8 +41,8 @@ extension SnapshotStatus {
         _ read: (_ offset: Int) throws -> Bytes, visit: (SnapshotRecord) throws -> Void = { _ in }
     ) throws -> SnapshotStatus {
         let reader = SnapshotReader()
-        let trailer = try forEachIncrementalFile(of: read) { piece in
-            reader.append(piece)
+        let trailer = try forEachChunk(of: read) { chunk in
+            reader.append(chunk)
             while let part = try reader.next() {
                 if case .records(let records) = part { try records.forEach(visit) }
             }
@@ -54,15 +54,15 @@ extension SnapshotStatus {
 }
 
 /// Passes all pieces of a snapshot to `body`, and returns the unfinished check of its SHA-256.
-func forEachIncrementalFile(of read: (_ offset: Int) throws -> Bytes, _ body: (Bytes) throws -> Void) rethrows
+func forEachChunk(of read: (_ offset: Int) throws -> Bytes, _ body: (Bytes) throws -> Void) rethrows
     -> TrailerCheck
 {
     var trailer = TrailerCheck()
     var offset = 0
-    while case let piece = try read(offset), !piece.isEmpty {
-        piece.withUnsafeBytes { trailer.append($0) }
-        try body(piece)
-        offset += piece.count
+    while case let chunk = try read(offset), !chunk.isEmpty {
+        chunk.withUnsafeBytes { trailer.append($0) }
+        try body(chunk)
+        offset += chunk.count
     }
     return trailer
 }

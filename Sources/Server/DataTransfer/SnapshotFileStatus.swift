@@ -33,7 +33,7 @@ package struct SnapshotFileStatus: Sendable, Equatable {
         }
         if try file.read(count: SnapshotFormat.headerBytes, at: 0).withUnsafeBytes(SnapshotFormat.isSnapshot) {
             let status = try SavedSnapshot.naming(path) {
-                try SnapshotStatus.verifying(SavedSnapshot.pieces(file)) { record in
+                try SnapshotStatus.verifying(SavedSnapshot.chunks(file)) { record in
                     count(try KeyValueView(decoding: record.bytes).key, isTombstone: record.isTombstone)
                 }
             }
@@ -56,7 +56,7 @@ package struct SnapshotFileStatus: Sendable, Equatable {
         let store = try EtcdStore(file)
         let (hash, rowCount) = try store.checksum()
         if TrailerCheck.hasTrailer(sizeBytes: try file.size()) {
-            try forEachIncrementalFile(of: SavedSnapshot.pieces(file)) { _ in }.finish()
+            try forEachChunk(of: SavedSnapshot.chunks(file)) { _ in }.finish()
         }
         self.init(hash: hash, revision: store.currentRevision, keyCount: rowCount, sizeBytes: store.sizeBytes)
         version = store.storageVersion

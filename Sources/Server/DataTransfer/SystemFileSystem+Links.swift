@@ -55,9 +55,9 @@ extension SystemFileSystem {
 
     func haveEqualContents(_ path: String, _ otherPath: String) throws(IOError) -> Bool {
         guard try isReachable(otherPath), try size(path) == size(otherPath) else { return false }
-        let (file, other, pieceBytes) = (try open(path, .readOnly), try open(otherPath, .readOnly), 1 << 20)
-        for offset in stride(from: 0, to: try file.size(), by: pieceBytes)
-        where try file.read(count: pieceBytes, at: offset) != other.read(count: pieceBytes, at: offset) {
+        let (file, other, chunkBytes) = (try open(path, .readOnly), try open(otherPath, .readOnly), 1 << 20)
+        for offset in stride(from: 0, to: try file.size(), by: chunkBytes)
+        where try file.read(count: chunkBytes, at: offset) != other.read(count: chunkBytes, at: offset) {
             return false
         }
         return true

@@ -8,7 +8,7 @@ import MartletSystemIO
 ///
 /// Memory does not depend on the archive. No more is written than the archive declares, and nothing unless that fits.
 struct ZippedSnapshot {
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
     /// The end record, the longest comment, and the ZIP64 locator before them.
     private static let tailBytesMax = 22 + 65535 + 20
     private static let entriesMax = 16
@@ -70,24 +70,24 @@ struct ZippedSnapshot {
         directory.remove()
         var (writtenBytes, sum) = (0, crc32(0, nil, 0))
         let noSnapshot = problem("holds a file that is not a snapshot")
-        try forEachIncrementalFile { piece in
-            guard piece.count <= sizeBytes - writtenBytes else { throw damaged }
-            try file.write(piece, at: writtenBytes)
-            sum = crc32(sum, piece.bindMemory(to: UInt8.self).baseAddress, UInt32(piece.count))
-            let wasJudged = writtenBytes >= min(sizeBytes, Self.pieceBytes)
-            writtenBytes += piece.count
-            if !wasJudged, writtenBytes >= min(sizeBytes, Self.pieceBytes), try !isSnapshot(file) { throw noSnapshot }
+        try forEachChunk { chunk in
+            guard chunk.count <= sizeBytes - writtenBytes else { throw damaged }
+            try file.write(chunk, at: writtenBytes)
+            sum = crc32(sum, chunk.bindMemory(to: UInt8.self).baseAddress, UInt32(chunk.count))
+            let wasJudged = writtenBytes >= min(sizeBytes, Self.chunkBytes)
+            writtenBytes += chunk.count
+            if !wasJudged, writtenBytes >= min(sizeBytes, Self.chunkBytes), try !isSnapshot(file) { throw noSnapshot }
         }
         guard writtenBytes == sizeBytes, Int(sum) == checksum else { throw damaged }
         file.path = archive.path
         return file
     }
 
-    private func forEachIncrementalFile(_ body: (UnsafeRawBufferPointer) throws -> Void) throws {
+    private func forEachChunk(_ body: (UnsafeRawBufferPointer) throws -> Void) throws {
         // zlib's state must not move in memory.
         let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
         stream.initialize(to: z_stream())
-        let output = UnsafeMutablePointer<UInt8>.allocate(capacity: Self.pieceBytes)
+        let output = UnsafeMutablePointer<UInt8>.allocate(capacity: Self.chunkBytes)
         defer {
             inflateEnd(stream)
             stream.deallocate()
@@ -95,17 +95,17 @@ struct ZippedSnapshot {
         }
         let status = inflateInit2_(stream, -15, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
         invariant(status == Z_OK, "zlib: cannot start")
-        for offset in stride(from: 0, to: packedBytes, by: Self.pieceBytes) {
-            let piece = try archive.read(count: min(Self.pieceBytes, packedBytes - offset), at: dataOffset + offset)
-            try piece.withUnsafeBytes { input in
+        for offset in stride(from: 0, to: packedBytes, by: Self.chunkBytes) {
+            let chunk = try archive.read(count: min(Self.chunkBytes, packedBytes - offset), at: dataOffset + offset)
+            try chunk.withUnsafeBytes { input in
                 guard isDeflated else { return try body(input) }
                 stream.pointee.next_in = UnsafeMutablePointer(mutating: input.bindMemory(to: UInt8.self).baseAddress)
                 stream.pointee.avail_in = UInt32(input.count)
                 repeat {
-                    (stream.pointee.next_out, stream.pointee.avail_out) = (output, UInt32(Self.pieceBytes))
+                    (stream.pointee.next_out, stream.pointee.avail_out) = (output, UInt32(Self.chunkBytes))
                     guard [Z_OK, Z_STREAM_END, Z_BUF_ERROR].contains(inflate(stream, Z_NO_FLUSH)) else { throw damaged }
                     try body(
-                        UnsafeRawBufferPointer(start: output, count: Self.pieceBytes - Int(stream.pointee.avail_out)))
+                        UnsafeRawBufferPointer(start: output, count: Self.chunkBytes - Int(stream.pointee.avail_out)))
                 } while stream.pointee.avail_out == 0
             }
         }
