@@ -117,13 +117,13 @@ struct BackupChecker {
             stored.name.history == cluster.history && !stored.file.isPart && cluster.log.has(stored.name.end.entry)
                 && !(stored.isBad && (stored.sizeBytes == 0 || stored.witnesses.contains(process.number)))
         }.map(\.name)
-        let pieces = names.filter { $0.kind == .changes }.sorted { $0.first < $1.first }
+        let incrementalFiles = names.filter { $0.kind == .changes }.sorted { $0.first < $1.first }
         var state = Restorable()
         for snapshot in names where snapshot.kind == .snapshot {
             var reached = snapshot.end.index
-            for piece in pieces where piece.end.index > reached && piece.chain == snapshot.chain {
-                guard piece.first <= reached.advanced(by: 1) else { break }
-                reached = piece.end.index
+            for file in incrementalFiles where file.end.index > reached && file.chain == snapshot.chain {
+                guard file.first <= reached.advanced(by: 1) else { break }
+                reached = file.end.index
             }
             state.index = max(state.index, reached)
         }

@@ -125,7 +125,7 @@ extension ServerTests {
                 for number in 0..<2 { _ = try await put("/\(number)" + String(repeating: "x", count: 100_000), server) }
                 try await waitForBackup(of: try await put("/lost", server), in: place.path)
                 try await waitForBackup(of: try await put("/lost too", server), in: place.path)
-                let last = try #require(backupChains(in: place.path)[0].pieces.last)
+                let last = try #require(backupChains(in: place.path)[0].incrementalFiles.last)
                 try FileManager.default.removeItem(atPath: "\(place.path)/\(last.text)")
                 try await eventually("a chain begins") { backupChains(in: place.path).flatMap(\.spans).count == 2 }
                 await server.terminate()
@@ -141,7 +141,8 @@ extension ServerTests {
                     ["sh", "-c", script, try Binaries.martlet() + "ctl", place.path], environment: ["TMPDIR": scratch])
                 #expect(result.output == "files:\n" && fileNames(in: scratch).isEmpty)
 
-                let piece = try #require(backupChains(in: place.path)[0].pieces.last.map { "\(place.path)/\($0.text)" })
+                let piece = try #require(
+                    backupChains(in: place.path)[0].incrementalFiles.last.map { "\(place.path)/\($0.text)" })
                 try #require(truncate(piece, off_t(IncrementalFile.bytesMax + 1)) == 0)
                 #expect(try await Tool.run(["backup", "verify", place.path]).errors.contains("larger than 256 MiB"))
             }
@@ -155,8 +156,10 @@ extension ServerTests {
                     for number in 0..<12 {
                         try await waitForBackup(of: try await put("/\(number)", server), in: bucket.objects)
                     }
-                    let pieces = backupChains(in: bucket.objects)[0].pieces
-                    #expect(zip(pieces, pieces.dropFirst()).allSatisfy { $0.end.entry.index < $1.first })
+                    let incrementalFiles = backupChains(in: bucket.objects)[0].incrementalFiles
+                    #expect(
+                        zip(incrementalFiles, incrementalFiles.dropFirst()).allSatisfy { $0.end.entry.index < $1.first }
+                    )
                     #expect(try await server.backupMetric("lag_seconds") > 0)
                     try bucket.end("reads-denied")
                     try await server.waitForNoLag()

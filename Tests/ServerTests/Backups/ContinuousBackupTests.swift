@@ -171,17 +171,17 @@ extension ServerTests {
             }
             // Nothing was sent while nothing changed. The first snapshot may precede the entries of the member's start,
             // which change no key, and then have files of their own.
-            let all = backupChains(in: place)[0].pieces
+            let all = backupChains(in: place)[0].incrementalFiles
             #expect(zip(all, all.dropFirst()).allSatisfy { $0.end.index < $1.end.index })
-            let pieces = Array(all.drop { $0.end.revision == 1 })
-            try #require(pieces.map(\.end.revision) == [2, 3, 4])
+            let incrementalFiles = Array(all.drop { $0.end.revision == 1 })
+            try #require(incrementalFiles.map(\.end.revision) == [2, 3, 4])
             #expect(try await restoreText(place).contains("Restored revision 4"))
             #expect(
-                try await restoreText(place, "--to-time", UTCTime.text(pieces[1].end.seconds)).contains(
+                try await restoreText(place, "--to-time", UTCTime.text(incrementalFiles[1].end.seconds)).contains(
                     "Restored revision 3"))
-            let path = "\(place)/\(pieces[1].text)"
+            let path = "\(place)/\(incrementalFiles[1].text)"
             let own = try #require(FileManager.default.contents(atPath: path))
-            let foreign = FileManager.default.contents(atPath: "\(place)/\(pieces[0].text)")
+            let foreign = FileManager.default.contents(atPath: "\(place)/\(incrementalFiles[0].text)")
             for (content, word) in [(own.dropLast(), "cut off"), (foreign, "foreign"), (nil, "missing")]
                 as [(Data?, String)]
             {
@@ -189,7 +189,7 @@ extension ServerTests {
                 try content?.write(to: URL(fileURLWithPath: path))
                 for text in [try await restoreText(place), try await Tool.run(["backup", "verify", place]).errors] {
                     #expect(text.contains(word) && text.contains("--to-revision 2"), "\(text)")
-                    #expect(content == nil || text.contains(pieces[1].text))
+                    #expect(content == nil || text.contains(incrementalFiles[1].text))
                 }
             }
             #expect(try await restoreText(place, "--to-revision", "2").contains("revision 1000000004"))
@@ -251,7 +251,7 @@ extension ServerTests {
             }
             let chain = backupChains(in: place)[0]
             try FileManager.default.removeItem(atPath: "\(place)/\(chain.snapshots[0].text)")
-            let warning = "\(chain.title) lacks the snapshot before \(chain.pieces[0].text)"
+            let warning = "\(chain.title) lacks the snapshot before \(chain.incrementalFiles[0].text)"
             for command in ["list", "verify", "log"] {
                 let result = try await Tool.run(["backup", command, place])
                 #expect(result.exitStatus == 0 && result.errors.contains(warning), "\(command): \(result.errors)")

@@ -99,7 +99,8 @@ extension ServerTests {
                 let list = ["backup", "list", place.path, "--histories", "-w", "json"]
                 let sound = try await Tool.run(list)
                 #expect(sound.output.contains(#""keys":3,"#) && sound.errors.isEmpty, "\(sound)")
-                let piece = try #require(backupChains(in: place.path)[0].pieces.first { $0.end.revision == 2 })
+                let piece = try #require(
+                    backupChains(in: place.path)[0].incrementalFiles.first { $0.end.revision == 2 })
                 try #require(truncate("\(place.path)/\(piece.text)", 30) == 0)
                 let cut = try await Tool.run(list)
                 #expect(!cut.output.contains("keys") && cut.output.contains("members"), "\(cut)")
@@ -190,7 +191,8 @@ extension ServerTests {
                 for _ in 0..<2 { try await waitForBackup(of: try await put(server), in: place.path) }
                 try await server.waitForNoLag()
                 try place.set("room")
-                let piece = try #require(backupChains(in: place.path)[0].pieces.first { $0.end.revision == 2 })
+                let piece = try #require(
+                    backupChains(in: place.path)[0].incrementalFiles.first { $0.end.revision == 2 })
                 try #require(truncate("\(place.path)/\(piece.text)", 30) == 0)
                 try await eventually("the lag is noted") {
                     fileNames(in: server.folder.path("data/member")).contains("backup-lag")

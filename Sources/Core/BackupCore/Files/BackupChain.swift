@@ -19,9 +19,9 @@ package struct BackupChain: Sendable {
     package let id: ChainID?
     /// See `BackupName.history`.
     package let history: UInt64?
-    /// In the order of their entries, like `pieces`.
+    /// In the order of their entries, like `incrementalFiles`.
     package let snapshots: [BackupName]
-    package let pieces: [BackupName]
+    package let incrementalFiles: [BackupName]
     /// The oldest state of a snapshot, or else of a piece.
     package let start: BackupMoment
     /// The newest state of any file.
@@ -32,7 +32,7 @@ package struct BackupChain: Sendable {
         id = names[0].chain
         history = names[0].history
         snapshots = names.filter { $0.kind == .snapshot }
-        pieces = names.filter { $0.kind == .changes }
+        incrementalFiles = names.filter { $0.kind == .changes }
         start = (snapshots.first ?? names[0]).end
         end = names.map(\.end).max { ($0.index, $0.seconds) < ($1.index, $1.seconds) } ?? names[0].end
     }
@@ -58,23 +58,23 @@ package struct BackupChain: Sendable {
     }
 
     /// The entry after which the next piece must begin.
-    package var head: BackupMoment { pieces.map(\.end).max { $0.index < $1.index } ?? end }
+    package var head: BackupMoment { incrementalFiles.map(\.end).max { $0.index < $1.index } ?? end }
 
     package var title: String { id.map { "chain \($0)" } ?? snapshots[0].text }
 
     /// Describes the pieces that no snapshot precedes; nil if there are none, or if the chain has no snapshot at all.
     package var missingStart: String? {
         // A new chain may get a piece in the second or two before its first snapshot is taken.
-        guard let snapshot = snapshots.first, let piece = pieces.first, piece.end.index <= snapshot.end.index,
-            piece.end.seconds < snapshot.end.seconds - 2
+        guard let snapshot = snapshots.first, let file = incrementalFiles.first, file.end.index <= snapshot.end.index,
+            file.end.seconds < snapshot.end.seconds - 2
         else { return nil }
-        return "\(title) lacks the snapshot before \(piece.text), so its changes before \(start) cannot be restored"
+        return "\(title) lacks the snapshot before \(file.text), so its changes before \(start) cannot be restored"
     }
 
     /// The spans, as far as the names tell.
     package var spans: [Span] {
         var spans: [Span] = []
-        var rest = pieces[...]
+        var rest = incrementalFiles[...]
         for snapshot in snapshots {
             if let last = spans.indices.last, snapshot.end.index <= spans[last].end.index {
                 spans[last].snapshots.append(snapshot)
@@ -82,10 +82,10 @@ package struct BackupChain: Sendable {
                 continue
             }
             var span = Span(start: snapshot.end, end: snapshot.end, snapshots: [snapshot])
-            while let piece = rest.first, piece.first <= span.end.index.advanced(by: 1) {
+            while let file = rest.first, file.first <= span.end.index.advanced(by: 1) {
                 rest.removeFirst()
-                guard piece.end.index > span.end.index else { continue }
-                span.end = piece.end
+                guard file.end.index > span.end.index else { continue }
+                span.end = file.end
                 span.incrementalFileCount += 1
             }
             if !standsAlone(snapshot) { span.gap = rest.first.map { Self.missing(after: span.end, before: $0) } }
@@ -97,7 +97,9 @@ package struct BackupChain: Sendable {
     /// True if no pieces are kept up to the next snapshot, as after one that retention keeps for its day or week.
     package func standsAlone(_ snapshot: BackupName) -> Bool {
         guard let next = snapshots.first(where: { $0.end.index > snapshot.end.index }) else { return false }
-        return pieces.first.map { $0.first > snapshot.end.index.advanced(by: 1) && $0.end.index > next.end.index }
+        return incrementalFiles.first.map {
+            $0.first > snapshot.end.index.advanced(by: 1) && $0.end.index > next.end.index
+        }
             ?? true
     }
 

@@ -89,10 +89,10 @@ package struct BackupRetention {
         let chained = preceding.filter { live == nil ? $0.chain != nil : $0.chain == live }
         let needed = BackupChain.newestState(among: chained.filter { !doubted.contains($0.text) })
         let kept = Set((firsts + needed + estates.flatMap(\.leftOut)).map(\.text))
-        let pieces = (estates.flatMap(\.files) + past).filter {
+        let incrementalFiles = (estates.flatMap(\.files) + past).filter {
             $0.kind == .changes && isSuperseded($0) && mayRemove($0)
         }
-        return (older + pieces).filter { !kept.contains($0.text) }
+        return (older + incrementalFiles).filter { !kept.contains($0.text) }
     }
 
     /// False for the files of the owner's history that another writer looks after.

@@ -90,7 +90,7 @@ extension BackupTurn {
     private mutating func sendNext() -> BackupAction {
         guard let link = changes.link, link.sent < changes.roundEnd else { return finishSending() }
         if let obstacle = obstacle() { return wait(for: obstacle) }
-        guard let batches = link.pending ?? backlog.piece(after: link.sent, through: link.term) else {
+        guard let batches = link.pending ?? backlog.nextBatches(after: link.sent, through: link.term) else {
             giveUp("the backlog of changes has overflowed")
             return finishSending()
         }

@@ -9,7 +9,7 @@ package final class ChangeBacklog: Sendable {
     /// The largest incremental file that is written or read.
     package static let fileBytesMax = 256 << 20
     /// The size of a piece before compression. That much is sent without waiting for the interval.
-    private static let pieceBytes = 4 << 20
+    private static let fileBytesTarget = 4 << 20
     /// The calendar has jumped if it moves by this much more or less than the monotonic clock.
     private static let jumpSecondsMin = 10
 
@@ -65,7 +65,7 @@ package final class ChangeBacklog: Sendable {
             content.oldestMilliseconds = content.oldestMilliseconds ?? milliseconds
             while content.bytes > bytesMax, content.batches.count > 1 { content.removeFirst() }
             content.bytesSinceSignal += bytes
-            guard isNewTerm || content.bytesSinceSignal >= Self.pieceBytes else { return false }
+            guard isNewTerm || content.bytesSinceSignal >= Self.fileBytesTarget else { return false }
             content.bytesSinceSignal = 0
             return true
         }
@@ -87,24 +87,24 @@ package final class ChangeBacklog: Sendable {
     /// large for a piece.
     ///
     /// - Parameter term: Batches that begin in a later term are left to their leader.
-    func piece(after index: LogIndex, through term: Term) -> [ChangeBatch]? {
+    func nextBatches(after index: LogIndex, through term: Term) -> [ChangeBatch]? {
         content.withLock { content in
             guard content.base.index <= index else { return nil }
-            var (piece, bytes) = ([ChangeBatch](), 0)
+            var (selected, bytes) = ([ChangeBatch](), 0)
             for var batch in content.batches where batch.end.entry.index > index {
                 // The place has the earlier entries, with their true times. A restart gives them a later one.
                 if batch.entries[0].index <= index { batch.entries.removeAll { $0.index <= index } }
-                guard bytes < Self.pieceBytes, batch.entries[0].term <= term else { break }
+                guard bytes < Self.fileBytesTarget, batch.entries[0].term <= term else { break }
                 // This member won `term` after its start. An empty entry changes nothing.
                 let isReplayed = batch.entries.contains {
                     $0.index <= content.caughtUp && $0.term < term && !$0.payload.isEmpty
                 }
                 batch.isLate = batch.isLate || isReplayed
-                piece.append(batch)
+                selected.append(batch)
                 bytes += batch.footprintBytes
             }
             // The margin is for data that do not compress, and for their encryption.
-            return bytes < Self.fileBytesMax * 9 / 10 ? piece : nil
+            return bytes < Self.fileBytesMax * 9 / 10 ? selected : nil
         }
     }
 

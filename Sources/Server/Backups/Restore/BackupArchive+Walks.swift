@@ -53,7 +53,7 @@ extension BackupArchive {
     package func forEachChange(
         in chain: BackupChain, prefix: [UInt8], since: Int, _ body: (KeyChange) -> Void, onProblem: (String) -> Void
     ) throws {
-        if chain.pieces.isEmpty { return }
+        if chain.incrementalFiles.isEmpty { return }
         var reached = LogIndex.zero
         let head = chain.head.index
         let start = lastEntry(before: since, in: chain)
@@ -95,7 +95,7 @@ extension BackupArchive {
             var texts = history.chains.filter { $0.start.index > start.index }.compactMap(\.missingStart)
             texts += history.gaps.filter { $0.end.index > start.index }.map(\.description)
             if !start.isClear, since > 0 {
-                let ends = history.chains.flatMap { $0.pieces + $0.snapshots }.map(\.end)
+                let ends = history.chains.flatMap { $0.incrementalFiles + $0.snapshots }.map(\.end)
                 let first = ends.first { $0.index == start.index } ?? history.start
                 texts.append("a member's clock was wrong, so --since takes everything after revision \(first.revision)")
             }

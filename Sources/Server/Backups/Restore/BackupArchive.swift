@@ -137,7 +137,7 @@ package final class BackupArchive {
                     + "that is another cluster, restore again with the right location or --history. The replaced data "
                     + "are kept")
         }
-        let files = choice.history.chains.flatMap { $0.snapshots + $0.pieces }
+        let files = choice.history.chains.flatMap { $0.snapshots + $0.incrementalFiles }
         let forked = files.filter { lineage.branch.contradicts($0) }
         if let files = Branch.describe(forked) {
             warn(
@@ -186,17 +186,21 @@ package final class BackupArchive {
         }
         // A piece that cannot be read matters only if no other has its entries.
         var problem: String?
-        for (position, name) in chain.pieces.enumerated() where name.end.index > replay.moment.index && !isDone() {
+        for (position, name) in chain.incrementalFiles.enumerated()
+        where name.end.index > replay.moment.index && !isDone() {
             guard name.first <= replay.moment.index.advanced(by: 1) else { break }
-            let piece: IncrementalFile
-            do { piece = try read(name, before: chain.pieces[position...].prefix(Self.readAheadCount), last) } catch {
+            let incremental: IncrementalFile
+            do {
+                incremental = try read(
+                    name, before: chain.incrementalFiles[position...].prefix(Self.readAheadCount), last)
+            } catch {
                 problem = "\(error)"
                 continue
             }
             problem = nil
             let before = replay.moment
-            if case .time = target, name.end.index > certain { try Self.checkOrder(of: piece, after: before) }
-            for batch in piece.batches where batch.end.index > replay.moment.index && !isDone() {
+            if case .time = target, name.end.index > certain { try Self.checkOrder(of: incremental, after: before) }
+            for batch in incremental.batches where batch.end.index > replay.moment.index && !isDone() {
                 if case .time(let seconds) = target, batch.end.index > certain, batch.seconds > seconds {
                     if batch.isLate { throw Self.unknownTime(of: batch, after: replay) }
                     isPast = true
@@ -219,18 +223,18 @@ package final class BackupArchive {
         {
             problem = "only snapshots are kept of that time"
         }
-        let next = (chain.pieces + chain.snapshots).filter { $0.end.index > replay.moment.index }
+        let next = (chain.incrementalFiles + chain.snapshots).filter { $0.end.index > replay.moment.index }
             .min { $0.first < $1.first }
         let missing = next.map { BackupChain.missing(after: replay.moment, before: $0) }
         throw BackupTarget.gap(problem ?? missing ?? "\(chain.title) ends early", last: replay.moment)
     }
 
     /// Throws if the times run backwards inside the piece in which a time is looked for. Its name shows only the last.
-    private static func checkOrder(of piece: IncrementalFile, after start: BackupMoment) throws {
+    private static func checkOrder(of incremental: IncrementalFile, after start: BackupMoment) throws {
         var latest = start.seconds
-        for batch in piece.batches where batch.end.index > start.index {
+        for batch in incremental.batches where batch.end.index > start.index {
             guard batch.seconds + BackupTimeline.slackSeconds >= latest else {
-                throw BackupTimeline.refusal(from: start, to: piece.name(isEncrypted: false).end, recorded: nil)
+                throw BackupTimeline.refusal(from: start, to: incremental.name(isEncrypted: false).end, recorded: nil)
             }
             latest = max(latest, batch.seconds)
         }
@@ -264,11 +268,11 @@ package final class BackupArchive {
             let source = try AgeReader(identities: identities) { try start.take() ?? (hasMore ? rest() : nil) }
             var file: [UInt8] = []
             while let chunk = try source.next() { file += chunk.array }
-            let piece = try IncrementalFile(decoding: file)
-            guard piece.name(isEncrypted: name.isEncrypted) == name else {
+            let incremental = try IncrementalFile(decoding: file)
+            guard incremental.name(isEncrypted: name.isEncrypted) == name else {
                 throw TransferError("it is foreign: its content does not match its name")
             }
-            return piece
+            return incremental
         }
     }
 }

@@ -31,7 +31,8 @@ extension BackupHistory {
         }
         // The first piece has changes from before its end, so a target that no chain precedes may lie in it.
         let cut = chains.first { chain in
-            chain.missingStart != nil && order(chain.start) > 0 && (begun.isEmpty || order(chain.pieces[0].end) <= 0)
+            chain.missingStart != nil && order(chain.start) > 0
+                && (begun.isEmpty || order(chain.incrementalFiles[0].end) <= 0)
         }
         let cause = cut?.missingStart.map { "\($0); " } ?? ""
         guard !begun.isEmpty else {
@@ -45,7 +46,7 @@ extension BackupHistory {
         let chain = try BackupHistory(id: id, chains: begun).newestChain()
         // Pieces from before the first snapshot of a later chain show that `chain` was no longer the newest state.
         for later in chains where order(later.start) > 0 {
-            if later.pieces.contains(where: { $0.end.index > chain.end.index && order($0.end) <= 0 }) {
+            if later.incrementalFiles.contains(where: { $0.end.index > chain.end.index && order($0.end) <= 0 }) {
                 let problem = "\(later.title) has changes of that time, but no snapshot before them"
                 throw BackupTarget.gap(problem, last: chain.end)
             }

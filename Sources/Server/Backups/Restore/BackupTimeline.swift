@@ -16,7 +16,7 @@ struct BackupTimeline {
     private var isDoubtful: [Bool]
 
     init(_ chains: [BackupChain]) {
-        let all = chains.flatMap { $0.pieces + $0.snapshots }.map(\.end)
+        let all = chains.flatMap { $0.incrementalFiles + $0.snapshots }.map(\.end)
         let unsetBelow = all.contains { $0.seconds >= UTCTime.setClockMin } ? UTCTime.setClockMin : Int.min
         func rank(_ mark: BackupMoment) -> (LogIndex, Int) {
             (mark.index, mark.seconds < unsetBelow ? .max : mark.seconds)

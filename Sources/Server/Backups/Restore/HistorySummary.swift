@@ -47,7 +47,7 @@ extension BackupArchive {
     /// Restores the newest state of a history into a scratch file. What cannot be read is left out.
     package func summary(of history: BackupHistory) -> HistorySummary {
         var summary = HistorySummary(history: history)
-        let files = history.chains.flatMap { $0.snapshots + $0.pieces }
+        let files = history.chains.flatMap { $0.snapshots + $0.incrementalFiles }
         summary.sizeBytes = files.reduce(0) { $0 + (sizes[$1.text] ?? 0) }
         let base = BackupChain.newestState(among: files).first
         guard let base, let chain = history.chains.first(where: { $0.snapshots.contains(base) }) else {
