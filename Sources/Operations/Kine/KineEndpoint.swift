@@ -13,7 +13,7 @@ package final class KineEndpoint: KineSource {
     private typealias KeyRange = (start: Data, end: Data)
 
     /// The position of a record in `file`.
-    private struct Place {
+    private struct RecordPosition {
         let revision: Int64
         let ttlSeconds: Int64
         let offset: Int
@@ -39,12 +39,12 @@ package final class KineEndpoint: KineSource {
     package private(set) var revision: Int64 = 0
     private let endpoint: String
     private let progress: KineProgress
-    private var places: [Place] = []
+    private var positions: [RecordPosition] = []
     private var fileBytes = 0
     private var start = ContinuousClock.now
 
-    package var keyCount: Int { places.count }
-    package var hasNewestWrite: Bool { places.last?.revision == revision }
+    package var keyCount: Int { positions.count }
+    package var hasNewestWrite: Bool { positions.last?.revision == revision }
 
     /// - Parameter directory: The file is made on the disk of this directory, which need not exist yet. /tmp may be memory.
     package init(_ endpoint: String, beside directory: String, progress: KineProgress) throws {
@@ -77,13 +77,13 @@ package final class KineEndpoint: KineSource {
             try await Task.pause(for: .milliseconds(500))
             try await checkUnmoved(client)
         } while ContinuousClock.now - start < Self.silence
-        places.sort { $0.revision < $1.revision }
+        positions.sort { $0.revision < $1.revision }
     }
 
     package func forEachRecord(_ body: (KineRecord) throws -> Void) throws {
-        for place in places {
-            let encoded = try file.read(count: place.count, at: place.offset)
-            try body(KineRecord(revision: place.revision, ttlSeconds: place.ttlSeconds, encoded: encoded))
+        for position in positions {
+            let encoded = try file.read(count: position.count, at: position.offset)
+            try body(KineRecord(revision: position.revision, ttlSeconds: position.ttlSeconds, encoded: encoded))
         }
     }
 
@@ -171,7 +171,8 @@ package final class KineEndpoint: KineSource {
             createRevision: pair.createRevision, revision: pair.modRevision, version: pair.version, lease: pair.lease)
         try record.encoded.withUnsafeBytes { try file.write($0, at: fileBytes) }
         let count = record.encoded.count
-        places.append(Place(revision: record.revision, ttlSeconds: record.ttlSeconds, offset: fileBytes, count: count))
+        positions.append(
+            RecordPosition(revision: record.revision, ttlSeconds: record.ttlSeconds, offset: fileBytes, count: count))
         fileBytes += count
     }
 }

@@ -21,24 +21,27 @@ package struct BackupInspector {
         ("namespaces", "namespaces"), ("minions", "nodes"), ("pods", "pods"), ("secrets", "Secrets"),
     ]
 
-    private var place = LocationSettings()
+    private var locationSettings = LocationSettings()
     private let identities: [AgeIdentity]
 
     /// - Parameter settings: The service's, which name the location.
     package init(_ settings: Settings, keys: [RecoveryFile.Key]) {
         identities = keys.compactMap { AgeIdentity(text: $0.secret) }
-        place.address = settings[Settings.location] ?? ""
-        place.s3Endpoint = settings["ETCD_BACKUP_S3_ENDPOINT"] ?? ""
-        place.s3Region = settings["ETCD_BACKUP_S3_REGION"] ?? place.s3Region
-        place.s3CAFile = settings["ETCD_BACKUP_S3_CA_FILE"] ?? ""
-        place.s3CredentialsFile = settings["ETCD_BACKUP_S3_CREDENTIALS_FILE"] ?? ""
-        place.s3UsesVirtualHost = ["true", "t", "1"].contains(settings["ETCD_BACKUP_S3_VIRTUAL_HOST"]?.lowercased())
+        locationSettings.address = settings[Settings.location] ?? ""
+        locationSettings.s3Endpoint = settings["ETCD_BACKUP_S3_ENDPOINT"] ?? ""
+        locationSettings.s3Region = settings["ETCD_BACKUP_S3_REGION"] ?? locationSettings.s3Region
+        locationSettings.s3CAFile = settings["ETCD_BACKUP_S3_CA_FILE"] ?? ""
+        locationSettings.s3CredentialsFile = settings["ETCD_BACKUP_S3_CREDENTIALS_FILE"] ?? ""
+        locationSettings.s3UsesVirtualHost = ["true", "t", "1"].contains(
+            settings["ETCD_BACKUP_S3_VIRTUAL_HOST"]?.lowercased())
         for (name, value) in settings.values where name.hasPrefix("AWS_") { setenv(name, value, 1) }
     }
 
     /// Writes a file that is no backup, and removes it.
     package func checkWriting() throws {
-        let (location, name) = (try place.openWaiting(), "martlet-check." + AgeIdentity.randomBytes().prefix(4).hex())
+        let (location, name) = (
+            try locationSettings.openWaiting(), "martlet-check." + AgeIdentity.randomBytes().prefix(4).hex()
+        )
         var content: Bytes? = Bytes(Array("check\n".utf8))
         try location.write(name) { content.take() }
         // A key may be meant to add files only.
@@ -47,7 +50,8 @@ package struct BackupInspector {
 
     package func archive(history: String? = nil, chain: String? = nil) throws -> BackupArchive {
         let archive = try BackupArchive(
-            try place.openWaiting(), address: place.address, identities: identities, chain: chain, history: history)
+            try locationSettings.openWaiting(), address: locationSettings.address, identities: identities, chain: chain,
+            history: history)
         archive.scratchParent = Self.scratchParent
         return archive
     }
@@ -56,7 +60,7 @@ package struct BackupInspector {
     package func restore(_ choice: BackupSelection, into directory: String, name: String, peerURL: String) throws
         -> SnapshotRestore
     {
-        var restore = SnapshotRestore(source: place, dataDirectory: directory)
+        var restore = SnapshotRestore(source: locationSettings, dataDirectory: directory)
         restore.target = try Self.target(of: choice)
         restore.history = choice.history
         restore.chain = choice.chain

@@ -11,22 +11,22 @@ package final class BackupUpload {
     }
 
     package let name: BackupName
-    private let place: any BackupLocation
+    private let location: any BackupLocation
     /// Nil until the last chunk was handed to the place.
     package private(set) var receipt: BackupReceipt?
 
-    package init(_ name: BackupName, to place: any BackupLocation) {
+    package init(_ name: BackupName, to location: any BackupLocation) {
         self.name = name
-        self.place = place
+        self.location = location
     }
 
     /// Returns whether a file was written for exactly these recipients; false for an encrypted one of an earlier release.
     package static func isWritten(
-        _ name: BackupName, at place: any BackupLocation, for recipients: [AgeRecipient]
+        _ name: BackupName, at location: any BackupLocation, for recipients: [AgeRecipient]
     ) throws -> Bool {
         guard name.isEncrypted, !recipients.isEmpty else { return name.isEncrypted == !recipients.isEmpty }
         // Each recipient takes about 100 bytes before the label.
-        let head = try place.read(name.text, range: 0..<1024 + 128 * recipients.count).array
+        let head = try location.read(name.text, range: 0..<1024 + 128 * recipients.count).array
         let label = AgeRecipient.label(of: recipients).utf8
         return head.indices.contains { head[$0...].starts(with: label) }
     }
@@ -36,7 +36,7 @@ package final class BackupUpload {
         let cipher = recipients.isEmpty ? nil : try AgeWriter(recipients, isLabelled: true)
         let digest = Digest(.sha256)
         var sizeBytes = 0
-        try place.write(name.text) {
+        try location.write(name.text) {
             if receipt != nil { return nil }
             let plain = try next()
             var chunk = plain ?? Bytes()
@@ -52,10 +52,10 @@ package final class BackupUpload {
 
     /// Reads the file back. Throws `Mismatch` if it differs, and tries to remove it then.
     package static func verify(
-        _ receipt: BackupReceipt, at place: any BackupLocation, eachChunk: () throws -> Void = {}
+        _ receipt: BackupReceipt, at location: any BackupLocation, eachChunk: () throws -> Void = {}
     ) throws {
         let (name, sizeBytes) = (receipt.name, receipt.sizeBytes)
-        let (next, digest) = (place.chunks(of: name.text), Digest(.sha256))
+        let (next, digest) = (location.chunks(of: name.text), Digest(.sha256))
         var count = 0
         do {
             while count <= sizeBytes, let chunk = try next() {
@@ -65,7 +65,7 @@ package final class BackupUpload {
             }
         } catch { throw TransferError("reading \(name.text) back: \(error)") }
         guard digest.finish() != receipt.sha256 else { return }
-        try? place.remove(name.text)
+        try? location.remove(name.text)
         throw Mismatch(
             description: "\(name.text) was stored wrongly: \(sizeBytes) bytes were sent, \(count) others read")
     }

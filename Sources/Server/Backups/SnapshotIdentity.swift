@@ -62,9 +62,10 @@ package struct SnapshotIdentity: Sendable {
 extension SnapshotIdentity {
     /// Reads a file of a place.
     package init(
-        of name: String, at place: any BackupLocation, identities: [AgeIdentity] = [], eachChunk: () throws -> Void = {}
+        of name: String, at location: any BackupLocation, identities: [AgeIdentity] = [],
+        eachChunk: () throws -> Void = {}
     ) throws {
-        let source = try AgeReader(identities: identities, source: place.chunks(of: name))
+        let source = try AgeReader(identities: identities, source: location.chunks(of: name))
         let scan = Scan()
         while let chunk = try source.next() {
             try eachChunk()

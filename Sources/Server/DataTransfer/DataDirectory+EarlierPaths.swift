@@ -96,10 +96,10 @@ extension DataDirectory {
         return files.resolved(layout.earlierLog) != files.resolved(log)
     }
 
-    private func conflict(_ path: String, with place: String, isUsed: Bool) -> TransferError {
+    private func conflict(_ path: String, with expectedPath: String, isUsed: Bool) -> TransferError {
         if isUsed {
             return TransferError(
-                "\(layout.directory) holds different data in \(path) and in \(place): move away those that you do "
+                "\(layout.directory) holds different data in \(path) and in \(expectedPath): move away those that you do "
                     + "not want")
         }
         let folder = path == layout.earlierLog ? path : layout.earlierSnap
@@ -107,7 +107,7 @@ extension DataDirectory {
             path == layout.earlierStore
             ? "move it to \(layout.store)" : "move, link or mount \(folder) there"
         return TransferError(
-            "\(path) holds data, but a member keeps these in \(place): to use them, \(remedy). To start without "
+            "\(path) holds data, but a member keeps these in \(expectedPath): to use them, \(remedy). To start without "
                 + "them, empty \(folder)")
     }
 }

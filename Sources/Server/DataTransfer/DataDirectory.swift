@@ -126,8 +126,9 @@ package struct DataDirectory {
     ///
     /// - Throws: if it is the only log, as after a restore without that flag. The member would take its log for lost.
     private func noteUnusedLog() throws -> [String] {
-        let places = hasSeparateLog ? [layout.defaultLog, layout.earlierLog] : []
-        guard let other = try places.first(where: { try holdsLog($0) && files.resolved($0) != files.resolved(log) })
+        let defaultLogs = hasSeparateLog ? [layout.defaultLog, layout.earlierLog] : []
+        guard
+            let other = try defaultLogs.first(where: { try holdsLog($0) && files.resolved($0) != files.resolved(log) })
         else { return [] }
         guard try holdsLog(log) else {
             throw TransferError(

@@ -70,7 +70,7 @@ package final class DirectoryReplacement {
             journal = ReplacementJournal(layout)
         }
         let name = unusedName(Self.keptPrefix + stamp)
-        for (path, place) in old { try moveAside(path, as: place, in: name) }
+        for (path, relativePath) in old { try moveAside(path, as: relativePath, in: name) }
         for folder in [layout.member, layout.snap, directory.log] { try createDirectory(folder) }
         for file in try files.list(newLog).sorted() { try install("\(newLog)/\(file)", as: "\(directory.log)/\(file)") }
         try install(DataLayout(newData).store, as: layout.store)
@@ -146,23 +146,23 @@ package final class DirectoryReplacement {
     // MARK: The old files
 
     /// Their paths, each with its place in a data directory.
-    private func oldPaths() throws -> [(path: String, place: String)] {
+    private func oldPaths() throws -> [(path: String, relativePath: String)] {
         let used = [layout.snap, directory.log].map(files.resolved)
-        func content(of folder: String, as place: String) throws -> [(path: String, place: String)] {
+        func content(of folder: String, as relativePath: String) throws -> [(path: String, relativePath: String)] {
             guard try files.isReachable(folder) else { return [] }
             let names = try files.names(in: folder).sorted().filter { name in
                 let path = files.resolved("\(folder)/\(name)") + "/"
                 return ![Self.newDataName, Self.newLogName, "lost+found", "lock"].contains(name)
                     && !name.hasPrefix(Self.keptPrefix) && !used.contains { ($0 + "/").hasPrefix(path) }
             }
-            return names.map { ("\(folder)/\($0)", "\(place)/\($0)") }
+            return names.map { ("\(folder)/\($0)", "\(relativePath)/\($0)") }
         }
         var paths = try content(of: layout.snap, as: "member/snap")
         // A folder that `--wal-dir` names may hold other folders.
         paths += try content(of: directory.log, as: "member/wal").filter {
             try $0.path.hasSuffix(".part") || !files.isDirectory($0.path)
         }
-        paths += try content(of: layout.member, as: "member").filter { $0.place != "member/pki" }
+        paths += try content(of: layout.member, as: "member").filter { $0.relativePath != "member/pki" }
         if try files.kind(of: layout.member) == .file { paths.append((layout.member, "member")) }
         if try directory.holdsEarlierLayout() || directory.hasUnusedData() {
             paths += [(layout.earlierSnap, "store"), (layout.earlierLog, "wal")].filter {
@@ -171,8 +171,8 @@ package final class DirectoryReplacement {
         }
         // Certificates without the CA's key would expire, and no other member could join.
         let hasCertificates = isPresent(layout.member + "/pki")
-        let places = hasAuthority ? ["member/pki/peers"] : hasCertificates ? ["member/pki", "pki"] : []
-        paths += places.map { ("\(layout.directory)/\($0)", $0) }
+        let relativePaths = hasAuthority ? ["member/pki/peers"] : hasCertificates ? ["member/pki", "pki"] : []
+        paths += relativePaths.map { ("\(layout.directory)/\($0)", $0) }
         // The log's folder may be that of the store.
         var seen: Set<String> = []
         return paths.filter { path, _ in
@@ -186,12 +186,12 @@ package final class DirectoryReplacement {
         return folders.contains { isPresent("\($0)/\(name)") } ? unusedName(name + "+") : name
     }
 
-    private func moveAside(_ path: String, as place: String, in name: String) throws {
+    private func moveAside(_ path: String, as relativePath: String, in name: String) throws {
         var folder = "\(layout.directory)/\(name)"
         let count = undo.count
         do {
-            try createDirectory(parentDirectory(of: "\(folder)/\(place)"))
-            try keep(path, as: "\(folder)/\(place)")
+            try createDirectory(parentDirectory(of: "\(folder)/\(relativePath)"))
+            try keep(path, as: "\(folder)/\(relativePath)")
         } catch let error as IOError where error.errno == EXDEV {
             while undo.count > count { undo.removeLast()() }
             folder = "\(parentDirectory(of: path))/\(name)"

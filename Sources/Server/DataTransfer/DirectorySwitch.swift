@@ -140,28 +140,28 @@ struct DirectorySwitch {
 
     /// Takes the old files out of `member`, except those on another disk. Returns their places.
     private func keepOldFiles() throws -> String {
-        var places: [String] = []
+        var keptPaths: [String] = []
         let member = collection + "/member"
         if try files.isReachable(done) {
             for path in [collection, member] { try steps.createDirectory(path) }
             if try files.exists(logWork),
                 try directory.hasSeparateLog || !steps.renameAcrossDirectories(logWork, to: member + "/wal")
             {
-                places.append(try keep(logWork))
+                keptPaths.append(try keep(logWork))
             }
             if try !steps.renameAcrossDirectories(work, to: member + "/snap") {
-                let place = try keep(work)
-                try steps.remove(place + "/done")
-                places.append(place)
+                let keptPath = try keep(work)
+                try steps.remove(keptPath + "/done")
+                keptPaths.append(keptPath)
             }
         }
         try steps.remove(member + "/snap/done")
         for path in [member, collection] { try steps.removeIfEmpty(path) }
         if try files.exists(collection) {
             try files.giveToOwner(of: layout.store, collection)
-            places.append(try keep(collection))
+            keptPaths.append(try keep(collection))
         }
-        return places.reversed().joined(separator: " and ")
+        return keptPaths.reversed().joined(separator: " and ")
     }
 
     /// Gives a folder of old files its final name. The files of earlier switches stay.

@@ -39,14 +39,14 @@ package struct ReplacedData {
     /// Reads what can be read, and changes nothing.
     package init(_ directory: DataDirectory) {
         let files = directory.files
-        guard let places = try? directory.placesToRead() else { return }
+        guard let paths = try? directory.placesToRead() else { return }
         exists = (try? directory.content()) != .nothing
-        let file = try? files.openSkippingDamage(places.store)
+        let file = try? files.openSkippingDamage(paths.store)
         if let file, (try? EtcdStore.isStore(file)) == true {
             revision = (try? EtcdStore(file))?.currentRevision
             return
         }
-        let log = try? LogSalvage(in: places.log, files, open: files.openSkippingDamage) { _, _ in }
+        let log = try? LogSalvage(in: paths.log, files, open: files.openSkippingDamage) { _, _ in }
         clusterID = log?.metadata?.clusterID
         guard let file,
             let store = try? LMDBSalvage(
@@ -54,7 +54,7 @@ package struct ReplacedData {
                 read: { try file.read(count: $0.count, at: $0.lowerBound) })
         else { return }
         clusterID = store.meta[MetaKeys.cluster].flatMap(MetaKeys.parseBigEndian) ?? clusterID
-        lacksLog = (try? directory.holdsLog(places.log)) == false
+        lacksLog = (try? directory.holdsLog(paths.log)) == false
         // The store is minutes behind the log, and each entry makes at most one revision.
         let applied = store.summary.appliedIndex
         let last = max(applied, log?.lastIndex ?? .zero)

@@ -62,9 +62,9 @@ struct ZippedSnapshot {
     func unpack(isSnapshot: (any File) throws -> Bool) throws -> any File {
         let files = SystemFileSystem()
         let directory = try TemporaryDirectory("unzip")
-        let place = parentDirectory(of: directory.path)
+        let parent = parentDirectory(of: directory.path)
         guard try files.freeBytes(directory.path) > UInt64(sizeBytes) else {
-            throw problem("needs \(sizeBytes) free bytes in \(place); set TMPDIR to a directory with more room")
+            throw problem("needs \(sizeBytes) free bytes in \(parent); set TMPDIR to a directory with more room")
         }
         let file = try files.open(directory.path("snapshot"), .createExclusive)
         directory.remove()

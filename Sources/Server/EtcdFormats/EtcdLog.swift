@@ -78,14 +78,14 @@ struct EtcdLog {
             let view = try RaftEntryView(decoding: data)
             // An entry of an earlier term belongs to a history that the snapshot of a leader has replaced.
             guard view.index > start.index.rawValue, view.term >= start.term.rawValue else { return entries = [] }
-            let place = view.index - start.index.rawValue - 1
-            guard place <= entries.count else {
+            let position = view.index - start.index.rawValue - 1
+            guard position <= entries.count else {
                 throw EtcdFormatError.damaged(directory, "the entry before \(view.index) is missing")
             }
             guard let kind = UInt8(exactly: view.type).flatMap(EntryKind.init) else {
                 throw EtcdFormatError.damaged(directory, "entry \(view.index) has the type \(view.type)")
             }
-            entries.removeLast(entries.count - Int(place))
+            entries.removeLast(entries.count - Int(position))
             let payload = try needsPayload(view) ? Bytes(copying: view.data) : Bytes()
             entries.append(Entry(term: Term(view.term), index: LogIndex(view.index), kind: kind, payload: payload))
         }

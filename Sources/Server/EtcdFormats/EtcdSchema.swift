@@ -80,11 +80,11 @@ struct EtcdSchema {
         meta += Key.auth.map { MetaChange(key: $0.own, value: self[.auth, $0.etcd]) }
         // Imported users and roles are numbered down from the maximum. New ones are numbered by the auth revision, so
         // the numbers never collide.
-        for (place, row) in rows(.authUsers).enumerated() {
-            meta.append(MetaChange(key: MetaKeys.authUser(.max - UInt64(place)), value: row.value))
+        for (position, row) in rows(.authUsers).enumerated() {
+            meta.append(MetaChange(key: MetaKeys.authUser(.max - UInt64(position)), value: row.value))
         }
-        for (place, row) in rows(.authRoles).enumerated() {
-            meta.append(MetaChange(key: MetaKeys.authRole(.max - UInt64(place)), value: row.value))
+        for (position, row) in rows(.authRoles).enumerated() {
+            meta.append(MetaChange(key: MetaKeys.authRole(.max - UInt64(position)), value: row.value))
         }
         return meta
     }

@@ -39,10 +39,10 @@ extension BackupChecker {
             throw violation("which is of another branch, or of a history that nobody has ended")
         }
         let others: [(name: BackupName, position: Position)] = process.seen.compactMap { other in
-            guard other.kind == .snapshot, other != name, let place = position(of: other, in: cluster) else {
+            guard other.kind == .snapshot, other != name, let otherPosition = position(of: other, in: cluster) else {
                 return nil
             }
-            return (other, place)
+            return (other, otherPosition)
         }
         let later = others.filter { $0.position >= own }
         if let end = cluster.past.ends.first(where: { $0.history == name.history }) {

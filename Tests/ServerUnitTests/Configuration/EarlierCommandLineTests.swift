@@ -66,7 +66,7 @@ import Testing
         var shown = ""
         do {
             let configuration = try FlagTests.parse(arguments)
-            shown = "\(configuration.notes) \(configuration.startFields) \(configuration.backup.place.s3Endpoint)"
+            shown = "\(configuration.notes) \(configuration.startFields) \(configuration.backup.location.s3Endpoint)"
             try configuration.validateFirstStart()
             _ = try TokenKind(configuration.authToken)
         } catch { shown += "\(error)" }

@@ -87,8 +87,9 @@ struct Renewal: Report {
 
     /// The same certificate always has the same file.
     func write(into records: String) throws {
-        let place = Array(Array(folder.utf8).withUnsafeBytes(Digest.sha256).prefix(4)).hex()
-        try SecretFile.write(json + [UInt8(ascii: "\n")], to: "\(records)/\(name)-\(place).json", isSecret: false)
+        let directoryHash = Array(Array(folder.utf8).withUnsafeBytes(Digest.sha256).prefix(4)).hex()
+        try SecretFile.write(
+            json + [UInt8(ascii: "\n")], to: "\(records)/\(name)-\(directoryHash).json", isSecret: false)
         try SystemFileSystem().syncDirectory(records)
     }
 

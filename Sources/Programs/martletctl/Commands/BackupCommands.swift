@@ -21,7 +21,7 @@ struct BackupListCommand: ParsableCommand {
             + "--histories restores the newest state of each history, and needs room for it in TMPDIR.")
 
     @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
-    var place: String
+    var address: String
 
     @Flag(
         name: .customLong("histories"),
@@ -34,7 +34,7 @@ struct BackupListCommand: ParsableCommand {
     func run() throws {
         let printer = try global.printer()
         guard [.simple, .table, .json].contains(printer.format) else { throw printer.unsupported }
-        let archive = try options.open(place)
+        let archive = try options.open(address)
         if listsHistories { return Self.list(archive.histories.map(archive.summary), isJSON: printer.format == .json) }
         let histories = archive.histories
         // Indexes give the order of a history's snapshots. Its chains are in order already.
@@ -112,7 +112,7 @@ struct BackupListCommand: ParsableCommand {
 /// The arguments of the commands that read whole chains.
 struct WalkOptions: ParsableArguments {
     @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
-    var place: String
+    var address: String
 
     @Option(help: "Leave out what is before this time: RFC 3339, or a duration such as \"2h ago\".")
     var since: String?
@@ -124,7 +124,7 @@ struct WalkOptions: ParsableArguments {
         _ body: (BackupArchive, BackupChain, Int, (String) -> Void) throws -> Void
     ) throws -> BackupArchive {
         let seconds = try since.map { try LocationOptions.time($0, flag: "--since") } ?? 0
-        let archive = try options.open(place)
+        let archive = try options.open(address)
         try LocationOptions.checkClock(for: since, against: archive)
         for warning in archive.warnings(since: seconds) { Output.error("Warning: \(warning)") }
         var count = 0
@@ -205,7 +205,7 @@ struct BackupLogCommand: ParsableCommand {
         }
         guard archive.chains.contains(where: { $0.id != nil }) else {
             throw CommandError.failure(
-                "\(walk.place) has only snapshots: single changes are saved only if the server runs with "
+                "\(walk.address) has only snapshots: single changes are saved only if the server runs with "
                     + "--backup-changes-interval")
         }
     }

@@ -93,9 +93,9 @@ struct LocationOptions: ParsableArguments {
 
     func open(_ address: String) throws(CommandError) -> BackupArchive {
         let identities = try keys.read()
-        let place = try openLocation(address)
+        let location = try openLocation(address)
         return try failingCommand {
-            try BackupArchive(place, address: address, identities: identities, chain: chain, history: history)
+            try BackupArchive(location, address: address, identities: identities, chain: chain, history: history)
         }
     }
 

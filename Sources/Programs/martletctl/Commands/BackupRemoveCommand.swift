@@ -12,7 +12,7 @@ struct BackupRemoveCommand: ParsableCommand {
             """)
 
     @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
-    var place: String
+    var address: String
 
     @Flag(help: "Remove the files.")
     var yes = false
@@ -27,7 +27,7 @@ struct BackupRemoveCommand: ParsableCommand {
         guard options.chain == nil else {
             throw CommandError.badArguments("backup remove takes a whole history: leave out --chain")
         }
-        let location = try options.openLocation(place)
+        let location = try options.openLocation(address)
         let identities = try options.keys.read()
         let all = try failingCommand { try location.files(in: .all) }.map { file in
             // Only the content of an earlier release's snapshot can prove its history.
@@ -39,7 +39,7 @@ struct BackupRemoveCommand: ParsableCommand {
         // The oldest files go first, so that an interruption leaves the newest state whole for as long as possible.
         let files = all.filter { $0.name.history == id }.sorted { BackupName.precedes($0.name, $1.name) }
         guard let history = BackupHistory.group(BackupChain.group(files.map(\.name))).first else {
-            throw CommandError.failure("\(place) has no history \(text)")
+            throw CommandError.failure("\(address) has no history \(text)")
         }
         if !all.contains(where: { $0.name.history != id && $0.name.end.seconds >= history.end.seconds }) {
             Output.error("Warning: \(history.title) has the latest backups at this location, so it may be in use")

@@ -52,7 +52,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
         settings.address = folder
         guard !settings.isURL else { throw CommandError.badArguments("backup save needs a folder") }
         settings.sparedDirectories = spare.map { [$0] } ?? []
-        let place = try failingCommand { try settings.open(createsDirectory: false) { _ in false } }
+        let location = try failingCommand { try settings.open(createsDirectory: false) { _ in false } }
         let lock = try await lockDirectory()
         defer {
             withExtendedLifetime(lock) {
@@ -62,8 +62,8 @@ struct BackupSaveCommand: AsyncParsableCommand {
         while true {
             let snapshot = try failingCommand { try TimerSnapshot(in: settings) }
             try await receive(into: snapshot)
-            guard let full = snapshot.full else { return try failingCommand { try adopt(at: place) } }
-            guard try failingCommand({ try prune(place, newest: nil, try checked(snapshot.identity())) }) else {
+            guard let full = snapshot.full else { return try failingCommand { try adopt(at: location) } }
+            guard try failingCommand({ try prune(location, newest: nil, try checked(snapshot.identity())) }) else {
                 throw CommandError.failure("\(full). Make room, or lower --keep, --keep-daily or --keep-weekly")
             }
         }
@@ -99,8 +99,8 @@ struct BackupSaveCommand: AsyncParsableCommand {
     }
 
     /// Reads the new file back, gives it its name, and removes the files that it replaces.
-    private func adopt(at place: any BackupLocation) throws {
-        let identity = try checked(SnapshotIdentity(of: TimerSnapshot.uncheckedName, at: place))
+    private func adopt(at location: any BackupLocation) throws {
+        let identity = try checked(SnapshotIdentity(of: TimerSnapshot.uncheckedName, at: location))
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
         let name = BackupName(
@@ -110,13 +110,14 @@ struct BackupSaveCommand: AsyncParsableCommand {
         try files.rename("\(folder)/\(TimerSnapshot.uncheckedName)", to: "\(folder)/\(name.text)")
         try? files.syncDirectory(folder)
         Output.write(text: "Snapshot saved at \(folder)/\(name.text)\n")
-        try prune(place, newest: name, identity)
+        try prune(location, newest: name, identity)
     }
 
     /// Returns whether it has removed anything.
     @discardableResult
-    private func prune(_ place: any BackupLocation, newest: BackupName?, _ identity: SnapshotIdentity) throws -> Bool {
-        let files = try place.files(in: .all).filter(\.name.isOfTimer).map { file in
+    private func prune(_ location: any BackupLocation, newest: BackupName?, _ identity: SnapshotIdentity) throws -> Bool
+    {
+        let files = try location.files(in: .all).filter(\.name.isOfTimer).map { file in
             var file = file
             // A snapshot from before the first request has no founding. It has no keys either, unless a restore has made
             // the cluster, and has given it an ID of its own.
@@ -127,7 +128,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
             }
             guard file.name.history == nil else { return file }
             // Only the content of an earlier release's snapshot can prove its history.
-            file.name = (try? SnapshotIdentity(of: file.text, at: place))?.proving(file.name) ?? file.name
+            file.name = (try? SnapshotIdentity(of: file.text, at: location))?.proving(file.name) ?? file.name
             return file
         }
         // Before its first request, a cluster has the same history's ID as one that version 0.1 or 0.2 founded with the
@@ -146,7 +147,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
         }
         let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
         let expired = survey.expired(by: rule, newest: newest)
-        for name in expired { try place.remove(name.text) }
+        for name in expired { try location.remove(name.text) }
         return !expired.isEmpty
     }
 }

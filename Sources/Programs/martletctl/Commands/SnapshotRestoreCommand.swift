@@ -100,7 +100,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(help: "With --salvage: the --wal-dir of the damaged member.", completion: .directory)
     var salvageWalDir = ""
 
-    @OptionGroup var place: LocationOptions
+    @OptionGroup var location: LocationOptions
     @OptionGroup var global: GlobalOptions
 
     func run() throws {
@@ -123,14 +123,14 @@ struct SnapshotRestoreCommand: ParsableCommand {
         guard replace || !ignoreRunningMembers else {
             throw CommandError.badArguments("--ignore-running-members needs --replace")
         }
-        var restore = SnapshotRestore(source: place.settings(words[0]), dataDirectory: Self.withoutSlashes(dataDir))
+        var restore = SnapshotRestore(source: location.settings(words[0]), dataDirectory: Self.withoutSlashes(dataDir))
         restore.logDirectory = Self.withoutSlashes(walDir)
         restore.revisionBump = bump
         restore.target = try target()
         restore.isTimeRelative = toTime.map { UTCTime.parse($0) == nil } ?? false
-        restore.history = place.history
-        restore.chain = place.chain
-        restore.identities = salvage ? [] : try place.keys.read()
+        restore.history = location.history
+        restore.chain = location.chain
+        restore.identities = salvage ? [] : try location.keys.read()
         restore.checksHash = !skipHashCheck
         restore.replaces = replace
         restore.salvages = salvage

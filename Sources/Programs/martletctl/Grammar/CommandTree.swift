@@ -39,9 +39,9 @@ struct CommandTree {
     var isGroup: Bool { !command.configuration.subcommands.isEmpty }
 
     /// The line that follows an error in the arguments.
-    var advice: String { "Run '\(place) --help' for usage." }
+    var advice: String { "Run '\(commandPath) --help' for usage." }
 
-    private var place: String { ([tool.rawValue] + path).joined(separator: " ") }
+    private var commandPath: String { ([tool.rawValue] + path).joined(separator: " ") }
 
     /// Throws if a word in the place of a name is none.
     init(_ all: [String], tool: ToolName) throws(CommandError) {
@@ -65,8 +65,8 @@ struct CommandTree {
     }
 
     private func unknown(_ word: String) -> CommandError {
-        var lines = ["unknown command \(GoText.quoted(word)) for \(GoText.quoted(place))"]
-        let meant = CommandSuggestion.names(like: word, in: command).map { "'\(place) \($0)'" }
+        var lines = ["unknown command \(GoText.quoted(word)) for \(GoText.quoted(commandPath))"]
+        let meant = CommandSuggestion.names(like: word, in: command).map { "'\(commandPath) \($0)'" }
         if !meant.isEmpty { lines.append("Did you mean \(meant.joined(separator: " or "))?") }
         return .failure((lines + [advice]).joined(separator: "\n"))
     }

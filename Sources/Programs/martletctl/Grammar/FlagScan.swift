@@ -100,15 +100,15 @@ struct FlagScan {
         var letters = argument
         while letters != "-" {
             let (spelling, attached) = Self.parts(letters)
-            let place = "'\(Self.withoutFirst(spelling))' in \(letters)"
-            guard let flag = flags[spelling] else { throw .failure("unknown shorthand flag: \(place)") }
+            let context = "'\(Self.withoutFirst(spelling))' in \(letters)"
+            guard let flag = flags[spelling] else { throw .failure("unknown shorthand flag: \(context)") }
             let source = "\"\(spelling), \(flag.name)\" flag"
             if attached.utf8.first == UInt8(ascii: "=") {
                 return try add(flag, Self.withoutFirst(attached), source: source)
             }
             if flag.takesValue {
                 guard let value = attached.isEmpty ? rest.popFirst() : attached else {
-                    throw .failure("flag needs an argument: \(place)")
+                    throw .failure("flag needs an argument: \(context)")
                 }
                 return try add(flag, value, source: source)
             }

@@ -15,15 +15,15 @@ package struct AgeRecipient: Sendable {
 
     /// Parses keys that are separated by commas or blanks. Errors do not quote them: one may be a secret by mistake.
     package static func list(_ text: String) throws -> [AgeRecipient] {
-        try text.split { $0 == "," || $0.isWhitespace }.enumerated().map { place, word in
+        try text.split { $0 == "," || $0.isWhitespace }.enumerated().map { position, word in
             guard !word.uppercased().hasPrefix(AgeIdentity.prefix) else {
-                throw TransferError("recipient \(place + 1) is a private key: `age-keygen -y` prints its public key")
+                throw TransferError("recipient \(position + 1) is a private key: `age-keygen -y` prints its public key")
             }
             guard let key = decodeBech32(String(word), prefix: "age1"),
                 (try? Age.multiply(Age.random(Age.keyBytes), key)) != nil
             else {
                 throw TransferError(
-                    "recipient \(place + 1) is mistyped, or is not an X25519 key of age: such a key has 62 characters "
+                    "recipient \(position + 1) is mistyped, or is not an X25519 key of age: such a key has 62 characters "
                         + "and begins with age1")
             }
             return AgeRecipient(key: key)
@@ -45,10 +45,10 @@ package struct AgeIdentity: Sendable {
         }
         var identities: [AgeIdentity] = []
         let lines = try readText(path).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        for (place, line) in lines.map(\.trimmed).enumerated() where !line.isEmpty && !line.hasPrefix("#") {
+        for (position, line) in lines.map(\.trimmed).enumerated() where !line.isEmpty && !line.hasPrefix("#") {
             guard let secret = decodeBech32(line, prefix: prefix.lowercased()) else {
                 throw TransferError(
-                    "\(path), line \(place + 1): this is mistyped, or is not a key that begins with \(prefix). If the "
+                    "\(path), line \(position + 1): this is mistyped, or is not a key that begins with \(prefix). If the "
                         + "file has a passphrase, decrypt it with `age -d`")
             }
             identities.append(AgeIdentity(secret: secret))

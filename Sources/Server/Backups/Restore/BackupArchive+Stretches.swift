@@ -115,17 +115,17 @@ extension BackupArchive {
     private func withReplay<Result>(
         of span: BackupChain.Span, from first: Int, warn: (String) -> Void, _ body: (Replay, Bool) throws -> Result
     ) throws -> Result {
-        var place = first
+        var position = first
         while true {
             let scratch = try TemporaryDirectory("undelete", in: scratchParent)
             defer { scratch.remove() }
             let replay: Replay
-            do { replay = try open(span.snapshots[place], in: scratch) } catch  where place > 0 {
+            do { replay = try open(span.snapshots[position], in: scratch) } catch  where position > 0 {
                 warn("\(error); trying the snapshot before it")
-                place -= 1
+                position -= 1
                 continue
             }
-            return try body(replay, place == 0)
+            return try body(replay, position == 0)
         }
     }
 }

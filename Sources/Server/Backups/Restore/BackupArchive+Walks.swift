@@ -32,7 +32,7 @@ extension BackupArchive {
     ) throws {
         var reached: (moment: BackupMoment, hash: UInt32)?
         let snapshots = snapshots(of: chain, since: since, onProblem)
-        for (place, snapshot) in snapshots.enumerated() {
+        for (position, snapshot) in snapshots.enumerated() {
             do {
                 let before = reached.take()
                 let replay = try open(snapshot)
@@ -40,7 +40,8 @@ extension BackupArchive {
                 if let before, before.moment.index == start.index, before.hash != replay.store.stateHash {
                     onProblem("\(snapshot.text): its hash is not the one that the incremental files before it lead to")
                 }
-                let next = chain.standsAlone(snapshot) ? start.index : snapshots.dropFirst(place + 1).first?.end.index
+                let next =
+                    chain.standsAlone(snapshot) ? start.index : snapshots.dropFirst(position + 1).first?.end.index
                 // The pieces up to the newest snapshot may not have been sent yet.
                 try advance(replay, in: chain, to: .newest, through: next.map { min($0, chain.head.index) })
                 reached = (replay.moment, replay.store.stateHash)

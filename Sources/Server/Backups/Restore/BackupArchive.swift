@@ -28,7 +28,7 @@ package final class BackupArchive {
     package var replacedHistories: [UInt64] = []
     /// By the names of the files.
     let sizes: [String: Int]
-    private let place: any BackupLocation
+    private let location: any BackupLocation
     private let identities: [AgeIdentity]
     /// The first bytes of the pieces that are needed next.
     private var readAhead: [String: Bytes] = [:]
@@ -37,17 +37,17 @@ package final class BackupArchive {
     ///   - chain: The number or the whole ID of the only chain to use; nil for all.
     ///   - history: The ID of the only history to use; nil for all.
     package init(
-        _ place: any BackupLocation, address: String, identities: [AgeIdentity], chain: String? = nil,
+        _ location: any BackupLocation, address: String, identities: [AgeIdentity], chain: String? = nil,
         history: String? = nil
     ) throws {
-        self.place = place
+        self.location = location
         self.identities = identities
-        let files = try place.files(in: .all).filter { !$0.isPart }
+        let files = try location.files(in: .all).filter { !$0.isPart }
         sizes = Dictionary(files.map { ($0.text, $0.sizeBytes ?? 0) }, uniquingKeysWith: max)
         let listed = files.map(\.name)
         ends = Dictionary(
             listed.compactMap { name in name.history.map { ($0, name.end.index) } }, uniquingKeysWith: max)
-        let names = EarlierSnapshots(place: place, identities: identities).completing(listed)
+        let names = EarlierSnapshots(location: location, identities: identities).completing(listed)
         newestRevision = names.map(\.end.revision).max() ?? 0
         chains = BackupChain.group(names).filter { found in
             if let history, found.history == nil || found.history != UInt64(history, radix: 16) { return false }
@@ -102,8 +102,8 @@ package final class BackupArchive {
         if target == .newest { try choice.checkReplacing(replacedHistories) }
         let chain = choice.chain
         var problem = "\(chain.title) has no snapshot"
-        for (place, snapshot) in choice.snapshots.enumerated() {
-            if place > 0 { warn(.badSnapshot, "\(problem); trying the snapshot before it") }
+        for (position, snapshot) in choice.snapshots.enumerated() {
+            if position > 0 { warn(.badSnapshot, "\(problem); trying the snapshot before it") }
             var replay: Replay?
             do { replay = try open(snapshot) } catch let error as TargetDiskFailure { throw error } catch {
                 problem = "\(error)"
@@ -154,7 +154,7 @@ package final class BackupArchive {
     /// - Parameter scratch: The directory in which the file is made; nil for a new one in `scratchParent`.
     func open(_ snapshot: BackupName, in scratch: TemporaryDirectory? = nil) throws -> Replay {
         try naming(snapshot.text) {
-            let reader = try AgeReader(identities: identities, source: place.chunks(of: snapshot.text))
+            let reader = try AgeReader(identities: identities, source: location.chunks(of: snapshot.text))
             let scratch = try scratch ?? makeScratch()
             let disk = TargetDisk(parentDirectory(of: scratch.path))
             // A store is never smaller than its compressed snapshot.
@@ -256,15 +256,18 @@ package final class BackupArchive {
         -> IncrementalFile
     {
         if readAhead[name.text] == nil {
-            readAhead = place.readStarts(of: next.filter { $0.first <= last }.map(\.text), bytes: Self.readAheadBytes)
+            readAhead = location.readStarts(
+                of: next.filter { $0.first <= last }.map(\.text), bytes: Self.readAheadBytes)
         }
         return try naming(name.text) {
             var start: Bytes? =
-                try readAhead.removeValue(forKey: name.text) ?? place.read(name.text, range: 0..<Self.readAheadBytes)
+                try readAhead.removeValue(forKey: name.text) ?? location.read(name.text, range: 0..<Self.readAheadBytes)
             let hasMore = start?.count == Self.readAheadBytes
             let limit = IncrementalFile.bytesMax
-            if hasMore, try !place.read(name.text, range: limit..<limit + 1).isEmpty { throw IncrementalFile.oversize }
-            let rest = place.chunks(of: name.text, from: Self.readAheadBytes)
+            if hasMore, try !location.read(name.text, range: limit..<limit + 1).isEmpty {
+                throw IncrementalFile.oversize
+            }
+            let rest = location.chunks(of: name.text, from: Self.readAheadBytes)
             let source = try AgeReader(identities: identities) { try start.take() ?? (hasMore ? rest() : nil) }
             var file: [UInt8] = []
             while let chunk = try source.next() { file += chunk.array }

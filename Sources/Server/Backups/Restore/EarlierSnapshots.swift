@@ -6,7 +6,7 @@ import MartletSnapshots
 /// Finds the entries and histories that the names of snapshots lack up to version 0.3. The result is good enough to
 /// choose a backup, but no proof for a removal: most files get the history of their neighbour.
 struct EarlierSnapshots {
-    let place: any BackupLocation
+    let location: any BackupLocation
     let identities: [AgeIdentity]
 
     /// A file that cannot be read keeps its name. It is reported when it is needed.
@@ -16,7 +16,7 @@ struct EarlierSnapshots {
         // The snapshots of one writer, as long as their entries go on.
         var runs: [[BackupName]] = []
         for var name in names.filter({ $0.history == nil }).sorted(by: { $0.text < $1.text }) {
-            let source = place.chunks(of: name.text, bytes: 128 << 10)
+            let source = location.chunks(of: name.text, bytes: 128 << 10)
             guard let head = try? AgeReader(identities: identities, source: source).next(),
                 let header = try? SnapshotHeader(head)
             else {
@@ -37,7 +37,7 @@ struct EarlierSnapshots {
         guard runs.count > 1 || hasNamedHistory else { return result + runs.joined() }
         for run in runs {
             let found = run.reversed().lazy.compactMap {
-                try? SnapshotIdentity(of: $0.text, at: place, identities: identities).history
+                try? SnapshotIdentity(of: $0.text, at: location, identities: identities).history
             }
             let history = found.first { _ in true }
             for var name in run {

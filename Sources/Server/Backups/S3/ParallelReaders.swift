@@ -7,17 +7,17 @@ final class ParallelReaders {
 
     /// The share of one thread. Only that thread uses it, from its start until it is joined.
     private final class Share {
-        let place: any BackupLocation
+        let location: any BackupLocation
         var names: [String] = []
         var count = 0
         var starts: [String: Bytes] = [:]
 
-        init(_ place: any BackupLocation) { self.place = place }
+        init(_ location: any BackupLocation) { self.location = location }
 
         func read() {
             for name in names {
                 // The caller reads a file again if it is left out, and reports the error.
-                guard let start = try? place.read(name, range: 0..<count) else { return }
+                guard let start = try? location.read(name, range: 0..<count) else { return }
                 starts[name] = start
             }
         }
@@ -30,7 +30,9 @@ final class ParallelReaders {
     ///
     /// - Parameter open: Opens the place for one more thread.
     func read(_ names: [String], bytes count: Int, open: () throws -> any BackupLocation) -> [String: Bytes] {
-        while shares.count < min(names.count, Self.readerCount), let place = try? open() { shares.append(Share(place)) }
+        while shares.count < min(names.count, Self.readerCount), let location = try? open() {
+            shares.append(Share(location))
+        }
         var threads: [pthread_t] = []
         for (number, share) in shares.enumerated() {
             share.names = stride(from: number, to: names.count, by: shares.count).map { names[$0] }

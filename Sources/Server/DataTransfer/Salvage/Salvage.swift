@@ -41,26 +41,26 @@ package final class Salvage {
     package init(
         of path: String, logDirectory: String, replacing target: DataDirectory?, progress: @escaping TransferProgress
     ) throws {
-        var places = try Self.places(path, logDirectory)
-        let folder = parentDirectory(of: files.resolved(places.store))
+        var paths = try Self.paths(path, logDirectory)
+        let folder = parentDirectory(of: files.resolved(paths.store))
         let isInPlace =
-            target.map { [files] in files.resolved($0.layout.store) == files.resolved(places.store) } ?? false
-        if let target, isInPlace, logDirectory.isEmpty { places.log = target.log }
+            target.map { [files] in files.resolved($0.layout.store) == files.resolved(paths.store) } ?? false
+        if let target, isInPlace, logDirectory.isEmpty { paths.log = target.log }
         // The member would start with its old log and the new store.
         if let target, isInPlace, !logDirectory.isEmpty, target.logFlag.isEmpty,
-            files.resolved(places.log) != files.resolved(target.log)
+            files.resolved(paths.log) != files.resolved(target.log)
         {
             throw TransferError(
                 "--replace must replace the member's log too: give --wal-dir \(logDirectory) in place of "
                     + "--salvage-wal-dir. If that is only a copy, keep the flag and add --wal-dir \(target.log)")
         }
-        self.logDirectory = places.log
+        self.logDirectory = paths.log
         self.progress = progress
         lock = try !isInPlace && files.isDirectory(folder) ? try AdvisoryLock(folder, isShared: true) : nil
-        let file = try files.isReachable(places.store) ? try files.openSkippingDamage(places.store) : nil
+        let file = try files.isReachable(paths.store) ? try files.openSkippingDamage(paths.store) : nil
         self.file = file
         progress("examining the store", 0, nil)
-        let start = (try? WriteAheadLog.origin(in: places.log, files))?.start
+        let start = (try? WriteAheadLog.origin(in: paths.log, files))?.start
         let found = try file.flatMap { file in
             try LMDBSalvage(fileBytes: try file.size(), logStart: start?.index) {
                 try file.read(count: $0.count, at: $0.lowerBound)
@@ -73,28 +73,28 @@ package final class Salvage {
             isStoreLost = true
         } else {
             let problem = file == nil ? "does not exist" : "is not a store of Martlet, or too little of it is left"
-            throw TransferError("there is nothing to salvage: \(places.store) \(problem)")
+            throw TransferError("there is nothing to salvage: \(paths.store) \(problem)")
         }
         for record in source.records { newest[record.listed.key] = record }
     }
 
-    private static func places(_ path: String, _ logFlag: String) throws -> (store: String, log: String) {
+    private static func paths(_ path: String, _ logFlag: String) throws -> (store: String, log: String) {
         let files = SystemFileSystem()
         let inMember = path + "/snap/" + SnapshotInstall.storeFileName
-        let places: (store: String, log: String)
+        let paths: (store: String, log: String)
         if try files.isReachable(inMember) {
-            places = (inMember, path + "/wal")
+            paths = (inMember, path + "/wal")
         } else if try files.isDirectory(path) {
             try refuseMixture(in: DataLayout(path))
-            places = try DataDirectory(path, logDirectory: logFlag).placesToRead()
+            paths = try DataDirectory(path, logDirectory: logFlag).placesToRead()
         } else {
-            places = (path, parentDirectory(of: path) + "/../wal")
+            paths = (path, parentDirectory(of: path) + "/../wal")
         }
         guard logFlag.isEmpty else {
             guard try WriteAheadLog.exists(in: logFlag, files) else { throw TransferError("\(logFlag) holds no log") }
-            return (places.store, logFlag)
+            return (paths.store, logFlag)
         }
-        return places
+        return paths
     }
 
     /// `DirectoryReplacement` has put the old files back if it could.

@@ -7,7 +7,7 @@ import Synchronization
 struct BackupLog {
     let logger: Logger
     let metrics: BackupMetrics
-    let place: String
+    let address: String
 
     func tell(_ notice: BackupNotice) {
         switch notice {
@@ -22,19 +22,19 @@ struct BackupLog {
                 ])
         case .snapshotFailed(let error):
             metrics.failures.add()
-            logger.error("a backup failed", metadata: ["to": "\(place)", "error": "\(error)"])
+            logger.error("a backup failed", metadata: ["to": "\(address)", "error": "\(error)"])
         case .changesFailed(let error, let isLogged):
             metrics.failures.add()
             if isLogged {
-                logger.error("a backup of changes failed", metadata: ["to": "\(place)", "error": "\(error)"])
+                logger.error("a backup of changes failed", metadata: ["to": "\(address)", "error": "\(error)"])
             }
         case .beganChain(let chain, let index):
             logger.info("beginning a chain of backups", metadata: ["chain": "\(chain)", "index": "\(index)"])
         case .resumedChain(let chain, let index):
             logger.info("continuing a chain of backups", metadata: ["chain": "\(chain)", "index": "\(index)"])
         case .leftChain(let reason):
-            logger.warning("\(reason): the next backup begins with a snapshot", metadata: ["to": "\(place)"])
-        case .lostSnapshots: logger.warning("the backup location has lost backups", metadata: ["to": "\(place)"])
+            logger.warning("\(reason): the next backup begins with a snapshot", metadata: ["to": "\(address)"])
+        case .lostSnapshots: logger.warning("the backup location has lost backups", metadata: ["to": "\(address)"])
         case .removalRefused(let error):
             logger.warning("old backups cannot be removed", metadata: ["error": "\(error)"])
         case .awaitsSettings(let members):
@@ -44,17 +44,17 @@ struct BackupLog {
         case .forked(let files):
             logger.warning(
                 "the backup location has backups with changes that this member lacks, as after a start from a clone or an old copy of a disk; they stay",
-                metadata: ["to": "\(place)", "others": "\(files)"])
+                metadata: ["to": "\(address)", "others": "\(files)"])
         case .otherHistories(let others, let mayHaveLostData, let beganEmpty):
             let cause = beganEmpty ? "this member has started empty beside" : "the backup location has"
             logger.log(
                 level: mayHaveLostData ? .warning : .info,
                 "\(cause) the backups of another history; they stay, and `martletctl snapshot restore --history` restores them",
-                metadata: ["to": "\(place)", "others": "\(BackupMetrics.describe(others))"])
+                metadata: ["to": "\(address)", "others": "\(BackupMetrics.describe(others))"])
         case .endedHistoryLivesOn(let history):
             logger.warning(
                 "the cluster from which this one was restored has gone on writing backups to the same location; they stay",
-                metadata: ["to": "\(place)", "history": "\(history.hex(width: 16))"])
+                metadata: ["to": "\(address)", "history": "\(history.hex(width: 16))"])
         }
     }
 }

@@ -5,7 +5,7 @@ import MartletPrimitives
 /// The settings of scheduled backups.
 package struct BackupSettings: Sendable {
     /// Its address is empty for no backups.
-    package var place: LocationSettings = LocationSettings()
+    package var location: LocationSettings = LocationSettings()
     package var intervalSeconds = 3600.0
     /// 0 without continuous backups.
     package var changesIntervalSeconds = 0.0
@@ -17,7 +17,7 @@ package struct BackupSettings: Sendable {
         .text(
             "backup-to", "LOCATION", "backup location for scheduled backups: a folder or s3://BUCKET/PREFIX",
             default: "none",
-            \.backup.place.address),
+            \.backup.location.address),
         .duration("backup-interval", "time between two snapshots", default: "1h", \.backup.intervalSeconds),
         .duration(
             "backup-changes-interval",
@@ -39,26 +39,27 @@ package struct BackupSettings: Sendable {
             (configuration, text) throws(ConfigurationError) in
             configuration.backup.recipients += text + ","
         },
-        .text("backup-s3-endpoint", "URL", "S3 server", default: "Amazon's for the region", \.backup.place.s3Endpoint),
-        .text("backup-s3-region", "NAME", "region of the bucket", \.backup.place.s3Region),
-        .text("backup-s3-ca-file", "FILE", "CA of the S3 server", default: "the system's", \.backup.place.s3CAFile),
+        .text(
+            "backup-s3-endpoint", "URL", "S3 server", default: "Amazon's for the region", \.backup.location.s3Endpoint),
+        .text("backup-s3-region", "NAME", "region of the bucket", \.backup.location.s3Region),
+        .text("backup-s3-ca-file", "FILE", "CA of the S3 server", default: "the system's", \.backup.location.s3CAFile),
         .text(
             "backup-s3-credentials-file", "FILE",
             "AWS credentials file with the access keys for S3, read again for each request",
-            default: "the environment's", \.backup.place.s3CredentialsFile),
+            default: "the environment's", \.backup.location.s3CredentialsFile),
         .boolean(
             "backup-s3-virtual-host", "address the bucket as BUCKET.HOST instead of HOST/BUCKET",
-            \.backup.place.s3UsesVirtualHost),
+            \.backup.location.s3UsesVirtualHost),
     ]
 
-    var isOn: Bool { !place.address.isEmpty }
+    var isOn: Bool { !location.address.isEmpty }
     var isContinuous: Bool { changesIntervalSeconds > 0 }
 
     var schedule: BackupSchedule {
         BackupSchedule(
             rule: RetentionRule(kept, intervalSeconds: Int(intervalSeconds)),
             changesMilliseconds: Int((changesIntervalSeconds * 1000).rounded()), isEncrypted: !recipients.isEmpty,
-            isBucket: place.isBucket)
+            isBucket: location.isBucket)
     }
 
     /// The settings that should be equal on all members. The metrics port shows them, so places and keys are digests.
@@ -70,7 +71,7 @@ package struct BackupSettings: Sendable {
         }
         let keys = Set(recipients.lowercased().split { $0 == "," || $0.isWhitespace }).sorted()
         return [
-            FlagReport(name: "backup-to", value: digest("a location", place.address.split(separator: "/"))),
+            FlagReport(name: "backup-to", value: digest("a location", location.address.split(separator: "/"))),
             FlagReport(name: "backup-recipient", value: digest("keys", keys)),
             FlagReport(name: "backup-interval", value: "\(intervalSeconds)s"),
             FlagReport(name: "backup-keep", value: "\(kept.newest)"),
@@ -96,8 +97,8 @@ package struct BackupSettings: Sendable {
     /// Opens the place for one thread.
     func openLocation(pause: @escaping BackupPause) throws(ConfigurationError) -> any BackupLocation {
         do {
-            let opened = try place.open(createsDirectory: true, pause: pause)
-            return place.isBucket ? opened : GuardedDirectory(opened, path: place.address, pause: pause)
+            let opened = try location.open(createsDirectory: true, pause: pause)
+            return location.isBucket ? opened : GuardedDirectory(opened, path: location.address, pause: pause)
         } catch {
             throw ConfigurationError("--backup-to: \(error)")
         }

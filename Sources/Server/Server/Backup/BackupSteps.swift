@@ -61,7 +61,8 @@ final class BackupSteps: Sendable {
             context.metrics.backups.publish(step.status, backlog)
             if let note = step.effects.peersNote { write(note, to: peersPath) }
             if let note = step.effects.lagNote { write(note, to: lagPath) }
-            let log = BackupLog(logger: context.logger, metrics: context.metrics.backups, place: settings.place.address)
+            let log = BackupLog(
+                logger: context.logger, metrics: context.metrics.backups, address: settings.location.address)
             for notice in step.effects.notices { log.tell(notice) }
             if step.effects.wakesOtherLane { signal(of: lane.other).raise() }
             return step.action

@@ -28,13 +28,13 @@ final class BackupThread: Sendable {
     /// Returns nil if the settings ask for no backups.
     init?(_ configuration: ServerConfiguration, logger: Logger) throws(ConfigurationError) {
         var settings = configuration.backup
-        settings.place.sparedDirectories = [configuration.layout.snap, configuration.directory.log]
+        settings.location.sparedDirectories = [configuration.layout.snap, configuration.directory.log]
         guard settings.isOn else {
             guard settings.isContinuous || settings.recipients.contains(where: \.isLetter) else { return nil }
             throw ConfigurationError("--backup-changes-interval and --backup-recipient need --backup-to")
         }
         let recipients = try settings.checkedRecipients()
-        for warning in settings.place.warnings { logger.warning("\(warning)") }
+        for warning in settings.location.warnings { logger.warning("\(warning)") }
         let isStopped = Latch()
         snapshots = try BackupWorker(settings, recipients: recipients)
         changes = settings.isContinuous ? try BackupWorker(settings, recipients: recipients) : nil

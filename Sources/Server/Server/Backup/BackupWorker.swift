@@ -12,7 +12,7 @@ import Synchronization
 
 /// Carries out the actions of one lane of a `BackupTurn`. It decides nothing.
 final class BackupWorker: @unchecked Sendable {
-    // Only the lane's thread uses `place` and `held`.
+    // Only the lane's thread uses `location` and `held`.
     private static let persistPollMilliseconds = 10
     private static let persistPollsMax = 3000
     /// An upload may keep the store's image open for one interval, or for this time if that is more.
@@ -30,14 +30,14 @@ final class BackupWorker: @unchecked Sendable {
 
     /// Cancels the action that is under way.
     let isStopped: Latch
-    private let place: any BackupLocation
+    private let location: any BackupLocation
     private let recipients: [AgeRecipient]
     private let uploadSecondsMax: Int
     private let held: Held
 
     init(_ settings: BackupSettings, recipients: [AgeRecipient]) throws(ConfigurationError) {
         let (isStopped, held) = (Latch(), Held())
-        place = try settings.openLocation { milliseconds in
+        location = try settings.openLocation { milliseconds in
             held.image?.checkLimits()
             return isStopped.wait(milliseconds: milliseconds)
         }
@@ -66,7 +66,7 @@ final class BackupWorker: @unchecked Sendable {
             return .woke
         case .end: return .done
         case .ask(let members): return .answered(Self.ask(members, peers))
-        case .list(let scope): return .listed(try place.files(in: scope))
+        case .list(let scope): return .listed(try location.files(in: scope))
         case .send(let batches, let name):
             guard let chain = name.chain else { invariantFailed("a piece belongs to a chain") }
             var file: Bytes? = IncrementalFile(chain: chain, batches: batches).encoded()
@@ -79,14 +79,14 @@ final class BackupWorker: @unchecked Sendable {
             }
         case .verify(let receipt):
             // The last changes are read back also while the member stops.
-            try BackupUpload.verify(receipt, at: place) { if lane == .snapshots { try checkRunning() } }
+            try BackupUpload.verify(receipt, at: location) { if lane == .snapshots { try checkRunning() } }
         case .checkRecipients(let name):
-            guard try BackupUpload.isWritten(name, at: place, for: recipients) else {
+            guard try BackupUpload.isWritten(name, at: location, for: recipients) else {
                 throw TransferError("\(name.text) is for other recipients")
             }
         case .identify(let name):
-            return .identified(try SnapshotIdentity(of: name.text, at: place) { try checkRunning() }.proving(name))
-        case .remove(let text): try place.remove(text)
+            return .identified(try SnapshotIdentity(of: name.text, at: location) { try checkRunning() }.proving(name))
+        case .remove(let text): try location.remove(text)
         }
         return .done
     }
@@ -98,7 +98,7 @@ final class BackupWorker: @unchecked Sendable {
     }
 
     private func write(_ name: BackupName, chunks next: () throws -> Bytes?) -> BackupEvent {
-        let upload = BackupUpload(name, to: place)
+        let upload = BackupUpload(name, to: location)
         do { return .written(try upload.write(for: recipients, chunks: next)) } catch {
             return .failed(Self.failure(error, receipt: upload.receipt))
         }

@@ -64,8 +64,8 @@ extension ServerConfiguration {
                 "backup-interval": backup.intervalSeconds != BackupSettings().intervalSeconds,
                 "backup-keep": backup.kept.newest != BackupSettings().kept.newest,
                 "backup-keep-daily": backup.kept.daily > 0, "backup-keep-weekly": backup.kept.weekly > 0,
-                "backup-s3-endpoint": !backup.place.s3Endpoint.isEmpty,
-            ], if: backup.place.address.isEmpty, ": without --backup-to, no backups are made")
+                "backup-s3-endpoint": !backup.location.s3Endpoint.isEmpty,
+            ], if: backup.location.address.isEmpty, ": without --backup-to, no backups are made")
         return texts
     }
 }

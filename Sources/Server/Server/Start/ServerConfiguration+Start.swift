@@ -64,7 +64,7 @@ extension ServerConfiguration {
         remedies.isSetUp = Self.isOfSetUpHost(effectiveDataDirectory)
         remedies.isStoreOnly = storeOnly != nil
         remedies.repairs = repairsStore
-        remedies.backupLocation = backup.place.address
+        remedies.backupLocation = backup.location.address
         remedies.encryptsBackups = !backup.recipients.isEmpty
         remedies.peerScheme = listenPeerURLs.contains(where: \.isSecure) ? "https" : "http"
         return remedies
