@@ -45,13 +45,13 @@ extension SnapshotRestore {
         if let others = old.otherMembers { try checkStopped(others, plan) }
         var backupRevision: Int64 = 0
         // Without --initial-cluster the member is alone, whatever name and URLs it gets below.
-        let succession = RestoreNumbering(old: old, isAlone: plan.members.count == 1, bump: plan.revisionBump)
-        staged.saltsClusterID = succession.isAlone
+        let numbering = RestoreNumbering(old: old, isAlone: plan.members.count == 1, bump: plan.revisionBump)
+        staged.saltsClusterID = numbering.isAlone
         var outcome = try restore(staged, progress, warn) { saved, staged in
             backupRevision = saved.image.currentRevision
             // The plan's bump already includes the later revisions of a backup location.
-            let newest = saved.image.currentRevision.addingReportingOverflow(staged.revisionBump - succession.bump)
-            let skipped = try succession.skippedRevisions(after: newest.overflow ? .max : newest.partialValue)
+            let newest = saved.image.currentRevision.addingReportingOverflow(staged.revisionBump - numbering.bump)
+            let skipped = try numbering.skippedRevisions(after: newest.overflow ? .max : newest.partialValue)
             staged.revisionBump = min(staged.revisionBump, .max - skipped) + skipped
             guard stored == nil, initialCluster.isEmpty else { return }
             stored = try StoredMembers(saved, in: parentDirectory(of: replacement.newData))
@@ -59,7 +59,7 @@ extension SnapshotRestore {
             staged.members = plan.members
             staged.memberID = plan.memberID
         }
-        try succession.check(clusterID: outcome.result.clusterID)
+        try numbering.check(clusterID: outcome.result.clusterID)
         if old.otherMembers == nil, let stored, stored.all.count > 1 { try checkStopped(stored.all, plan) }
         let stagedLog = DataDirectory(staged.dataDirectory, logDirectory: staged.walDirectory).log
         let known = (old.otherMembers ?? []) + (stored?.all ?? [])
@@ -67,12 +67,12 @@ extension SnapshotRestore {
         UnfinishedStore.ignoreSignals()
         let stamp = UTCTime.text(UTCTime.now).filter { $0 != "-" && $0 != ":" }
         try failingCommand { try replacement.commit(stamp: stamp) }
-        outcome.replacement = succession.account(of: backupRevision)
+        outcome.replacement = numbering.account(of: backupRevision)
         let lacksLog = old.lacksLog && plan.walDirectory.isEmpty
         outcome.warnings = [
-            outcome.isNewestOfLocation ? succession.warning(ofNewestBackup: backupRevision) : nil,
+            outcome.isNewestOfLocation ? numbering.warning(ofNewestBackup: backupRevision) : nil,
             lacksLog ? warningOfMissingLog(keptIn: replacement.keptDirectories.first) : nil,
-            succession.warning(restoredRevision: outcome.result.currentRevision),
+            numbering.warning(restoredRevision: outcome.result.currentRevision),
         ].compactMap { $0 }
         outcome.keptDirectories = replacement.keptDirectories
         outcome.memberID = plan.memberID

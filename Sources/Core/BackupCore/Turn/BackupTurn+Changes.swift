@@ -158,12 +158,12 @@ extension BackupTurn {
         ledger.learn(files, member)
         let names = files.filter(ledger.isSound).map(\.name)
         let chains = BackupChain.group(names)
-        let succession = ChainResumption(
+        let resumption = ChainResumption(
             among: chains, history: history, broken: changes.broken,
             isForked: { member.lineage.branch.contradicts($0) }, continues: backlog.continues)
         var link: ChainLink
         let audit = AuditState(otherNames: files.count, at: member.milliseconds)
-        switch succession {
+        switch resumption {
         case .resume(let id, let sent, let hasSnapshot):
             link = ChainLink(chain: id, term: term, sent: sent, hasSnapshot: hasSnapshot, audit: audit)
             link.hasSnapshot = hasSnapshot && !lag.isInherited && link.audit.pass(names, of: id, sent: sent)
