@@ -120,7 +120,7 @@ import Testing
             rig.peersNote = note
             rig.start()
             rig.run(seconds: 100)
-            #expect(rig.files.isEmpty && rig.status.findings.unknownRecipients == "m2" && rig.peersNote == note)
+            #expect(rig.files.isEmpty && rig.status.facts.unknownRecipients == "m2" && rig.peersNote == note)
             rig.answers = [announcement(keep: 2)]
             rig.run(seconds: 20)
             #expect(rig.snapshotCount == 1 && rig.peersNote == .text(sound))
@@ -131,7 +131,7 @@ import Testing
             rig.peersNote = note
             rig.start()
             rig.run(seconds: 100)
-            #expect(rig.files.isEmpty != isWritten && rig.status.findings.unknownRecipients.isEmpty)
+            #expect(rig.files.isEmpty != isWritten && rig.status.facts.unknownRecipients.isEmpty)
         }
     }
 
@@ -149,7 +149,7 @@ import Testing
         if isWriting { addOther(9001, at: rig.member.seconds) }
         rig.start()
         rig.run(seconds: 10)
-        #expect(rig.status.findings.mayHaveLostData != isWriting)
-        #expect(rig.status.findings.others.map(\.sizeBytes) == [isWriting ? 1400 : 700])
+        #expect(rig.status.facts.mayHaveLostData != isWriting)
+        #expect(rig.status.facts.others.map(\.sizeBytes) == [isWriting ? 1400 : 700])
     }
 }

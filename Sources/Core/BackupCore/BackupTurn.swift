@@ -26,7 +26,7 @@ package struct BackupTurn: Sendable {
     var changes = ChangeLane()
     var snapshots = SnapshotLane()
     var lag: LagMonitor
-    var findings = LocationFacts()
+    var facts = LocationFacts()
     /// What the present step has gathered besides its action.
     var effects = BackupEffects()
     /// The term in which this member makes the continuous backups.
@@ -77,7 +77,7 @@ package struct BackupTurn: Sendable {
     var activeLink: ChainLink? { changes.link?.term == leadingTerm ? changes.link : nil }
 
     var status: BackupStatus {
-        var status = BackupStatus(findings: findings)
+        var status = BackupStatus(facts: facts)
         let isLeading = leadingTerm != nil
         status.intervalSeconds = isLeading || !schedule.isContinuous ? schedule.rule.intervalSeconds : 0
         status.changesMilliseconds = isLeading ? schedule.changesMilliseconds : 0
@@ -87,7 +87,7 @@ package struct BackupTurn: Sendable {
         status.lossSince = times.compactMap { $0 }.min()
         status.countsBacklog = link != nil
         status.notedSince = lag.notedSince
-        status.findings.isFull = snapshots.hasTriedRoom && refusals.contains(where: \.isFull)
+        status.facts.isFull = snapshots.hasTriedRoom && refusals.contains(where: \.isFull)
         return status
     }
 
@@ -113,17 +113,17 @@ package struct BackupTurn: Sendable {
     mutating func judgeClearText() -> Obstacle? {
         if schedule.isEncrypted { return nil }
         let verdict = peers.verdictOnClearText(member)
-        findings.withheldFor = verdict.encrypting.joined(separator: ", ")
-        findings.unknownRecipients = verdict.unknown.joined(separator: ", ")
+        facts.withheldFor = verdict.encrypting.joined(separator: ", ")
+        facts.unknownRecipients = verdict.unknown.joined(separator: ", ")
         if !verdict.encrypting.isEmpty {
             return .forbidden(
                 "this member writes no backups in clear text, because it lacks the --backup-recipient of "
-                    + "\(findings.withheldFor): give all members the same")
+                    + "\(facts.withheldFor): give all members the same")
         }
         if !verdict.unknown.isEmpty {
             return .forbidden(
                 "this member writes no backups in clear text, because member/backup-peers cannot be read, and "
-                    + "\(findings.unknownRecipients) may have a --backup-recipient")
+                    + "\(facts.unknownRecipients) may have a --backup-recipient")
         }
         return verdict.isDecided ? nil : .notReady
     }

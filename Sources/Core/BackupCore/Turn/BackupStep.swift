@@ -52,7 +52,7 @@ package struct LocationFacts: Sendable {
 
 /// What a member publishes. It stays true while a lane hangs, because it has times and no ages.
 package struct BackupStatus: Sendable {
-    package var findings = LocationFacts()
+    package var facts = LocationFacts()
     /// 0 unless this member makes the snapshots.
     package var intervalSeconds = 0
     /// 0 unless this member sends the changes.

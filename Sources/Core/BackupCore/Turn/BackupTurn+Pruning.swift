@@ -195,8 +195,8 @@ extension BackupTurn {
     private mutating func tellOfOthers() {
         let names = (snapshots.inventory?.files ?? []).filter { !$0.isPart }.map(\.name)
         let fork = Branch.describe(forked(among: names)) ?? ""
-        if findings.otherBranch.isEmpty, !fork.isEmpty { effects.notices.append(.forked(fork)) }
-        findings.otherBranch = fork
+        if facts.otherBranch.isEmpty, !fork.isEmpty { effects.notices.append(.forked(fork)) }
+        facts.otherBranch = fork
 
         // Snapshots of earlier releases are most likely this member's own, unless it has no past.
         let others = survey().others.filter { $0.history.id != nil || member.beganEmpty }
@@ -205,8 +205,8 @@ extension BackupTurn {
         }
         let ownStart = names.filter { $0.history == member.lineage.history }.map(\.end.seconds).min()
         let mayHaveLostData = others.contains { mayBeLostData($0.history, ownStartSeconds: ownStart) }
-        findings.others = others
-        findings.mayHaveLostData = mayHaveLostData
+        facts.others = others
+        facts.mayHaveLostData = mayHaveLostData
         for id in others.filter(\.livesOn).compactMap(\.history.id) where !snapshots.neighbours.toldLiving.contains(id)
         {
             snapshots.neighbours.toldLiving.append(id)

@@ -34,15 +34,15 @@ final class BackupMetrics: MetricsSection {
     }
 
     var report: BackupReport {
-        let findings = status.findings
+        let facts = status.facts
         var report = BackupReport()
-        report.otherHistories = Self.describe(findings.others)
-        report.otherHistoryIDs = findings.others.compactMap { $0.history.id?.hex(width: 16) }
-        report.mayHaveLostData = findings.mayHaveLostData
-        report.isLocationFull = findings.isFull
-        report.withheldFor = findings.withheldFor
-        report.unknownRecipients = findings.unknownRecipients
-        report.otherBranch = findings.otherBranch
+        report.otherHistories = Self.describe(facts.others)
+        report.otherHistoryIDs = facts.others.compactMap { $0.history.id?.hex(width: 16) }
+        report.mayHaveLostData = facts.mayHaveLostData
+        report.isLocationFull = facts.isFull
+        report.withheldFor = facts.withheldFor
+        report.unknownRecipients = facts.unknownRecipients
+        report.otherBranch = facts.otherBranch
         return report
     }
 
