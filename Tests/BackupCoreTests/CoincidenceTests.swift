@@ -4,7 +4,7 @@ import Testing
 
 /// Coincidences that the simulation meets in one seed of thousands. Each has lost backups, or hidden a lag.
 @Suite struct CoincidenceTests {
-    private func answer(keep: Int, daily: Int = 0, lagSeconds: Int = 0) -> [PeerAnnouncement] {
+    private func response(keep: Int, daily: Int = 0, lagSeconds: Int = 0) -> [PeerAnnouncement] {
         var schedule = Rig().schedule
         schedule.rule = RetentionRule(.init(newest: keep, daily: daily), intervalSeconds: 60)
         return [PeerAnnouncement(id: MemberID(2), announcement: BackupAnnouncement(schedule, lagSeconds: lagSeconds))]
@@ -29,10 +29,10 @@ import Testing
         rig.start()
         rig.run(seconds: 620)
         #expect(rig.snapshotCount == 10)
-        rig.answers = answer(keep: 2)
+        rig.responses = response(keep: 2)
         rig.afterRemoval = {
             rig.afterRemoval = nil
-            rig.answers = news
+            rig.responses = news
             // An answer of less than a second ago would count as fresh.
             rig.member.milliseconds += 1000
             rig.runRound(.changes)
@@ -43,11 +43,11 @@ import Testing
     }
 
     @Test func settingsThatArriveDuringARemovalSaveTheRest() {
-        #expect(pruning(interruptedBy: answer(keep: 5)).snapshotCount == 5)
+        #expect(pruning(interruptedBy: response(keep: 5)).snapshotCount == 5)
     }
 
     @Test func removedSnapshotIsNotTheFirstOfItsDayForNewSettings() {
-        let rig = pruning(interruptedBy: answer(keep: 2, daily: 1))
+        let rig = pruning(interruptedBy: response(keep: 2, daily: 1))
         let times = rig.files.map(\.name).filter { $0.kind == .snapshot }.map { $0.end.seconds - Rig.monday }
         #expect(times == [80, 560, 620])
     }
@@ -93,7 +93,7 @@ import Testing
         rig.isDown = true
         rig.start()
         for lagSeconds in [5000, 5012] {
-            rig.answers = answer(keep: 2, lagSeconds: lagSeconds)
+            rig.responses = response(keep: 2, lagSeconds: lagSeconds)
             rig.run(seconds: 10)
         }
         rig.member.leader = rig.member.id

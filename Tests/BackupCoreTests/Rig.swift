@@ -12,7 +12,7 @@ final class Rig {
     let schedule: BackupSchedule
     var member: BackupMember
     var files: [BackupFile] = []
-    var answers: [PeerAnnouncement] = []
+    var responses: [PeerAnnouncement] = []
     var isDown = false
     var isFull = false
     /// True if the location takes the bytes of a snapshot, and then drops them with an error.
@@ -95,7 +95,7 @@ final class Rig {
     }
 
     private func perform(_ action: BackupAction) -> BackupEvent {
-        if case .ask = action { return .answered(answers) }
+        if case .ask = action { return .responded(responses) }
         if case .openImage = action {
             return .opened(BackupMoment(entry: last, revision: member.revision, seconds: member.seconds))
         }

@@ -78,7 +78,7 @@ import Testing
         let rig = pair()
         let term = rig.member.leadingTerm.take()
         rig.member.leader = MemberID(2)
-        rig.answers = [announcement(keep: 2, lagSeconds: 5000)]
+        rig.responses = [announcement(keep: 2, lagSeconds: 5000)]
         rig.isDown = true
         rig.start()
         rig.run(seconds: 10)
@@ -94,14 +94,14 @@ import Testing
         rig.start()
         rig.run(seconds: 600)
         #expect(rig.snapshotCount == 10, "nothing goes before the member has answered")
-        rig.answers = [announcement(keep: 5)]
+        rig.responses = [announcement(keep: 5)]
         rig.run(seconds: 600)
-        rig.answers = []
+        rig.responses = []
         rig.start()
         rig.run(seconds: 600)
         #expect(rig.snapshotCount == 5)
         // A member of release 0.4.0 does not tell its numbers.
-        rig.answers = [
+        rig.responses = [
             PeerAnnouncement(id: MemberID(2), announcement: BackupAnnouncement(decoding: Bytes([1, 0] as [UInt8])))
         ]
         rig.run(seconds: 120)
@@ -110,7 +110,7 @@ import Testing
 
     @Test func unreadableListOfPeersMeansThatTheyMayEncrypt() throws {
         let writer = pair()
-        writer.answers = [announcement(keep: 2)]
+        writer.responses = [announcement(keep: 2)]
         writer.start()
         writer.run(seconds: 10)
         guard case .text(let sound) = writer.peersNote else { throw CancellationError() }
@@ -121,7 +121,7 @@ import Testing
             rig.start()
             rig.run(seconds: 100)
             #expect(rig.files.isEmpty && rig.status.facts.unknownRecipients == "m2" && rig.peersNote == note)
-            rig.answers = [announcement(keep: 2)]
+            rig.responses = [announcement(keep: 2)]
             rig.run(seconds: 20)
             #expect(rig.snapshotCount == 1 && rig.peersNote == .text(sound))
         }

@@ -52,9 +52,9 @@ package struct BackupTurn: Sendable {
         self.member = member
         effects = BackupEffects()
         if schedule.isContinuous { noteRole() }
-        if case .answered(let answers) = event {
+        if case .responded(let responses) = event {
             let rules = peers.knownRules(member)
-            peers.note(answers, member)
+            peers.note(responses, member)
             // The files that are left to remove were chosen by the old settings.
             if peers.knownRules(member) != rules { snapshots.round.pruning?.queue = nil }
         }

@@ -142,11 +142,11 @@ package final class EtcdClient: Sendable {
         if let token { request.headers.append(("Authorization", token)) }
         let endpoint = configuration.endpoints[index]
         do throws(ClientError) {
-            let answer = try await HTTPClient.send(
+            let response = try await HTTPClient.send(
                 request, to: endpoint, tls: configuration.tls, timeout: timeout, group: group)
             configuration.onConnection(endpoint)
-            if answer.status == 401 { state.withLockedValue { $0.token = nil } }
-            return answer
+            if response.status == 401 { state.withLockedValue { $0.token = nil } }
+            return response
         } catch {
             if error.message.hasSuffix(": timed out") {
                 configuration.onConnectionFailure(endpoint, error)

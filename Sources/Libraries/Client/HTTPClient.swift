@@ -50,8 +50,8 @@ package enum HTTPClient {
         let host =
             if case .tcp(let host, let port) = endpoint.address { ServerAddress.join(host, port) } else { "localhost" }
         let loop = group.next()
-        let answers = loop.makePromise(of: [Response].self)
-        let deadline = loop.scheduleTask(in: timeout) { answers.fail(ChannelError.connectTimeout(timeout)) }
+        let responses = loop.makePromise(of: [Response].self)
+        let deadline = loop.scheduleTask(in: timeout) { responses.fail(ChannelError.connectTimeout(timeout)) }
         defer { deadline.cancel() }
         do {
             let channel = try await OutgoingChannel.connect(to: endpoint.address, on: loop, timeout: timeout) {
@@ -59,12 +59,12 @@ package enum HTTPClient {
                 let pipeline = channel.pipeline.syncOperations
                 if let security { try pipeline.addHandler(TLSHandler(source: security)) }
                 try pipeline.addHTTPClientHandlers()
-                try pipeline.addHandler(Exchange(requests, host: host, answers))
+                try pipeline.addHandler(Exchange(requests, host: host, responses))
             }
             defer { channel.close(promise: nil) }
-            return try await answers.futureResult.get()
+            return try await responses.futureResult.get()
         } catch {
-            answers.fail(error)
+            responses.fail(error)
             throw ClientError(.unavailable, "HTTP: \(RPCChannel.reason(error))")
         }
     }
@@ -77,8 +77,8 @@ package enum HTTPClient {
         private let requests: [Request]
         private let host: String
         private let promise: EventLoopPromise<[Response]>
-        private var answers: [Response] = []
-        private var answer = Response()
+        private var responses: [Response] = []
+        private var response = Response()
 
         init(_ requests: [Request], host: String, _ promise: EventLoopPromise<[Response]>) {
             self.requests = requests
@@ -89,10 +89,10 @@ package enum HTTPClient {
         func channelActive(context: ChannelHandlerContext) { sendNext(context) }
 
         private func sendNext(_ context: ChannelHandlerContext) {
-            let request = requests[answers.count]
+            let request = requests[responses.count]
             var headers: HTTPHeaders = ["Host": host]
             headers.add(contentsOf: request.headers)
-            if answers.count == requests.count - 1 { headers.add(name: "Connection", value: "close") }
+            if responses.count == requests.count - 1 { headers.add(name: "Connection", value: "close") }
             if let body = request.body {
                 headers.add(name: "Content-Type", value: request.contentType)
                 headers.add(name: "Content-Length", value: "\(body.count)")
@@ -109,15 +109,15 @@ package enum HTTPClient {
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             switch unwrapInboundIn(data) {
             case .head(let head):
-                answer = Response()
-                answer.status = Int(head.status.code)
-                answer.headers = head.headers.map { (name: $0.name.lowercased(), value: $0.value) }
+                response = Response()
+                response.status = Int(head.status.code)
+                response.headers = head.headers.map { (name: $0.name.lowercased(), value: $0.value) }
             case .body(let part):
-                answer.body += part.readableBytesView
-                if answer.body.count > bodyBytesMax { promise.fail(ChannelError.inputClosed) }
+                response.body += part.readableBytesView
+                if response.body.count > bodyBytesMax { promise.fail(ChannelError.inputClosed) }
             case .end:
-                answers.append(answer)
-                if answers.count < requests.count { sendNext(context) } else { promise.succeed(answers) }
+                responses.append(response)
+                if responses.count < requests.count { sendNext(context) } else { promise.succeed(responses) }
             }
         }
 

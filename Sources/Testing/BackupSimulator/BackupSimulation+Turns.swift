@@ -103,7 +103,7 @@ extension BackupSimulation {
             process.lanes[lane] = nil
             if process.lanes.isEmpty { crash(member) }
         case .ask:
-            finish(lane, of: member, after: random.next(in: 1..<100)) { [self] in .answered(answers(to: member)) }
+            finish(lane, of: member, after: random.next(in: 1..<100)) { [self] in .responded(responses(to: member)) }
         case .openImage:
             finish(lane, of: member, after: random.next(in: 1..<300)) { [self] in
                 member.persisted = member.applied
@@ -132,7 +132,7 @@ extension BackupSimulation {
         }
     }
 
-    private func answers(to member: SimulatedMember) -> [PeerAnnouncement] {
+    private func responses(to member: SimulatedMember) -> [PeerAnnouncement] {
         guard !member.isIsolated else { return [] }
         return member.cluster.connected.filter { $0 !== member }.compactMap { other in
             guard let process = other.process else { return nil }

@@ -84,7 +84,7 @@ package enum BackupAction: Sendable {
     case wait(milliseconds: Int)
     /// The member stops, and this lane is done.
     case end
-    /// The result is `answered`.
+    /// The result is `responded`.
     case ask([MemberID])
     /// The result is `listed`.
     case list(ListingScope)
@@ -106,7 +106,7 @@ package enum BackupAction: Sendable {
 
 package enum BackupEvent: Sendable {
     case woke
-    case answered([PeerAnnouncement])
+    case responded([PeerAnnouncement])
     case listed([BackupFile])
     case opened(BackupMoment)
     case written(BackupReceipt)

@@ -115,7 +115,7 @@ extension BackupTurn {
         _ = judgeClearText()
         // Without another leader, nobody has sent the entries.
         guard member.leader != .none, member.leader != member.id else { return endRound() }
-        if let answer = peers.response(of: member.leader) { lag.follow(answer) }
+        if let response = peers.response(of: member.leader) { lag.follow(response) }
         guard lag.abandonedSince == nil else {
             return failRound(
                 "the leader \(member.leader) has no --backup-changes-interval: give all members the same backup flags")

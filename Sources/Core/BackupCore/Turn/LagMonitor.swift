@@ -51,17 +51,17 @@ struct LagMonitor: Sendable {
     }
 
     /// Notes what the leader has said.
-    mutating func follow(_ answer: PeerSettings.Response) {
-        guard let leader = answer.announcement else {
+    mutating func follow(_ response: PeerSettings.Response) {
+        guard let leader = response.announcement else {
             abandonedSince = nil
             return
         }
         guard leader.isContinuous else {
-            abandonedSince = abandonedSince ?? notedSince ?? answer.milliseconds
+            abandonedSince = abandonedSince ?? notedSince ?? response.milliseconds
             return
         }
         abandonedSince = nil
-        notedSince = leader.lagSeconds > 0 ? answer.milliseconds - leader.lagSeconds * 1000 : nil
+        notedSince = leader.lagSeconds > 0 ? response.milliseconds - leader.lagSeconds * 1000 : nil
     }
 
     /// The new content of the file. It is written about once for an outage, to spare the disk.

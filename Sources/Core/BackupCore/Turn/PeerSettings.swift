@@ -39,7 +39,7 @@ struct PeerSettings: Sendable {
     /// The members about which an unreadable file may have told, until they answer.
     private var doubtful: [MemberID] = []
     /// The last answer of each member to this process.
-    private var answers: [MemberID: Response] = [:]
+    private var responses: [MemberID: Response] = [:]
     private var askedMilliseconds: Int?
     private let startMilliseconds: Int
 
@@ -63,23 +63,23 @@ struct PeerSettings: Sendable {
 
     mutating func note(_ news: [PeerAnnouncement], _ member: BackupMember) {
         askedMilliseconds = member.milliseconds
-        for answer in news {
-            answers[answer.id] = Response(announcement: answer.announcement, milliseconds: member.milliseconds)
-            record.rules.updateValue(answer.announcement?.rule, forKey: answer.id)
-            if answer.announcement?.hasRecipient == true { record.encrypting.insert(answer.id) }
-            if answer.announcement?.hasRecipient == false { record.encrypting.remove(answer.id) }
+        for response in news {
+            responses[response.id] = Response(announcement: response.announcement, milliseconds: member.milliseconds)
+            record.rules.updateValue(response.announcement?.rule, forKey: response.id)
+            if response.announcement?.hasRecipient == true { record.encrypting.insert(response.id) }
+            if response.announcement?.hasRecipient == false { record.encrypting.remove(response.id) }
         }
-        doubtful = doubtful.filter { id in answers[id] == nil && member.others.contains { $0.id == id } }
+        doubtful = doubtful.filter { id in responses[id] == nil && member.others.contains { $0.id == id } }
     }
 
-    func response(of id: MemberID) -> Response? { answers[id] }
+    func response(of id: MemberID) -> Response? { responses[id] }
 
     /// Decides for a member without a recipient.
     func verdictOnClearText(_ member: BackupMember) -> Verdict {
         var verdict = Verdict()
         verdict.encrypting = member.others.filter { record.encrypting.contains($0.id) }.map(Self.title)
         let isGraceOver = member.milliseconds - startMilliseconds > Self.graceMilliseconds
-        verdict.isDecided = isGraceOver || member.others.allSatisfy { answers[$0.id] != nil }
+        verdict.isDecided = isGraceOver || member.others.allSatisfy { responses[$0.id] != nil }
         if isGraceOver { verdict.unknown = member.others.filter { doubtful.contains($0.id) }.map(Self.title) }
         return verdict
     }

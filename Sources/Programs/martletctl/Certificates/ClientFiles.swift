@@ -48,10 +48,10 @@ struct ClientFiles {
         let hadKey = access(key, F_OK) == 0
         do {
             let publicKey = String(decoding: Base64.url.encode(try KeyFile.ensure(key)), as: UTF8.self)
-            let answer = try await global.session {
+            let response = try await global.session {
                 try await $0.issue("certificate", for: ttl, "&name=\(name)&key=\(publicKey)")
             }
-            let parts = answer.split(separator: "\n\n").map { Array(($0.hasSuffix("\n") ? $0 : $0 + "\n").utf8) }
+            let parts = response.split(separator: "\n\n").map { Array(($0.hasSuffix("\n") ? $0 : $0 + "\n").utf8) }
             guard parts.count == 2 else { throw CommandError.failure("the member's answer cannot be read") }
             try store(root: parts[1])
             let newEnd = try PeerCertificate(pem: parts[0]).notAfter

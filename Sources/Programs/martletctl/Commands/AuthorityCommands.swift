@@ -29,14 +29,14 @@ struct TokenOptions: ParsableArguments {
     }
 
     /// - Parameter answer: the member's answer, which is a line with the token.
-    func write(_ answer: String, after introduction: String) {
-        guard printJoinCommand else { return Output.write(text: quiet ? answer : introduction + "\n" + answer) }
+    func write(_ response: String, after introduction: String) {
+        guard printJoinCommand else { return Output.write(text: quiet ? response : introduction + "\n" + response) }
         Output.write(
             text: """
                 martlet --name "$(hostname -s)" --data-dir /var/lib/martlet \
                 --listen-client-urls https://0.0.0.0:2379 --advertise-client-urls "https://$(hostname -f):2379" \
                 --listen-peer-urls https://0.0.0.0:2380 --initial-advertise-peer-urls "https://$(hostname -f):2380" \
-                --join \(answer)
+                --join \(response)
                 """)
     }
 }
@@ -54,12 +54,12 @@ struct TokenCreateCommand: AsyncParsableCommand {
     func run() async throws {
         try token.check()
         let query: String = storeOnly ? "&role=store-only" : ""
-        let answer = try await global.session { try await $0.issue("token", for: token.ttl, query) }
+        let response = try await global.session { try await $0.issue("token", for: token.ttl, query) }
         // A member of 0.6.0 ignores the role.
-        guard !storeOnly || JoinToken(answer.trimmed)?.isStoreOnly == true else {
+        guard !storeOnly || JoinToken(response.trimmed)?.isStoreOnly == true else {
             throw CommandError.failure("a store-only member needs Martlet 0.7.0 on all servers: upgrade them")
         }
-        token.write(answer, after: "Within \(token.ttl), start one new member with its name, its URLs and --join:")
+        token.write(response, after: "Within \(token.ttl), start one new member with its name, its URLs and --join:")
     }
 }
 
@@ -81,7 +81,7 @@ struct MemberReplaceCommand: AsyncParsableCommand {
             throw CommandError.badArguments("member replace needs one name")
         }
         try token.check()
-        let (id, answer) = try await global.session { client in
+        let (id, response) = try await global.session { client in
             let members = try await client.memberList(isLinearizable: true).members
             let found = members.filter { $0.name == name && !name.isEmpty || $0.id == UInt64(name, radix: 16) }
             guard found.count == 1 else {
@@ -96,7 +96,7 @@ struct MemberReplaceCommand: AsyncParsableCommand {
             return (id, try await client.issue("token", for: token.ttl, "&replace=" + id))
         }
         token.write(
-            answer,
+            response,
             after: "Within \(token.ttl), start the successor of member \(id) with an empty data directory and --join:")
     }
 }

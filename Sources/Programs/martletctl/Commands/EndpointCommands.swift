@@ -144,13 +144,13 @@ struct EndpointStatusCommand: AsyncParsableCommand {
     func run() async throws {
         let printer = try global.printer()
         let endpoints = try await selectedEndpoints(global, isCluster: cluster)
-        let answers = try await forEachEndpoint(global, endpoints) { (client) throws(ClientError) in
+        let outcomes = try await forEachEndpoint(global, endpoints) { (client) throws(ClientError) in
             try await client.status()
         }
         var results: [(endpoint: String, status: Etcdserverpb_StatusResponse)] = []
         var hasFailed = false
-        for (endpoint, answer) in answers {
-            switch answer {
+        for (endpoint, outcome) in outcomes {
+            switch outcome {
             case .success(let status): results.append((endpoint, status))
             case .failure(let error):
                 hasFailed = true
@@ -181,13 +181,13 @@ struct EndpointHashKVCommand: AsyncParsableCommand {
         let printer = try global.printer()
         let endpoints = try await selectedEndpoints(global, isCluster: cluster)
         let revision = rev
-        let answers = try await forEachEndpoint(global, endpoints) { (client) throws(ClientError) in
+        let outcomes = try await forEachEndpoint(global, endpoints) { (client) throws(ClientError) in
             try await client.hashKV(revision: revision)
         }
         var results: [(endpoint: String, hash: Etcdserverpb_HashKVResponse)] = []
         var lastError: ClientError?
-        for (endpoint, answer) in answers {
-            switch answer {
+        for (endpoint, outcome) in outcomes {
+            switch outcome {
             case .success(let hash): results.append((endpoint, hash))
             case .failure(let error):
                 lastError = error

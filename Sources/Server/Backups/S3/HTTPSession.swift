@@ -116,10 +116,10 @@ final class HTTPSession {
     func send(_ request: Request) -> Response {
         var pauses = Self.retryMilliseconds[...]
         while true {
-            let answer = perform(request)
-            guard answer.isPassing, let milliseconds = pauses.popFirst() else { return answer }
-            let asked = answer.headers["retry-after"].flatMap { UInt16($0) }.map { Int($0) } ?? 0
-            if pause(max(milliseconds, min(asked, Self.retryAfterSecondsMax) * 1000)) { return answer }
+            let response = perform(request)
+            guard response.isPassing, let milliseconds = pauses.popFirst() else { return response }
+            let asked = response.headers["retry-after"].flatMap { UInt16($0) }.map { Int($0) } ?? 0
+            if pause(max(milliseconds, min(asked, Self.retryAfterSecondsMax) * 1000)) { return response }
         }
     }
 
@@ -139,10 +139,10 @@ final class HTTPSession {
             strings.append(strdup(text))
             return UnsafePointer(strings[strings.count - 1])
         }
-        let answer = Response()
-        answer.request = "\(asked.method) \(asked.url)"
+        let response = Response()
+        response.request = "\(asked.method) \(asked.url)"
         let grace = ContinuousClock.now + Self.grace
-        answer.isCancelled = { [pause] in pause(0) && ContinuousClock.now > grace }
+        response.isCancelled = { [pause] in pause(0) && ContinuousClock.now > grace }
         var request = martlet_curl_request()
         (request.method, request.url) = (copy(asked.method), copy(asked.url))
         (request.headers, request.ca_file) = (copy(asked.headers.joined(separator: "\n")), copy(asked.caFile))
@@ -151,7 +151,7 @@ final class HTTPSession {
             request.signing = copy("aws:amz:\(signing.region):s3")
             (request.key_id, request.secret) = (copy(signing.key.id), copy(signing.key.secret))
         }
-        request.context = Unmanaged.passUnretained(answer).toOpaque()
+        request.context = Unmanaged.passUnretained(response).toOpaque()
         request.is_cancelled = { Response.at($0).isCancelled() }
         request.on_header = { bytes, _, count, context in
             let line = String(decoding: UnsafeRawBufferPointer(start: bytes, count: count), as: UTF8.self)
@@ -166,10 +166,10 @@ final class HTTPSession {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(MARTLET_CURL_ERROR_CAPACITY)) { error in
             asked.body.withUnsafeBytes { body in
                 (request.body, request.body_bytes) = (body.baseAddress, body.count)
-                answer.status = martlet_curl_perform(session, &request, error.baseAddress)
+                response.status = martlet_curl_perform(session, &request, error.baseAddress)
             }
-            answer.failure = String(cString: error.baseAddress!)
+            response.failure = String(cString: error.baseAddress!)
         }
-        return answer
+        return response
     }
 }

@@ -107,16 +107,16 @@ struct S3Bucket: BackupLocation {
         do {
             while !part.isEmpty {
                 let number = parts.count + 1
-                let answer = try send("PUT", "\(url(name))?partNumber=\(number)&\(upload)", body: part).checked()
-                let tag = answer.headers["etag"] ?? ""
+                let response = try send("PUT", "\(url(name))?partNumber=\(number)&\(upload)", body: part).checked()
+                let tag = response.headers["etag"] ?? ""
                 parts.append("<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>")
                 part = try nextPart()
             }
             let list = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
-            let answer = try send("POST", "\(url(name))?\(upload)", body: list, stallSeconds: Self.completionSeconds)
-            isFailureCertain = answer.status != 0
+            let response = try send("POST", "\(url(name))?\(upload)", body: list, stallSeconds: Self.completionSeconds)
+            isFailureCertain = response.status != 0
             // That is the answer to a repetition, if the first attempt has succeeded. The read-back decides.
-            if answer.code != "NoSuchUpload" { try answer.checked() }
+            if response.code != "NoSuchUpload" { try response.checked() }
         } catch {
             if isFailureCertain { _ = try? send("DELETE", "\(url(name))?\(upload)") }
             throw error
@@ -124,16 +124,17 @@ struct S3Bucket: BackupLocation {
     }
 
     func read(_ name: String, range: Range<Int>) throws -> Bytes {
-        let answer = try send("GET", url(name), headers: ["range: bytes=\(range.lowerBound)-\(range.upperBound - 1)"])
-        if answer.status == 416 { return Bytes() }
+        let response = try send("GET", url(name), headers: ["range: bytes=\(range.lowerBound)-\(range.upperBound - 1)"])
+        if response.status == 416 { return Bytes() }
         // A server may ignore the range, and send the whole object.
-        let start = try answer.checked().status == 200 && answer.headers["content-range"] == nil ? range.lowerBound : 0
-        return Bytes(Array(answer.body.dropFirst(start).prefix(range.count)))
+        let start =
+            try response.checked().status == 200 && response.headers["content-range"] == nil ? range.lowerBound : 0
+        return Bytes(Array(response.body.dropFirst(start).prefix(range.count)))
     }
 
     func remove(_ name: String) throws {
-        let answer = try send("DELETE", url(name))
-        if answer.code != "NoSuchKey" { try answer.checked() }
+        let response = try send("DELETE", url(name))
+        if response.code != "NoSuchKey" { try response.checked() }
     }
 
     private func url(_ name: String) -> String { "\(bucketURL)/\(folder)\(name)" }
@@ -155,9 +156,9 @@ struct S3Bucket: BackupLocation {
                     body: body, caFile: settings.s3CAFile, stallSeconds: stallSeconds, signing: (settings.s3Region, key)
                 ))
         }
-        let answer = try attempt()
-        let isKeyOver = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"].contains(answer.code ?? "")
-        return isKeyOver && credentials.forgetTemporary() ? try attempt() : answer
+        let response = try attempt()
+        let isKeyOver = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"].contains(response.code ?? "")
+        return isKeyOver && credentials.forgetTemporary() ? try attempt() : response
     }
 
     /// Nil if OpenSSL is configured without MD5.

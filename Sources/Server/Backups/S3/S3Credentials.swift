@@ -78,8 +78,8 @@ final class S3Credentials {
         request.headers = ["content-type: application/x-www-form-urlencoded"]
         request.body = Array(fields.map { "\($0.0)=\(HTTPSession.escaped($0.1))" }.joined(separator: "&").utf8)
         if own != nil { request.caFile = settings.s3CAFile }
-        let answer = try session.send(request).checked()
-        func text(_ name: String) -> String? { answer.texts(of: name).first?.trimmed }
+        let response = try session.send(request).checked()
+        func text(_ name: String) -> String? { response.texts(of: name).first?.trimmed }
         guard let id = text("AccessKeyId"), let secret = text("SecretAccessKey"),
             let expiry = text("Expiration").flatMap({ UTCTime.parse($0) })
         else { throw TransferError("\(request.url): the answer to the web identity token has no key") }

@@ -65,7 +65,7 @@ final class BackupWorker: @unchecked Sendable {
             steps.signal(of: lane).wait(milliseconds: milliseconds)
             return .woke
         case .end: return .done
-        case .ask(let members): return .answered(Self.ask(members, peers))
+        case .ask(let members): return .responded(Self.ask(members, peers))
         case .list(let scope): return .listed(try location.files(in: scope))
         case .send(let batches, let name):
             guard let chain = name.chain else { invariantFailed("a piece belongs to a chain") }
@@ -105,7 +105,7 @@ final class BackupWorker: @unchecked Sendable {
     }
 
     private static func ask(_ members: [MemberID], _ peers: PeerNetwork) -> [PeerAnnouncement] {
-        let answers = Responses()
+        let responses = Responses()
         let calls = members.map { id in
             let isOver = Latch()
             peers.call(to: id, method: PeerCallKind.backupAnnouncement.number, body: Bytes(), timeout: .seconds(1)) {
@@ -113,12 +113,12 @@ final class BackupWorker: @unchecked Sendable {
                 defer { isOver.open() }
                 if case .failure(let failure) = result, failure.status.code != .unimplemented { return }
                 let announcement = (try? result.get()).flatMap(BackupAnnouncement.init(decoding:))
-                answers.list.withLock { $0.append(PeerAnnouncement(id: id, announcement: announcement)) }
+                responses.list.withLock { $0.append(PeerAnnouncement(id: id, announcement: announcement)) }
             }
             return isOver
         }
         for isOver in calls { isOver.wait(milliseconds: 1500) }
-        return answers.list.withLock { $0 }
+        return responses.list.withLock { $0 }
     }
 
     private func openImage(_ context: MemberContext) throws -> BackupMoment {

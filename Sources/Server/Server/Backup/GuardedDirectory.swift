@@ -40,7 +40,7 @@ final class GuardedDirectory: BackupLocation {
 
         private func nextChunk() throws -> Bytes? {
             while true {
-                let answer: Result<Bytes?, any Error>? = phase.withLock { phase in
+                let outcome: Result<Bytes?, any Error>? = phase.withLock { phase in
                     switch phase {
                     case .givenUp: return .failure(CancellationError())
                     case .hasChunk(let result):
@@ -51,7 +51,7 @@ final class GuardedDirectory: BackupLocation {
                         return nil
                     }
                 }
-                if let answer { return try answer.get() }
+                if let outcome { return try outcome.get() }
                 toCaller.raise()
                 toThread.wait()
             }
