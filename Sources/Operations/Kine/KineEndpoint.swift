@@ -49,9 +49,11 @@ package final class KineEndpoint: KineSource {
     /// - Parameter directory: The file is made on the disk of this directory, which need not exist yet. /tmp may be memory.
     package init(_ endpoint: String, beside directory: String, progress: KineProgress) throws {
         let files = SystemFileSystem()
-        var folder = directory
-        while try !files.exists(folder), folder != parentDirectory(of: folder) { folder = parentDirectory(of: folder) }
-        let path = "\(folder)/kine-import.\(getpid())"
+        var ancestor = directory
+        while try !files.exists(ancestor), ancestor != parentDirectory(of: ancestor) {
+            ancestor = parentDirectory(of: ancestor)
+        }
+        let path = "\(ancestor)/kine-import.\(getpid())"
         file = try files.open(path, .createExclusive)
         try files.remove(path)
         (self.endpoint, self.progress) = (endpoint, progress)

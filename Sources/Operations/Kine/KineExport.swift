@@ -89,7 +89,7 @@ package struct KineExport {
         let oldRevision: Int64 = try revision(ofOld: target.path, progress)
         try target.createPart()
         defer { target.discardPart() }
-        var result: Result = try Self.withCopy(of: saved, in: target.folder) { store in
+        var result: Result = try Self.withCopy(of: saved, in: target.directory) { store in
             let floor: Int64 = max(revisionAbove, replacesNewer ? oldRevision : 0)
             var result: Result = try Self.write(store, to: target.part, above: floor, progress)
             if isOfStoppedMember, try StateMachine.members(in: store).members.count > 1 {
@@ -112,11 +112,11 @@ package struct KineExport {
     }
 
     /// The store's own words for a full disk would lead to the wrong one.
-    private static func withCopy(of saved: SavedSnapshot, in folder: String, _ body: (Store) throws -> Result) throws
+    private static func withCopy(of saved: SavedSnapshot, in directory: String, _ body: (Store) throws -> Result) throws
         -> Result
     {
-        do { return try saved.withStore(in: folder, body) } catch StoreError.noSpace {
-            throw TransferError("the disk of \(folder) is full")
+        do { return try saved.withStore(in: directory, body) } catch StoreError.noSpace {
+            throw TransferError("the disk of \(directory) is full")
         }
     }
 

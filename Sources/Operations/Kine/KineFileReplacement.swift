@@ -15,7 +15,7 @@ struct KineFileReplacement {
     private let files: SystemFileSystem = SystemFileSystem()
     private let lock: AdvisoryLock
 
-    var folder: String { parentDirectory(of: path) }
+    var directory: String { parentDirectory(of: path) }
     /// The new file, until it is whole.
     var part: String { path + ".part" }
 
@@ -30,13 +30,13 @@ struct KineFileReplacement {
             throw TransferError("open \(parentDirectory(of: target)): \(errorText(errno).lowercased())")
         }
         defer { free(resolved) }
-        let folder: String = String(cString: resolved)
-        path = folder + "/" + name
+        let directory: String = String(cString: resolved)
+        path = directory + "/" + name
         var about: stat = stat()
         guard stat(path, &about) != 0 || about.st_mode & S_IFMT == S_IFREG else {
             throw TransferError("\(path) exists and is not a regular file")
         }
-        lock = try AdvisoryLock(folder)
+        lock = try AdvisoryLock(directory)
     }
 
     /// Makes `part` an empty file that only the folder's owner can read.
@@ -44,7 +44,7 @@ struct KineFileReplacement {
         discardPart()
         try files.open(part, .createExclusive).close()
         var about: stat = stat()
-        guard geteuid() == 0, stat(folder, &about) == 0 else { return }
+        guard geteuid() == 0, stat(directory, &about) == 0 else { return }
         // Some file systems have no owners.
         _ = chown(part, about.st_uid, about.st_gid)
     }
@@ -59,29 +59,29 @@ struct KineFileReplacement {
         try KineFile.checkUnused(path)
         let kept: String? = KineBlock.isBlock(path) ? nil : try moveAside()
         try files.rename(part, to: path)
-        try files.syncDirectory(folder)
+        try files.syncDirectory(directory)
         return kept
     }
 
     private func moveAside() throws -> String? {
-        let name: String = String(path.dropFirst(folder.count).drop { $0 == "/" })
+        let name: String = String(path.dropFirst(directory.count).drop { $0 == "/" })
         let names: [String] = try KineFile.endings.filter { try files.exists(path + $0) }.map { name + $0 }
         guard !names.isEmpty else { return nil }
         let prefix: String = name + ".before-"
-        let numbers: [Int] = try files.list(folder).filter { $0.hasPrefix(prefix) }.compactMap {
+        let numbers: [Int] = try files.list(directory).filter { $0.hasPrefix(prefix) }.compactMap {
             Int($0.dropFirst(prefix.count))
         }
         let newest: Int = numbers.max() ?? 1
         // The files that an interrupted move has left belong to the database in the newest folder.
-        let isTaken: Bool = try names.contains { try files.exists("\(folder)/\(prefix)\(newest)/\($0)") }
-        let kept: String = "\(folder)/\(prefix)\(isTaken ? newest + 1 : newest)"
+        let isTaken: Bool = try names.contains { try files.exists("\(directory)/\(prefix)\(newest)/\($0)") }
+        let kept: String = "\(directory)/\(prefix)\(isTaken ? newest + 1 : newest)"
         try files.createDirectoryAndParents(kept)
         for name in names {
-            try files.syncDirectory(folder)
-            try files.rename("\(folder)/\(name)", to: "\(kept)/\(name)")
+            try files.syncDirectory(directory)
+            try files.rename("\(directory)/\(name)", to: "\(kept)/\(name)")
             try files.syncDirectory(kept)
         }
-        try files.syncDirectory(folder)
+        try files.syncDirectory(directory)
         return kept
     }
 

@@ -42,8 +42,8 @@ enum UnfinishedStore {
                 if let log = UnfinishedStore.log, access(log, F_OK) == 0 {
                     _ = truncate(UnfinishedStore.paths[0], 0)
                 } else {
-                    while let folder = UnfinishedStore.stagedLog, let entry = readdir(folder) {
-                        withUnsafePointer(to: &entry.pointee.d_name.0) { _ = unlinkat(dirfd(folder), $0, 0) }
+                    while let directory = UnfinishedStore.stagedLog, let entry = readdir(directory) {
+                        withUnsafePointer(to: &entry.pointee.d_name.0) { _ = unlinkat(dirfd(directory), $0, 0) }
                     }
                     for path in UnfinishedStore.paths where unlink(path) != 0 { rmdir(path) }
                 }

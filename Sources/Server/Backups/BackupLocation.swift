@@ -161,8 +161,10 @@ struct BackupDirectory: BackupLocation {
 
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
         let file = try explaining { try SnapshotFile(partOf: "\(path)/\(name)", checksHash: false) }
-        var folder = stat()
-        if stat(path, &folder) == 0, let mode = SharedDirectory.mode(of: name, inDirectoryWith: folder.st_mode) {
+        var directoryStatus = stat()
+        if stat(path, &directoryStatus) == 0,
+            let mode = SharedDirectory.mode(of: name, inDirectoryWith: directoryStatus.st_mode)
+        {
             chmod("\(path)/\(name)\(SnapshotFile.partSuffix)", mode)
         }
         while let chunk = try next() {

@@ -9,20 +9,20 @@ package final class TimerSnapshot: SnapshotTarget {
 
     /// Set if the file was given up.
     package private(set) var full: LocationFull?
-    private let folder: BackupDirectory
+    private let directory: BackupDirectory
     private let scan = SnapshotIdentity.Scan()
     private var file: SnapshotFile?
 
     package init(in settings: LocationSettings) throws {
-        folder = BackupDirectory(
+        directory = BackupDirectory(
             path: settings.address, isCreated: false, sparedDirectories: settings.sparedDirectories)
-        try unlessFull { file = try SnapshotFile(partOf: "\(folder.path)/\(Self.uncheckedName)") }
+        try unlessFull { file = try SnapshotFile(partOf: "\(directory.path)/\(Self.uncheckedName)") }
     }
 
     package func append(_ bytes: UnsafeRawBufferPointer) throws {
         try scan.append(Bytes(copying: bytes))
         try unlessFull {
-            try folder.checkRoom(for: bytes.count)
+            try directory.checkRoom(for: bytes.count)
             try file?.append(bytes)
         }
     }
@@ -34,7 +34,7 @@ package final class TimerSnapshot: SnapshotTarget {
 
     private func unlessFull(_ body: () throws -> Void) throws {
         guard full == nil else { return }
-        do { try folder.explaining(body) } catch let error as LocationFull {
+        do { try directory.explaining(body) } catch let error as LocationFull {
             full = error
             file = nil
         }

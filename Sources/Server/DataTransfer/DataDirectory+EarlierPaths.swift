@@ -102,12 +102,12 @@ extension DataDirectory {
                 "\(layout.directory) holds different data in \(path) and in \(expectedPath): move away those that you do "
                     + "not want")
         }
-        let folder = path == layout.earlierLog ? path : layout.earlierSnap
+        let directory = path == layout.earlierLog ? path : layout.earlierSnap
         let remedy =
             path == layout.earlierStore
-            ? "move it to \(layout.store)" : "move, link or mount \(folder) there"
+            ? "move it to \(layout.store)" : "move, link or mount \(directory) there"
         return TransferError(
             "\(path) holds data, but a member keeps these in \(expectedPath): to use them, \(remedy). To start without "
-                + "them, empty \(folder)")
+                + "them, empty \(directory)")
     }
 }

@@ -9,7 +9,7 @@ import Synchronization
 package final class DirectoryLock: FileLock {
     private let layout: DataLayout
     private let file: any FileLock
-    private let folder = Mutex<AdvisoryLock?>(nil)
+    private let snapLock = Mutex<AdvisoryLock?>(nil)
 
     init(_ layout: DataLayout) throws(IOError) {
         self.layout = layout
@@ -19,13 +19,13 @@ package final class DirectoryLock: FileLock {
 
     /// Locks the store's folder, if it exists and is not locked yet.
     package func coverStore() throws(IOError) {
-        guard folder.withLock({ $0 == nil }), try SystemFileSystem().isDirectory(layout.snap) else { return }
+        guard snapLock.withLock({ $0 == nil }), try SystemFileSystem().isDirectory(layout.snap) else { return }
         let lock = try AdvisoryLock(layout.snap)
-        folder.withLock { $0 = lock }
+        snapLock.withLock { $0 = lock }
     }
 
     package func release() {
-        folder.withLock { $0 = nil }
+        snapLock.withLock { $0 = nil }
         file.release()
     }
 }

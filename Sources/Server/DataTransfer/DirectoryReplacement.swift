@@ -71,7 +71,7 @@ package final class DirectoryReplacement {
         }
         let name = unusedName(Self.keptPrefix + stamp)
         for (path, relativePath) in old { try moveAside(path, as: relativePath, in: name) }
-        for folder in [layout.member, layout.snap, directory.log] { try createDirectory(folder) }
+        for parent in [layout.member, layout.snap, directory.log] { try createDirectory(parent) }
         for file in try files.list(newLog).sorted() { try install("\(newLog)/\(file)", as: "\(directory.log)/\(file)") }
         try install(DataLayout(newData).store, as: layout.store)
         try beforeChange()
@@ -111,8 +111,8 @@ package final class DirectoryReplacement {
         if isLockedByEtcd { throw running }
         if directory.hasSeparateLog { try createDirectory(directory.log) }
         hasRolledBack = try ReplacementJournal(layout).rollBack(log: directory.log)
-        func nearest(_ folders: String...) -> String {
-            folders.first { (try? files.isDirectory($0)) == true } ?? layout.directory
+        func nearest(_ directories: String...) -> String {
+            directories.first { (try? files.isDirectory($0)) == true } ?? layout.directory
         }
         newData = nearest(layout.snap, layout.member) + "/" + Self.newDataName
         newLog =
@@ -148,14 +148,14 @@ package final class DirectoryReplacement {
     /// Their paths, each with its place in a data directory.
     private func oldPaths() throws -> [(path: String, relativePath: String)] {
         let used = [layout.snap, directory.log].map(files.resolved)
-        func content(of folder: String, as relativePath: String) throws -> [(path: String, relativePath: String)] {
-            guard try files.isReachable(folder) else { return [] }
-            let names = try files.names(in: folder).sorted().filter { name in
-                let path = files.resolved("\(folder)/\(name)") + "/"
+        func content(of parent: String, as relativePath: String) throws -> [(path: String, relativePath: String)] {
+            guard try files.isReachable(parent) else { return [] }
+            let names = try files.names(in: parent).sorted().filter { name in
+                let path = files.resolved("\(parent)/\(name)") + "/"
                 return ![Self.newDataName, Self.newLogName, "lost+found", "lock"].contains(name)
                     && !name.hasPrefix(Self.keptPrefix) && !used.contains { ($0 + "/").hasPrefix(path) }
             }
-            return names.map { ("\(folder)/\($0)", "\(relativePath)/\($0)") }
+            return names.map { ("\(parent)/\($0)", "\(relativePath)/\($0)") }
         }
         var paths = try content(of: layout.snap, as: "member/snap")
         // A folder that `--wal-dir` names may hold other folders.
@@ -182,23 +182,23 @@ package final class DirectoryReplacement {
     }
 
     private func unusedName(_ name: String) -> String {
-        let folders = [layout.directory, layout.member, layout.snap, directory.log]
-        return folders.contains { isPresent("\($0)/\(name)") } ? unusedName(name + "+") : name
+        let directories = [layout.directory, layout.member, layout.snap, directory.log]
+        return directories.contains { isPresent("\($0)/\(name)") } ? unusedName(name + "+") : name
     }
 
     private func moveAside(_ path: String, as relativePath: String, in name: String) throws {
-        var folder = "\(layout.directory)/\(name)"
+        var parent = "\(layout.directory)/\(name)"
         let count = undo.count
         do {
-            try createDirectory(parentDirectory(of: "\(folder)/\(relativePath)"))
-            try keep(path, as: "\(folder)/\(relativePath)")
+            try createDirectory(parentDirectory(of: "\(parent)/\(relativePath)"))
+            try keep(path, as: "\(parent)/\(relativePath)")
         } catch let error as IOError where error.errno == EXDEV {
             while undo.count > count { undo.removeLast()() }
-            folder = "\(parentDirectory(of: path))/\(name)"
-            try createDirectory(folder)
-            try keep(path, as: "\(folder)/\(path.split(separator: "/").last ?? "")")
+            parent = "\(parentDirectory(of: path))/\(name)"
+            try createDirectory(parent)
+            try keep(path, as: "\(parent)/\(path.split(separator: "/").last ?? "")")
         }
-        if !keptDirectories.contains(folder) { keptDirectories.append(folder) }
+        if !keptDirectories.contains(parent) { keptDirectories.append(parent) }
     }
 
     // MARK: Steps

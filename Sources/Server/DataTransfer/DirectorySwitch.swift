@@ -126,15 +126,15 @@ struct DirectorySwitch {
 
     /// Moves the old files of a folder out and the new ones in. After a crash, the name of the new files' directory
     /// shows which of the two steps was running.
-    func switchFiles(in folder: String, through work: String, isOld: (String) -> Bool) throws {
+    func switchFiles(in parent: String, through work: String, isOld: (String) -> Bool) throws {
         let incoming = work + "/incoming"
         if try files.exists(work + "/new") {
-            for name in try files.list(folder) where isOld(name) {
-                try steps.rename("\(folder)/\(name)", to: "\(work)/\(name)")
+            for name in try files.list(parent) where isOld(name) {
+                try steps.rename("\(parent)/\(name)", to: "\(work)/\(name)")
             }
             try steps.rename(work + "/new", to: incoming)
         }
-        for name in try files.names(in: incoming) { try steps.rename("\(incoming)/\(name)", to: "\(folder)/\(name)") }
+        for name in try files.names(in: incoming) { try steps.rename("\(incoming)/\(name)", to: "\(parent)/\(name)") }
         try steps.removeTree(incoming)
     }
 

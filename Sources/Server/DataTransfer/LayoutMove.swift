@@ -96,11 +96,11 @@ struct LayoutMove {
 
     private func fill(_ member: String) throws {
         try linkPlacedDirectories(in: member)
-        let folders =
+        let directories =
             [member + "/snap"] + (try movesLog && files.isDirectory(layout.earlierLog) ? [member + "/wal"] : [])
-        for folder in folders where try !files.isDirectory(folder) {
-            try steps.createDirectory(folder)
-            try files.giveToOwner(of: layout.earlierSnap, folder)
+        for path in directories where try !files.isDirectory(path) {
+            try steps.createDirectory(path)
+            try files.giveToOwner(of: layout.earlierSnap, path)
         }
         if try files.isReachable(layout.earlierStore) {
             try steps.create("\(member)/snap/\(SnapshotInstall.storeFileName)", Self.placeholder)

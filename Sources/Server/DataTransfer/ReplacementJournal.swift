@@ -15,7 +15,7 @@ struct ReplacementJournal {
         /// The places where the old files are kept, by their paths.
         var old: [String: String] = [:]
         var new: [String] = []
-        var folders: [String] = []
+        var directories: [String] = []
     }
 
     private let files = SystemFileSystem()
@@ -43,7 +43,9 @@ struct ReplacementJournal {
         guard isTrusted, let steps = try read() else { return false }
         let (old, new) = (steps.old, steps.new)
         let roots = [layout.directory + "/", files.resolved(log) + "/"]
-        guard (old.keys + new + steps.folders).allSatisfy({ roots.contains(where: $0.hasPrefix) }) else { return false }
+        guard (old.keys + new + steps.directories).allSatisfy({ roots.contains(where: $0.hasPrefix) }) else {
+            return false
+        }
         // Once an old file is back, the names of the new files may be those of old ones.
         if old.values.allSatisfy(isPresent) {
             for file in new where isPresent(file) {
@@ -52,13 +54,13 @@ struct ReplacementJournal {
             }
         }
         // Versions 0.1 and 0.2 have a file in the place of the folder `member`.
-        for folder in steps.folders.reversed() { rmdir(folder) }
+        for directory in steps.directories.reversed() { rmdir(directory) }
         guard old.allSatisfy({ isPresent($0.key) != isPresent($0.value) }) else { return false }
         for (file, kept) in old where isPresent(kept) {
             try files.rename(kept, to: file)
             for changed in [file, kept] { try files.syncDirectory(parentDirectory(of: changed)) }
         }
-        for folder in steps.folders.reversed() { rmdir(folder) }
+        for directory in steps.directories.reversed() { rmdir(directory) }
         try files.remove(path)
         try files.syncDirectory(layout.directory)
         return true
@@ -83,7 +85,7 @@ struct ReplacementJournal {
             // A file on another disk has a second line, because its first rename fails.
             case ("old", 2): steps.old[paths[0]] = paths[1]
             case ("new", 1): steps.new.append(paths[0])
-            case ("folder", 1): steps.folders.append(paths[0])
+            case ("folder", 1): steps.directories.append(paths[0])
             default: return nil
             }
         }

@@ -16,17 +16,17 @@ extension StoreFile {
     mutating func applyLog(besideStoreAt path: String, orIn logDirectory: String) -> String? {
         let files: SystemFileSystem = SystemFileSystem()
         // In both layouts the folder `wal` lies beside the store's folder.
-        let folders: [String] = [path, files.resolved(path)].map { parentDirectory(of: $0) }
+        let directories: [String] = [path, files.resolved(path)].map { parentDirectory(of: $0) }
             .flatMap { [parentDirectory(of: $0) + "/wal", $0 + "/../wal"] }
-        let candidates: [String] = logDirectory.isEmpty ? folders : [logDirectory]
-        guard let folder = candidates.first(where: { (try? WriteAheadLog.exists(in: $0, files)) == true }) else {
+        let candidates: [String] = logDirectory.isEmpty ? directories : [logDirectory]
+        guard let directory = candidates.first(where: { (try? WriteAheadLog.exists(in: $0, files)) == true }) else {
             return "its log is not beside it"
         }
         do {
             let header: SnapshotHeader = try makeWriter().header
-            let log: WALExamination = try WriteAheadLog.examine(in: folder, files, after: header.appliedIndex)
+            let log: WALExamination = try WriteAheadLog.examine(in: directory, files, after: header.appliedIndex)
             guard log.lastIndex >= header.appliedIndex, log.term ?? header.appliedTerm == header.appliedTerm else {
-                return "\(folder) does not continue it"
+                return "\(directory) does not continue it"
             }
             if log.entries.allSatisfy(\.payload.isEmpty) { return nil }
             return try apply(log)

@@ -17,13 +17,15 @@ package struct TargetDisk {
     /// With less than this, a write may have been cut short, which LMDB reports as an input/output error.
     private static let roomBytesMin: UInt64 = 1 << 20
 
-    private let folder: String
+    private let directory: String
 
     /// - Parameter path: It need not exist yet.
     package init(_ path: String) {
-        var folder = path
-        while access(folder, F_OK) != 0, folder != ".", folder != "/" { folder = parentDirectory(of: folder) }
-        self.folder = folder
+        var directory = path
+        while access(directory, F_OK) != 0, directory != ".", directory != "/" {
+            directory = parentDirectory(of: directory)
+        }
+        self.directory = directory
     }
 
     /// Throws unless the disk has that much room.
@@ -36,7 +38,7 @@ package struct TargetDisk {
     /// Names the disk in the error of a restore, if it has no room left even for the log.
     func explaining(_ error: any Error) -> any Error { freeBytes < Self.logBytesMin ? full("\(error)") : error }
 
-    private var freeBytes: UInt64 { (try? SystemFileSystem().freeBytes(folder)) ?? .max }
+    private var freeBytes: UInt64 { (try? SystemFileSystem().freeBytes(directory)) ?? .max }
 
     /// Tells the disk's failures in `body` from damage of the backup.
     package func blaming<Result>(_ body: () throws -> Result) throws -> Result {
@@ -53,13 +55,14 @@ package struct TargetDisk {
     }
 
     package func failure(_ error: any Error) -> TargetDiskFailure {
-        TargetDiskFailure(description: "the disk of \(folder) cannot be written: \(error). The backup is not at fault")
+        TargetDiskFailure(
+            description: "the disk of \(directory) cannot be written: \(error). The backup is not at fault")
     }
 
     private func full(_ detail: String) -> TargetDiskFailure {
         TargetDiskFailure(
             description:
-                "the disk of \(folder) has no room for the restore: \(detail). Make room there. A restore from "
+                "the disk of \(directory) has no room for the restore: \(detail). Make room there. A restore from "
                 + "a backup location or an encrypted file also needs a temporary copy of the store, which TMPDIR can "
                 + "put on another disk")
     }

@@ -10,9 +10,9 @@ struct ClientFiles {
     private static let clockToleranceSeconds: Int64 = 3600
 
     let name: String
-    let folder: String
+    let directory: String
 
-    init(name: String, folder: String) throws(CommandError) {
+    init(name: String, directory: String) throws(CommandError) {
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:@".contains($0)) }
         guard isPlain, (1...64).contains(name.count) else {
             throw .badArguments("a name has 1 to 64 letters, digits and characters of -_.:@")
@@ -21,12 +21,12 @@ struct ClientFiles {
             throw .badArguments("the names root and ca are those of the administrator and the CA: choose another name")
         }
         self.name = name
-        self.folder = folder
+        self.directory = directory
     }
 
-    var certificate: String { "\(folder)/\(name).crt" }
-    var key: String { "\(folder)/\(name).key" }
-    var root: String { "\(folder)/ca.crt" }
+    var certificate: String { "\(directory)/\(name).crt" }
+    var key: String { "\(directory)/\(name).key" }
+    var root: String { "\(directory)/ca.crt" }
 
     /// The end of the certificate; nil unless the three files are sound and belong together.
     var end: Int64? {
@@ -41,10 +41,11 @@ struct ClientFiles {
     /// - Parameter mayShorten: the user has chosen `ttl`, so only a clock that is behind keeps the old certificate.
     func issue(for ttl: GoDuration, mayShorten: Bool = false, _ global: GlobalOptions) async throws -> String? {
         // A folder that cannot be made shows when the key is written.
-        for end in folder.indices.dropFirst() where folder[end] == "/" && !folder[end...].allSatisfy({ $0 == "/" }) {
-            mkdir(String(folder[..<end]), 0o755)
+        for end in directory.indices.dropFirst()
+        where directory[end] == "/" && !directory[end...].allSatisfy({ $0 == "/" }) {
+            mkdir(String(directory[..<end]), 0o755)
         }
-        let madeDirectory = mkdir(folder, 0o700) == 0
+        let madeDirectory = mkdir(directory, 0o700) == 0
         let hadKey = access(key, F_OK) == 0
         do {
             let publicKey = String(decoding: Base64.url.encode(try KeyFile.ensure(key)), as: UTF8.self)
@@ -64,7 +65,7 @@ struct ClientFiles {
             return nil
         } catch {
             if !hadKey { unlink(key) }
-            if madeDirectory { rmdir(folder) }
+            if madeDirectory { rmdir(directory) }
             throw (error as? TLSError).map { CommandError(.io, $0.message) } ?? error
         }
     }

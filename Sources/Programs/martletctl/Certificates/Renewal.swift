@@ -13,7 +13,7 @@ struct Renewal: Report {
     static let enabledTimer = "/etc/systemd/system/timers.target.wants/martlet-renew.timer"
 
     private var name = ""
-    private var folder = ""
+    private var directory = ""
     private var ttlSeconds = 0
     private var endpoints: [String] = []
     private var cacert = ""
@@ -25,7 +25,7 @@ struct Renewal: Report {
 
     init(_ files: ClientFiles, ttl: GoDuration, _ global: GlobalOptions) throws(CommandError) {
         name = files.name
-        folder = Self.absolute(files.folder)
+        directory = Self.absolute(files.directory)
         ttlSeconds = Int(ttl.nanoseconds / 1_000_000_000)
         endpoints = try global.endpointList()
         cacert = Self.absolute(global.cacert)
@@ -36,14 +36,14 @@ struct Renewal: Report {
 
     init(reading path: String) throws {
         try self.init(json: try SecretFile.read(path))
-        guard !folder.isEmpty, (1...Int(Int64.max / 1_000_000_000)).contains(ttlSeconds), !endpoints.isEmpty else {
+        guard !directory.isEmpty, (1...Int(Int64.max / 1_000_000_000)).contains(ttlSeconds), !endpoints.isEmpty else {
             throw CommandError.failure("the record is damaged: remove it, and issue the certificate again with --renew")
         }
     }
 
     mutating func list(_ field: inout ReportFields) {
         field("name", &name)
-        field("folder", &folder)
+        field("folder", &directory)
         field("ttlSeconds", &ttlSeconds)
         field("endpoints", &endpoints)
         field("cacert", &cacert)
@@ -54,7 +54,7 @@ struct Renewal: Report {
 
     /// Renews the certificate if it is damaged or half of its time has passed. Returns a line that says what was done.
     func run(_ global: GlobalOptions) async throws -> String {
-        let files = try ClientFiles(name: name, folder: folder)
+        let files = try ClientFiles(name: name, directory: directory)
         // The folder may be a missing mount, so nothing is made there and the record stays.
         guard access(files.key, F_OK) == 0 else {
             throw CommandError(.io, "\(files.key) is missing. If the client is gone, remove this record")
@@ -76,27 +76,27 @@ struct Renewal: Report {
     // MARK: The folder of the records
 
     /// Makes the folder, so that a lack of rights shows before anything is issued.
-    static func prepare(_ folder: String) throws(CommandError) {
-        let parent = parentDirectory(of: folder)
+    static func prepare(_ directory: String) throws(CommandError) {
+        let parent = parentDirectory(of: directory)
         mkdir(parent, 0o755)
-        mkdir(folder, 0o755)
-        guard access(folder, W_OK) == 0 else {
-            throw CommandError(.io, "--renew cannot write to \(folder): run it as root, or give --renewals-dir")
+        mkdir(directory, 0o755)
+        guard access(directory, W_OK) == 0 else {
+            throw CommandError(.io, "--renew cannot write to \(directory): run it as root, or give --renewals-dir")
         }
     }
 
     /// The same certificate always has the same file.
     func write(into records: String) throws {
-        let directoryHash = Array(Array(folder.utf8).withUnsafeBytes(Digest.sha256).prefix(4)).hex()
+        let directoryHash = Array(Array(directory.utf8).withUnsafeBytes(Digest.sha256).prefix(4)).hex()
         try SecretFile.write(
             json + [UInt8(ascii: "\n")], to: "\(records)/\(name)-\(directoryHash).json", isSecret: false)
         try SystemFileSystem().syncDirectory(records)
     }
 
-    static func records(in folder: String) throws -> [String] {
-        if access(folder, F_OK) != 0, errno == ENOENT, folder == defaultDirectory { return [] }
-        return try failingCommand { try SystemFileSystem().list(folder) }.filter { $0.hasSuffix(".json") }.sorted()
-            .map { "\(folder)/\($0)" }
+    static func records(in directory: String) throws -> [String] {
+        if access(directory, F_OK) != 0, errno == ENOENT, directory == defaultDirectory { return [] }
+        return try failingCommand { try SystemFileSystem().list(directory) }.filter { $0.hasSuffix(".json") }.sorted()
+            .map { "\(directory)/\($0)" }
     }
 
     /// Links are not resolved: the link may later lead to a newer file.

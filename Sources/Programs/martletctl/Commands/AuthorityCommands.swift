@@ -137,7 +137,7 @@ struct CertificateIssueCommand: AsyncParsableCommand {
         guard words.count == 1, let name = words.first else {
             throw CommandError.badArguments("certificate issue needs one name")
         }
-        let files = try ClientFiles(name: name, folder: outDir)
+        let files = try ClientFiles(name: name, directory: outDir)
         if access(files.certificate, F_OK) == 0, (try? PeerCertificate(file: files.certificate))?.commonName != name {
             throw CommandError(
                 .io, "\(files.certificate) exists and is not a certificate of \(name): choose another --out-dir")

@@ -20,7 +20,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
             """)
 
     @Argument(help: "The folder for the snapshots.", completion: .directory)
-    var folder: String
+    var directory: String
 
     @Option(help: "The number of the newest snapshots that stay.")
     var keep = 24
@@ -49,14 +49,14 @@ struct BackupSaveCommand: AsyncParsableCommand {
             throw CommandError.badArguments("--keep must be at least 1, and --keep-daily and --keep-weekly at least 0")
         }
         var settings = LocationSettings()
-        settings.address = folder
+        settings.address = directory
         guard !settings.isURL else { throw CommandError.badArguments("backup save needs a folder") }
         settings.sparedDirectories = spare.map { [$0] } ?? []
         let location = try failingCommand { try settings.open(createsDirectory: false) { _ in false } }
         let lock = try await lockDirectory()
         defer {
             withExtendedLifetime(lock) {
-                _ = try? SystemFileSystem().remove("\(folder)/\(TimerSnapshot.uncheckedName)")
+                _ = try? SystemFileSystem().remove("\(directory)/\(TimerSnapshot.uncheckedName)")
             }
         }
         while true {
@@ -81,10 +81,10 @@ struct BackupSaveCommand: AsyncParsableCommand {
     private func lockDirectory() async throws -> AdvisoryLock {
         var hasTold = false
         while true {
-            do { return try AdvisoryLock(folder) } catch {
+            do { return try AdvisoryLock(directory) } catch {
                 guard error.errno == EWOULDBLOCK else { throw CommandError.failure("\(error)") }
             }
-            if !hasTold { Output.error("Waiting for another process that has locked \(folder)") }
+            if !hasTold { Output.error("Waiting for another process that has locked \(directory)") }
             hasTold = true
             try await Task.pause(for: .milliseconds(100))
         }
@@ -107,9 +107,9 @@ struct BackupSaveCommand: AsyncParsableCommand {
             history: identity.history, end: identity.header.moment(at: now.tv_sec),
             milliseconds: now.tv_nsec / 1_000_000)
         let files = SystemFileSystem()
-        try files.rename("\(folder)/\(TimerSnapshot.uncheckedName)", to: "\(folder)/\(name.text)")
-        try? files.syncDirectory(folder)
-        Output.write(text: "Snapshot saved at \(folder)/\(name.text)\n")
+        try files.rename("\(directory)/\(TimerSnapshot.uncheckedName)", to: "\(directory)/\(name.text)")
+        try? files.syncDirectory(directory)
+        Output.write(text: "Snapshot saved at \(directory)/\(name.text)\n")
         try prune(location, newest: name, identity)
     }
 

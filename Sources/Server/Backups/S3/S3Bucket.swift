@@ -19,7 +19,7 @@ struct S3Bucket: BackupLocation {
     private let credentials: S3Credentials
     private let bucketURL: String
     /// The prefix of the objects' names. It is empty or ends with a slash.
-    private let folder: String
+    private let keyPrefix: String
 
     init(_ settings: LocationSettings, pause: @escaping BackupPause) throws {
         let parts = settings.address.dropFirst(Self.scheme.count).split(separator: "/").map { String($0) }
@@ -35,7 +35,7 @@ struct S3Bucket: BackupLocation {
         bucketURL =
             settings.s3UsesVirtualHost
             ? "\(transport)\(bucket).\(endpoint.dropFirst(transport.count))" : "\(endpoint)/\(bucket)"
-        folder = parts.dropFirst().map { $0 + "/" }.joined()
+        keyPrefix = parts.dropFirst().map { $0 + "/" }.joined()
         self.settings = settings
         self.pause = pause
         credentials = try S3Credentials(settings)
@@ -52,16 +52,16 @@ struct S3Bucket: BackupLocation {
         // A bucket may have much else, and only the server writes backups there.
         let prefix = prefix.isEmpty ? "martlet-" : prefix
         let root = bucketURL + (settings.s3UsesVirtualHost ? "/" : "")
-        let all = "list-type=2&prefix=" + HTTPSession.escaped(folder + prefix)
+        let all = "list-type=2&prefix=" + HTTPSession.escaped(keyPrefix + prefix)
         func query(after key: String) -> String { "\(all)&start-after=\(HTTPSession.escaped(key))" }
         var found: [LocationEntry] = []
-        var asked = [start.isEmpty ? all : query(after: folder + start)]
+        var asked = [start.isEmpty ? all : query(after: keyPrefix + start)]
         while true {
             let page = try send("GET", "\(root)?\(asked[asked.count - 1])").checked()
             let keys = page.texts(of: "Key")
             let sizes = page.texts(of: "Size")
             for (position, key) in keys.enumerated() {
-                let text = String(key.dropFirst(folder.count))
+                let text = String(key.dropFirst(keyPrefix.count))
                 guard text.hasPrefix(prefix), text > start else { continue }
                 found.append(
                     LocationEntry(text: text, sizeBytes: sizes.count == keys.count ? Int(sizes[position]) : nil))
@@ -137,7 +137,7 @@ struct S3Bucket: BackupLocation {
         if response.code != "NoSuchKey" { try response.checked() }
     }
 
-    private func url(_ name: String) -> String { "\(bucketURL)/\(folder)\(name)" }
+    private func url(_ name: String) -> String { "\(bucketURL)/\(keyPrefix)\(name)" }
 
     /// Sends a signed request. The answer may be a failure.
     private func send(

@@ -42,7 +42,7 @@ package final class Salvage {
         of path: String, logDirectory: String, replacing target: DataDirectory?, progress: @escaping TransferProgress
     ) throws {
         var paths = try Self.paths(path, logDirectory)
-        let folder = parentDirectory(of: files.resolved(paths.store))
+        let storeDirectory = parentDirectory(of: files.resolved(paths.store))
         let isInPlace =
             target.map { [files] in files.resolved($0.layout.store) == files.resolved(paths.store) } ?? false
         if let target, isInPlace, logDirectory.isEmpty { paths.log = target.log }
@@ -56,7 +56,8 @@ package final class Salvage {
         }
         self.logDirectory = paths.log
         self.progress = progress
-        lock = try !isInPlace && files.isDirectory(folder) ? try AdvisoryLock(folder, isShared: true) : nil
+        lock =
+            try !isInPlace && files.isDirectory(storeDirectory) ? try AdvisoryLock(storeDirectory, isShared: true) : nil
         let file = try files.isReachable(paths.store) ? try files.openSkippingDamage(paths.store) : nil
         self.file = file
         progress("examining the store", 0, nil)

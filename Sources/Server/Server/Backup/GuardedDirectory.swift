@@ -58,38 +58,38 @@ final class GuardedDirectory: BackupLocation {
         }
     }
 
-    private let folder: any BackupLocation
+    private let directory: any BackupLocation
     private let path: String
     private let pause: BackupPause
     /// A call that was given up. No other begins until it has returned, so a folder holds one thread at most.
     private var stuck: (call: Call, thread: WorkerThread)?
 
     /// - Parameter pause: Called now and then while a call is under way.
-    init(_ folder: any BackupLocation, path: String, pause: @escaping BackupPause) {
-        self.folder = folder
+    init(_ directory: any BackupLocation, path: String, pause: @escaping BackupPause) {
+        self.directory = directory
         self.path = path
         self.pause = pause
     }
 
-    func names() throws -> [String] { try perform { [folder] _ in try folder.names() } }
+    func names() throws -> [String] { try perform { [directory] _ in try directory.names() } }
 
     func entries(withPrefix prefix: String, after start: String) throws -> [LocationEntry] {
-        try perform { [folder] _ in try folder.entries(withPrefix: prefix, after: start) }
+        try perform { [directory] _ in try directory.entries(withPrefix: prefix, after: start) }
     }
 
     func entries(named names: [String]) throws -> [LocationEntry] {
-        try perform { [folder] _ in try folder.entries(named: names) }
+        try perform { [directory] _ in try directory.entries(named: names) }
     }
 
     func write(_ name: String, chunks next: () throws -> Bytes?) throws {
-        try perform(chunks: next) { [folder] in try folder.write(name, chunks: $0) }
+        try perform(chunks: next) { [directory] in try directory.write(name, chunks: $0) }
     }
 
     func read(_ name: String, range: Range<Int>) throws -> Bytes {
-        try perform { [folder] _ in try folder.read(name, range: range) }
+        try perform { [directory] _ in try directory.read(name, range: range) }
     }
 
-    func remove(_ name: String) throws { try perform { [folder] _ in try folder.remove(name) } }
+    func remove(_ name: String) throws { try perform { [directory] _ in try directory.remove(name) } }
 
     /// Runs `body` on a thread of its own. The chunks that it asks for are made on the caller's thread.
     private func perform<Value>(
