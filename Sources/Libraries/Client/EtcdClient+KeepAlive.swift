@@ -17,10 +17,10 @@ extension EtcdClient {
     /// - Parameter seconds: the time to live, with which the lease has just been granted or renewed.
     package func keepAlive(lease: Int64, seconds: Int64, each: (Renewal) throws -> Void = { _ in }) async throws {
         // The limit keeps deadlines from overflowing.
-        let life = TimeAmount.seconds(min(seconds, 1_000_000_000))
+        let timeToLive = TimeAmount.seconds(min(seconds, 1_000_000_000))
         // Renewing after a third of the time to live leaves time for two attempts.
-        let interval = max(TimeAmount.milliseconds(500), .nanoseconds(life.nanoseconds / 3))
-        var expiry = NIODeadline.now() + life
+        let interval = max(TimeAmount.milliseconds(500), .nanoseconds(timeToLive.nanoseconds / 3))
+        var expiry = NIODeadline.now() + timeToLive
         var pause = interval
         while true {
             try await Task.pause(for: .nanoseconds(pause.nanoseconds))
@@ -30,7 +30,7 @@ extension EtcdClient {
                 let renewal = try await renew(lease: lease, timeout: timeout)
                 try each(renewal)
                 guard renewal.ttl > 0 else { return }
-                (expiry, pause) = (sentAt + life, interval)
+                (expiry, pause) = (sentAt + timeToLive, interval)
             } catch let error as ClientError {
                 pause = .milliseconds(100)
                 if NIODeadline.now() + pause >= expiry { throw error }

@@ -253,7 +253,7 @@ package final class Salvage {
                 bytes = try read(place, of: record)
             } else if let value = search.value(of: listed, applied: source.summary.appliedIndex) {
                 bytes = listed.encoded(value: value)
-                report.mendedCount += 1
+                report.repairedCount += 1
             } else {
                 bytes = listed.encoded(value: placeholder)
                 fallbacks.updateValue(try earlier[listed.key].flatMap(value), forKey: listed.key)

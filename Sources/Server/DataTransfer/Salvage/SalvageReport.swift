@@ -13,7 +13,7 @@ package struct SalvageReport {
 
     package var keyCount = 0
     /// The number of damaged records whose values were in the log.
-    package var mendedCount = 0
+    package var repairedCount = 0
     /// The keys that are not as they were.
     package var fates: [Bytes: Fate] = [:]
     /// Losses that cannot be put down to keys.
