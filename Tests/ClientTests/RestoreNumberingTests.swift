@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func whatIsRepeatedOrUncheckedIsSaid() {
-        #expect(numbering(22, isAlone: true, bump: 0).warning(restoredRevision: 2)?.contains("out again") == true)
+        #expect(numbering(22, isAlone: true, bump: 0).warning(restoredRevision: 2)?.contains("will be reused") == true)
         #expect(numbering(22, isAlone: true, bump: 0).warning(restoredRevision: 22) == nil)
         #expect(numbering(nil, isAlone: true).warning(restoredRevision: 2)?.contains("cannot be read") == true)
         #expect(numbering(nil, isAlone: false).warning(restoredRevision: 2)?.contains("ID is new") == true)

@@ -31,7 +31,7 @@ import Testing
         try fixture.files.remove(fixture.root.path("data/lock"))
         for _ in 1...2 {
             let error = #expect(throws: IOError.self) { _ = try fixture.directory.lock() }
-            #expect(error?.description.contains("an archive of them has no data") == true)
+            #expect(error?.description.contains("an archive of them contains no data") == true)
         }
         try fixture.add("data/member/snap/db=store")
         try fixture.directory.lock().release()
@@ -40,7 +40,7 @@ import Testing
     @Test("a directory of 0.2 warns once that archives must take member")
     func warning() throws {
         let fixture = try DirectoryFixture(["data/store/data.mdb=store", "data/wal/1.wal=log", "data/member=notice"])
-        #expect(try fixture.directory.settle().map { $0.contains("archives and copies must now take") } == [true])
+        #expect(try fixture.directory.settle().map { $0.contains("archives and copies must now include") } == [true])
         #expect(try fixture.directory.settle() == [])
     }
 }

@@ -20,7 +20,7 @@ class Restore(Case):
         schedule, verify = blocks("docs/reference/backups-by-hand.md", "Scheduled backups")
         [host] = self.install(1)
         host.run("systemctl start martlet\n" + SAVE)
-        self.assertIn("The old data are in /var/lib/martlet/before-restore-", host.run(restore))
+        self.assertIn("The old data is in /var/lib/martlet/before-restore-", host.run(restore))
         self.assertEqual((host.run(check), host.run(READ)), ("/state", "saved"))
         self.assertEqual(host.run("find /var/lib/martlet/ ! -user martlet"), "")
 

@@ -134,7 +134,7 @@ extension ReleasedDataTests {
         for server in servers[1...] { try server.launch(["--backup-to", place]) }
         try await expectKeys(of: release + "/backup-peers", at: servers[1...])
         try await eventually("the leader withholds its backups") {
-            servers.contains { $0.logText.contains("writes no backups in clear text") }
+            servers.contains { $0.logText.contains("does not write unencrypted backups") }
         }
         #expect(try FileManager.default.contentsOfDirectory(atPath: place).filter { $0.contains("snapshot") } == [])
         await discard(servers, folder)

@@ -117,12 +117,12 @@ package struct BackupTurn: Sendable {
         facts.unknownRecipients = verdict.unknown.joined(separator: ", ")
         if !verdict.encrypting.isEmpty {
             return .forbidden(
-                "this member writes no backups in clear text, because it lacks the --backup-recipient of "
-                    + "\(facts.withheldFor): give all members the same")
+                "this member does not write unencrypted backups, because it lacks the --backup-recipient of "
+                    + "\(facts.withheldFor): give all members the same recipients")
         }
         if !verdict.unknown.isEmpty {
             return .forbidden(
-                "this member writes no backups in clear text, because member/backup-peers cannot be read, and "
+                "this member does not write unencrypted backups, because member/backup-peers cannot be read, and "
                     + "\(facts.unknownRecipients) may have a --backup-recipient")
         }
         return verdict.isDecided ? nil : .notReady

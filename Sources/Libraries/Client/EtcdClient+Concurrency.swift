@@ -84,7 +84,7 @@ extension EtcdClient {
         while let response = try? await responses.nextMessage(), !response.canceled {
             if !response.events.isEmpty { return }
         }
-        throw ClientError(.unavailable, "the watch has ended")
+        throw ClientError(.unavailable, "the watch was closed")
     }
 
     private func retrying<Result>(_ body: () async throws -> Result) async throws -> Result {

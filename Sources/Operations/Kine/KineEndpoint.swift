@@ -74,7 +74,7 @@ package final class KineEndpoint: KineSource {
         // Newer versions of kine answer with the marker as the API server sees it.
         let marker = try await get(KineRecord.storedMarkerKey, client).kvs
         for pair in marker { try keep(pair) }
-        progress.update("making sure that nothing writes")
+        progress.update("checking that nothing is writing")
         repeat {
             try await Task.pause(for: .milliseconds(500))
             try await checkUnmoved(client)
@@ -110,8 +110,8 @@ package final class KineEndpoint: KineSource {
         let now = try await currentRevision(client)
         guard now != revision else { return }
         throw TransferError(
-            "the revision of \(endpoint) still moves, from \(revision) to \(now): stop every k3s server and all else "
-                + "that writes, and try again")
+            "the revision of \(endpoint) is still changing, from \(revision) to \(now): stop every k3s server and "
+                + "every other writer, and try again")
     }
 
     // MARK: Keys
@@ -131,7 +131,7 @@ package final class KineEndpoint: KineSource {
         }
         guard widest.count > 0 else {
             throw TransferError(
-                "\(endpoint) lists no keys: its database sorts names in an order that is not known here")
+                "\(endpoint) lists no keys: its database sorts names in an unsupported order")
         }
         return widest
     }

@@ -72,7 +72,7 @@ package struct KineExport {
         }
         let saved: SavedSnapshot = try SavedSnapshot(
             path: store, checksHash: false, logDirectory: logDirectory, progress: progress.transfer)
-        guard !saved.hasEtcdFormat else { throw TransferError("\(dataDirectory) is etcd's. \(remedy)") }
+        guard !saved.hasEtcdFormat else { throw TransferError("\(dataDirectory) is an etcd data directory. \(remedy)") }
         if let reason = saved.reasonForGap {
             throw TransferError("\(store) may lack the last writes: \(reason). \(remedy)")
         }
@@ -133,8 +133,8 @@ package struct KineExport {
 
     private static func refusal(_ reason: String) -> TransferError {
         TransferError(
-            "\(reason). To go on, move that file and those whose names begin like it away, or give "
-                + "`martletctl migrate to-kine` the flag --replace")
+            "\(reason). To continue, move aside that file and all files whose names begin with its name, or add "
+                + "--replace to `martletctl migrate to-kine`")
     }
 
     // MARK: Rows

@@ -51,12 +51,12 @@ package struct KineFile: KineSource {
         file = try files.open(path, .readOnly)
         if KineBlock.isBlock(path) {
             throw TransferError(
-                "\(path) has no data, because k3s uses Martlet. The old database is in a folder beside it")
+                "\(path) has no data, because k3s uses Martlet. The old database is in a directory beside it")
         }
         try Self.checkUnused(path)
         stamps = Self.stamps(path)
         guard try file.read(count: Self.magic.count, at: 0).array == Self.magic else {
-            throw TransferError("\(path) is not kine's: it is not a SQLite file")
+            throw TransferError("\(path) is not a kine database: it is not a SQLite file")
         }
         if let journal = try Self.companion(path + "-journal"), try journal.read(count: 1, at: 0) != Bytes([0]) {
             throw TransferError("\(journal.path) has an unfinished write: start and stop kine once, which undoes it")
@@ -69,8 +69,8 @@ package struct KineFile: KineSource {
             }
             if !isWhole {
                 warnings.append(
-                    "Warning: \(log.path) ends within a write, which is left out. That is normal after a crash. "
-                        + "If the file is a copy, it may be incomplete.")
+                    "Warning: \(log.path) ends with an incomplete write, which is ignored. That is normal after a "
+                        + "crash. If the file is a copy, it may be incomplete.")
             }
         }
         progress.update("verifying")
@@ -160,8 +160,8 @@ package struct KineFile: KineSource {
                 lease: "CASE WHEN ttl > 0 THEN 15 ELSE 0 END")
         }
         throw TransferError(
-            "\(path) is not kine's: it has no table \"kine\" with rows. A copy needs the file with the ending -wal, too"
-        )
+            "\(path) is not a kine database: it has no table \"kine\" with rows. If it is a copy, also copy the -wal "
+                + "file")
     }
 
     /// Opens a file that SQLite keeps beside the database; nil if it is missing or empty.

@@ -95,7 +95,7 @@ enum SQLiteLogCheck {
 
     private static func damage(_ file: any File, at offset: Int) -> TransferError {
         TransferError(
-            "\(file.path) is damaged at offset \(offset), and the writes after it are lost. To go on without them, "
+            "\(file.path) is damaged at offset \(offset), and the writes after it are lost. To continue without them, "
                 + "start and stop kine once")
     }
 }

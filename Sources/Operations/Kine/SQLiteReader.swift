@@ -105,8 +105,8 @@ extension TransferError {
     /// A wrong index and a wrong row look alike to SQLite's check, so the user decides.
     static func damage(of path: String, _ reason: String) -> TransferError {
         TransferError(
-            "\(path) is damaged: \(reason). Stop k3s, and keep a copy of that folder. If only an index is damaged, "
-                + "`sqlite3 \(path) REINDEX` mends it. Otherwise `sqlite3 \(path) .recover | sqlite3 NEW` rescues its rows "
-                + "into a file NEW, which can take its place")
+            "\(path) is damaged: \(reason). Stop k3s, and keep a copy of its directory. If only an index is damaged, "
+                + "`sqlite3 \(path) REINDEX` fixes it. Otherwise `sqlite3 \(path) .recover | sqlite3 NEW` rescues its "
+                + "rows into a file NEW, which can replace it")
     }
 }

@@ -88,8 +88,8 @@ package struct BackupInspector {
         let present: String? = host.backupLocation
         guard let location = request.location ?? present ?? backup.settings[Settings.location] else {
             throw CommandError.badArguments(
-                "this host knows no backups. As root, give their location and the recovery file: martletctl restore "
-                    + "LOCATION --key FILE")
+                "no backup location is configured on this host. As root, give the location and the recovery file: "
+                    + "martletctl restore LOCATION --key FILE")
         }
         try checkNoSnapshotOfK3s(at: location, for: host.k3s)
         backup.choice.location = location
@@ -141,7 +141,7 @@ package struct BackupInspector {
         guard !names.isEmpty, names.allSatisfy({ prefixes.contains(where: $0.hasPrefix) }) else { return }
         let file = isFile ? Settings.shellWord(location) : "FILE"
         throw CommandError.failure(
-            "\(location) is no backup of Martlet, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
+            "\(location) is not a Martlet backup, but a snapshot of k3s' etcd. Let k3s restore it, and then move the "
                 + "cluster:\n  systemctl stop k3s; \(k3s.clusterReset) --cluster-reset-restore-path=\(file)\n"
                 + "  systemctl start k3s; martletctl setup\nThe details are in \(HostPath.etcdTrouble)")
     }

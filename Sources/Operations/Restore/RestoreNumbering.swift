@@ -26,8 +26,8 @@ struct RestoreNumbering {
         let step = BackupRetention.revisionBump
         let enough = (UInt64(lead) + UInt64(step / 2)) / UInt64(step) * UInt64(step) + UInt64(step)
         throw .failure(
-            "the old data have reached revision \(revision), but the restored cluster would begin at \(newest + bump) "
-                + "and give out revisions again. Restore every member with --bump-revision \(enough), also those that "
+            "the old data has reached revision \(revision), but the restored cluster would begin at \(newest + bump) "
+                + "and reuse revisions. Restore every member with --bump-revision \(enough), including those that "
                 + "are already restored")
     }
 
@@ -36,7 +36,7 @@ struct RestoreNumbering {
         guard clusterID == old.clusterID, !old.isUnused else { return }
         throw .failure(
             "the restored cluster would have the ID \(clusterID.hex()) of the old one, and accept its members. Restore "
-                + "every member with a new --initial-cluster-token, also those that are already restored")
+                + "every member with a new --initial-cluster-token, including those that are already restored")
     }
 
     /// Says what the restore has given up; nil if the directory held nothing.
@@ -49,7 +49,7 @@ struct RestoreNumbering {
         guard let revision = old.revision, revision > backupRevision, !old.isUnused else { return nil }
         return "the newest backup, of revision \(backupRevision), \(old.isRevisionBound ? "may be" : "is") behind "
             + "the replaced data, which had \(replaced). If you expected more, check that the location is mounted "
-            + "and is the right one, and restore again. The replaced data are kept"
+            + "and is the right one, and restore again. The replaced data is kept"
     }
 
     private var replaced: String {
@@ -68,7 +68,7 @@ struct RestoreNumbering {
         }
         guard revision > restoredRevision else { return nil }
         return
-            "the old data may have reached revision \(revision), so the revisions after \(restoredRevision) are given "
-            + "out again. Restart all clients that watch or cache, or restore again with a --bump-revision above 0"
+            "the old data may have reached revision \(revision), so the revisions after \(restoredRevision) will be "
+            + "reused. Restart all clients that watch or cache, or restore again with a --bump-revision above 0"
     }
 }

@@ -25,7 +25,7 @@ extension SnapshotRestore {
         }
         defer { replacement.abandon() }
         if replacement.hasRolledBack {
-            warn("an earlier restore was interrupted. The old data were put back first")
+            warn("an earlier restore was interrupted. The old data was put back first")
         }
         let directory = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory)
         // With all of these flags, a store that cannot even be opened is not asked for its members.
@@ -87,9 +87,9 @@ extension SnapshotRestore {
         let running = RunningMembers.find(among: others, heldPort: heldPort)
         guard !running.isEmpty else { return }
         throw .failure(
-            "other members of the old cluster still answer: \(running.joined(separator: ", ")). Clients could write to "
-                + "both clusters, and lose those writes. Nothing was changed. Stop the service on those hosts, and run "
-                + "this command again. If only this member is broken, let it join them again instead. To rehearse, "
+            "other members of the old cluster still respond: \(running.joined(separator: ", ")). Clients could write "
+                + "to both clusters, and lose those writes. Nothing was changed. Stop the service on those hosts, and "
+                + "run this command again. If only this member is broken, let it join them again instead. To rehearse, "
                 + "restore into another directory. If those addresses belong to another cluster now, add "
                 + "--ignore-running-members")
     }
@@ -113,8 +113,8 @@ extension SnapshotRestore {
             RunningMembers.find(among: former, heldPort: heldPort).isEmpty
         else {
             return
-                "Old members that run, or start later, go on with their old data: \(names). `martletctl doctor` then "
-                + "reports two clusters"
+                "Old members that are running, or start later, keep serving their old data: \(names). `martletctl "
+                + "doctor` then reports two clusters"
         }
         try failingCommand { try StartMarkers(in: stagedLog, files).clear(.beside) }
         return "Old members that are started serve their old data until they reach this host, and then stop: \(names)"
@@ -141,7 +141,7 @@ extension SnapshotRestore {
             let list = all.flatMap { member in member.peerURLs.map { "\(member.name)=\($0)" } }.sorted()
             throw CommandError.failure(
                 "the cluster has \(all.count) members. Restore each of them with its --name and --initial-cluster "
-                    + "\(list.joined(separator: ",")), or list only this member there to go on alone")
+                    + "\(list.joined(separator: ",")), or list only this member there to continue with a single member")
         }
         let keptName = own.flatMap { $0.name.isEmpty ? nil : $0.name }
         let ownName = name ?? keptName ?? Self.defaultName
@@ -151,7 +151,7 @@ extension SnapshotRestore {
             initialCluster.isEmpty ? alone : initialCluster, own: ownName, advertised: peerURLs)
         guard plan.members.count == 1 || !replacement.hasAuthority else {
             throw CommandError.failure(
-                "this member is of a cluster with join tokens: restore it without --initial-cluster, and add the "
+                "this member belongs to a cluster with join tokens: restore it without --initial-cluster, and add the "
                     + "others with tokens")
         }
     }
@@ -165,7 +165,7 @@ extension SnapshotRestore {
         notes.append(
             replacement.keptDirectories.isEmpty
                 ? "Nothing was replaced: \(plan.dataDirectory) held no data. Check that it is the member's directory"
-                : "The old data are in \(replacement.keptDirectories.joined(separator: " and "))")
+                : "The old data is in \(replacement.keptDirectories.joined(separator: " and "))")
         let all = stored?.all ?? []
         guard plan.members.count == 1, replacement.hasAuthority || all.contains(where: { !$0.key.isEmpty }) else {
             return notes
@@ -174,8 +174,8 @@ extension SnapshotRestore {
             replacement.hasAuthority
                 ? "The cluster's CA is kept, so the clients' certificates stay valid"
                 : "The key of the cluster's CA is not here: put a saved copy of ca.key into member/pki before the "
-                    + "start. Without a copy, start the member with --cluster-init, which makes a new CA; all clients "
-                    + "then need new certificates")
+                    + "start. Without a copy, start the member with --cluster-init, which creates a new CA; all "
+                    + "clients then need new certificates")
         if all.count > 1 {
             notes.append("The member is now alone: start it without --join, and add the others with new tokens")
         }

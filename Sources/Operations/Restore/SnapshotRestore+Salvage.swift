@@ -33,7 +33,7 @@ extension SnapshotRestore {
 
     private static func text(of report: SalvageReport, source: String) -> String {
         var lines = ["Salvaged from \(source): \(report.keyCount) keys."]
-        if report.repairedCount > 0 { lines.append("Damaged values that the log still had: \(report.repairedCount).") }
+        if report.repairedCount > 0 { lines.append("Damaged values recovered from the log: \(report.repairedCount).") }
         if report.isComplete { lines.append("Nothing is lost but the history.") }
         if !report.fates.isEmpty { lines.append("Keys that are not as they were: \(report.fates.count).") }
         lines += report.fates.sorted { $0.key < $1.key }.map { "\($0.value.rawValue)\t\($0.key)" }

@@ -40,8 +40,8 @@ package struct SnapshotRestore {
     package typealias Warn = (String) -> Void
 
     private static let noteOfVolatileMark: String =
-        "The backup has the mark of a volatile store for Leases, so the cluster refuses further members. Unless this is "
-        + "a single server that keeps its Leases in memory, start the member and run `martletctl del "
+        "The backup is marked as using a volatile store for Leases, so the cluster refuses further members. Unless "
+        + "this is a single server that keeps its Leases in memory, start the member and run `martletctl del "
         + "\(HostKey.volatileMark)`"
 
     package static let defaultName = "default"
@@ -133,7 +133,7 @@ package struct SnapshotRestore {
         guard source.isURL || (try? SystemFileSystem().isDirectory(path)) == true else {
             guard target == .newest, chain == nil, history == nil else {
                 throw CommandError.badArguments(
-                    "--to-revision, --to-time, --chain and --history need a backup location (a folder or a bucket), "
+                    "--to-revision, --to-time, --chain and --history need a backup location (a directory or a bucket), "
                         + "not a single file")
             }
             return try failingCommand {
@@ -190,11 +190,14 @@ package struct SnapshotRestore {
         do {
             guard whole.hasSuffix(end) else { throw CommandError.failure("its log is not beside it") }
             guard let etcd = try StoppedEtcd(String(whole.dropLast(end.count))) else {
-                throw CommandError.failure("etcd runs on it")
+                throw CommandError.failure("etcd is using it")
             }
             let copy = try etcd.copy(in: scratch, progress: progress)
             if copy.undecidedCount > 0 {
-                warn(gap + "only the cluster can tell whether the last \(copy.undecidedCount) entries of its log count")
+                warn(
+                    gap
+                        + "only the cluster can tell whether the last \(copy.undecidedCount) entries of its log are "
+                        + "committed")
             }
             return copy.snapshot
         } catch {

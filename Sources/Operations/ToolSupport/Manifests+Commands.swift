@@ -14,7 +14,7 @@ extension CommandError {
 extension Manifests {
     /// Reads the values of `-f`, of which `-` is standard input.
     package static func read(_ paths: [String]) throws(CommandError) -> Manifests {
-        guard !paths.isEmpty else { throw .badArguments("name the manifests with -f FILE, -f FOLDER or -f -") }
+        guard !paths.isEmpty else { throw .badArguments("name the manifests with -f FILE, -f DIRECTORY or -f -") }
         do { return try Manifests(paths: paths, standardInput: { StandardInput.readAll() }) } catch {
             throw CommandError(error)
         }

@@ -65,8 +65,8 @@ enum ConnectionFailures {
         let causes: [(signs: [String], advice: String)] = [
             (
                 ["connection refused", "no such file or directory"],
-                "Check that the member runs (systemctl status martlet), and that --endpoints or ETCDCTL_ENDPOINTS "
-                    + "names one of its client URLs."
+                "Check that the member is running (systemctl status martlet), and that --endpoints or "
+                    + "ETCDCTL_ENDPOINTS names one of its client URLs."
             ),
             (["permission denied"], "Check that this user may open the socket: run the command with sudo."),
             ([": lookup "], "Check the host name in --endpoints or ETCDCTL_ENDPOINTS, and this machine's DNS."),
@@ -82,6 +82,6 @@ enum ConnectionFailures {
         ]
         return causes.first { $0.signs.contains { reason.contains($0) } }?.advice
             ?? "Check that the address is right, the host is up, and no firewall blocks the port. A member that has just "
-            + "started answers only when a majority runs: see journalctl -u martlet."
+            + "started responds only when a majority is running: see journalctl -u martlet."
     }
 }

@@ -28,13 +28,13 @@ struct GlobalOptions: ParsableArguments, Sendable {
     @Option(help: .global("Time limit for connecting."))
     var dialTimeout = GoDuration.seconds(2)
 
-    @Option(help: .global("Time limit for a command, without connecting."))
+    @Option(help: .global("Time limit for a command, not counting the time to connect."))
     var commandTimeout = GoDuration.seconds(5)
 
     @Option(help: .global("Idle time before a ping. Values below 10s count as 10s, and 0 turns pings off."))
     var keepaliveTime = GoDuration.seconds(2)
 
-    @Option(help: .global("Time limit for the answer to a ping."))
+    @Option(help: .global("Time limit for the response to a ping."))
     var keepaliveTimeout = GoDuration.seconds(6)
 
     @Option(help: .global("PEM file with the client's TLS certificate."), completion: .file())
@@ -72,10 +72,10 @@ struct GlobalOptions: ParsableArguments, Sendable {
     @Flag(inversion: .prefixedNo, help: .global("Accept insecure SRV records; used with -d."))
     var insecureDiscovery = true
 
-    @Option(help: .global("Size limit of a request, bytes; 0 for none."))
+    @Option(help: .global("Size limit of a request, in bytes; 0 for none."))
     var maxRequestBytes = 0
 
-    @Option(help: .global("Size limit of an answer, bytes; 0 for 2147483647, the maximum."))
+    @Option(help: .global("Size limit of a response, in bytes; 0 for 2147483647, the maximum."))
     var maxRecvBytes = 0
 
     init() {}
@@ -153,7 +153,7 @@ struct OptionsCommand: ParsableCommand {
         usage: "martletctl options",
         discussion: """
             The environment sets them as well: ETCDCTL_ENDPOINTS for --endpoints, and so on. If neither names an \
-            endpoint, a host that `martletctl setup` has made uses its own member.
+            endpoint, a host configured by `martletctl setup` uses its own member.
             """)
 
     @OptionGroup var global: GlobalOptions

@@ -12,8 +12,8 @@ struct Martletctl: AsyncParsableCommand {
         commandName: ToolName.current.rawValue,
         abstract: "Command line client for Martlet and etcd.",
         discussion: """
-            If something is wrong, start with `martletctl doctor`. Commands that etcdctl has too take etcdctl's flags \
-            and print its output.
+            If something is wrong, start with `martletctl doctor`. Commands that also exist in etcdctl have the same \
+            flags and output.
             """,
         version: Versions.product,
         groupedSubcommands: commandGroups)

@@ -117,7 +117,7 @@ package struct LocationSettings: Sendable {
     /// - Parameter createsDirectory: True to create a missing folder whose parent exists.
     package func open(createsDirectory: Bool, pause: @escaping BackupPause) throws -> any BackupLocation {
         if isBucket { return try S3Bucket(self, pause: pause) }
-        guard !isURL else { throw TransferError("the backup location must be a folder or s3://BUCKET/PREFIX") }
+        guard !isURL else { throw TransferError("the backup location must be a directory or s3://BUCKET/PREFIX") }
         return BackupDirectory(path: address, isCreated: createsDirectory, sparedDirectories: sparedDirectories)
     }
 
@@ -201,7 +201,7 @@ struct BackupDirectory: BackupLocation {
             let cause = error as? IOError
             if cause?.errno == EROFS || (access(path, W_OK) != 0 && errno == EROFS) {
                 throw TransferError(
-                    "\(error). Under systemd, create the folder for the user martlet, add ReadWritePaths=\(path) to "
+                    "\(error). Under systemd, create the directory for the user martlet, add ReadWritePaths=\(path) to "
                         + "[Service] with `systemctl edit martlet`, and restart the member")
             }
             guard cause?.isNoSpace == true || (try? files.freeBytes(path)) ?? .max < Self.roomBytesMin else {

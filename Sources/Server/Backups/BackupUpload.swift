@@ -46,7 +46,7 @@ package final class BackupUpload {
             if plain == nil { receipt = BackupReceipt(name: name, sizeBytes: sizeBytes, sha256: digest.finish()) }
             return chunk
         }
-        guard let receipt else { invariantFailed("a place stores a file only at its end") }
+        guard let receipt else { invariantFailed("a backup location stores a file only after its last chunk") }
         return receipt
     }
 
@@ -67,6 +67,8 @@ package final class BackupUpload {
         guard digest.finish() != receipt.sha256 else { return }
         try? location.remove(name.text)
         throw Mismatch(
-            description: "\(name.text) was stored wrongly: \(sizeBytes) bytes were sent, \(count) others read")
+            description:
+                "\(name.text) was stored wrongly: \(sizeBytes) bytes were sent, but \(count) different bytes were read "
+                + "back")
     }
 }

@@ -95,7 +95,7 @@ package struct IncrementalFile: Equatable, Sendable {
     static var oversize: TransferError {
         TransferError("it is larger than \(bytesMax >> 20) MiB, the limit for an incremental file")
     }
-    private static var damage: TransferError { TransferError("it is cut off or damaged") }
+    private static var damage: TransferError { TransferError("it is truncated or damaged") }
 
     private static func content(of file: [UInt8]) throws -> [UInt8] {
         var (input, trailer) = (Input(rest: file.dropLast(4)), Input(rest: file.suffix(4)))

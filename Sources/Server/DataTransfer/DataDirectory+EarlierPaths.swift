@@ -51,8 +51,10 @@ extension DataDirectory {
         else { return }
         throw IOError(
             .exists, layout.member, errno: ENOENT,
-            detail: "store and wal are only links into that folder, so an archive of them has no data: unpack one that "
-                + "has the folder member, or restore a snapshot. To start without data, empty \(layout.directory)")
+            detail:
+                "store and wal are only symlinks into that directory, so an archive of them contains no data: unpack "
+                + "one that contains the member directory, or restore a snapshot. To start without data, empty "
+                + "\(layout.directory)")
     }
 
     /// Returns whether the store is where versions 0.1 and 0.2 keep it, and `member` has none.
@@ -99,15 +101,15 @@ extension DataDirectory {
     private func conflict(_ path: String, with expectedPath: String, isUsed: Bool) -> TransferError {
         if isUsed {
             return TransferError(
-                "\(layout.directory) holds different data in \(path) and in \(expectedPath): move away those that you do "
-                    + "not want")
+                "\(layout.directory) holds different data in \(path) and in \(expectedPath): move aside the copy that "
+                    + "you do not want")
         }
         let directory = path == layout.earlierLog ? path : layout.earlierSnap
         let remedy =
             path == layout.earlierStore
-            ? "move it to \(layout.store)" : "move, link or mount \(directory) there"
+            ? "move it to \(layout.store)" : "move, symlink or mount \(directory) there"
         return TransferError(
-            "\(path) holds data, but a member keeps these in \(expectedPath): to use them, \(remedy). To start without "
-                + "them, empty \(directory)")
+            "\(path) holds data, but a member keeps its data in \(expectedPath): to use it, \(remedy). To start "
+                + "without it, empty \(directory)")
     }
 }

@@ -81,8 +81,8 @@ package struct DataDirectory {
         }
         if try LayoutMove(self).runIfDue() {
             done.append(
-                "moved the member's files into \(layout.member): archives and copies must now take that folder, because "
-                    + "store and wal are only links")
+                "moved the member's files into \(layout.member): archives and copies must now include that directory, "
+                    + "because store and wal are only symlinks")
         }
         try clearEarlierPaths()
         return done + (try noteUnusedLog())
@@ -144,7 +144,7 @@ package struct DataDirectory {
         if logFlag.isEmpty, !hasLinkToLog { paths.append(layout.earlierLog) }
         for path in paths {
             guard let target = files.linkTarget(path), try !files.isReachable(path) else { continue }
-            throw TransferError("\(path) is a link to \(target), which does not exist")
+            throw TransferError("\(path) is a symlink to \(target), which does not exist")
         }
     }
 }

@@ -142,19 +142,19 @@ package enum DataDirectoryRestore {
 
     private static func checkAbsent(_ plan: Plan, _ fileSystem: any FileSystem) throws(StartError) {
         guard plan.members.contains(where: { $0.id == plan.memberID }) else {
-            throw StartError("the member is not one of the cluster's")
+            throw StartError("the member does not belong to the cluster")
         }
         try checkFinished(in: plan.dataDirectory, fileSystem)
         if !isEmpty(plan.dataDirectory, fileSystem) {
             throw StartError(
                 "data-dir \"\(plan.dataDirectory)\" not empty or could not be read. Choose an empty directory, or "
-                    + "stop its member and move the directory away. To restore over the data of a stopped member, add "
+                    + "stop its member and move the directory aside. To restore over the data of a stopped member, add "
                     + "--replace to `snapshot restore`")
         }
         if !plan.walDirectory.isEmpty, !isEmpty(plan.walDirectory, fileSystem) {
             throw StartError(
                 "wal-dir \"\(plan.walDirectory)\" not empty or could not be read. Choose an empty directory, or stop "
-                    + "its member and move the directory away. To restore over the data of a stopped member, add "
+                    + "its member and move the directory aside. To restore over the data of a stopped member, add "
                     + "--replace to `snapshot restore`")
         }
     }

@@ -92,13 +92,13 @@ package final class DirectoryReplacement {
     private func prepare() throws {
         for path in [layout.directory, layout.member, layout.snap, directory.log] {
             guard let target = files.linkTarget(path), try !files.isReachable(path) else { continue }
-            throw TransferError("\(path) is a link to \(target), which does not exist")
+            throw TransferError("\(path) is a symlink to \(target), which does not exist")
         }
         try refuseDirectoryOfMember()
         try createDirectory(layout.directory)
         let hadLock = isPresent(layout.lock)
         let holder = try? files.contents(layout.lock)
-        let running = TransferError("a member runs in \(layout.directory): stop it first")
+        let running = TransferError("a member is running in \(layout.directory): stop it first")
         // Not `directory.lock()`, which refuses an archive of bare links: a restore is the way out of that.
         do { lock = try DirectoryLock(layout) } catch { throw error.errno == EWOULDBLOCK ? running : error }
         undo.append { [files, layout] in

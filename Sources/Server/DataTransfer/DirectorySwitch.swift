@@ -62,7 +62,8 @@ struct DirectorySwitch {
     func run(_ write: () throws -> Void) throws -> String {
         if let target = files.linkTarget(layout.store) {
             throw TransferError(
-                "\(layout.store) is a link to \(target): put the file itself there, and link \(layout.snap) instead")
+                "\(layout.store) is a symlink to \(target): put the file itself there, and symlink \(layout.snap) "
+                    + "instead")
         }
         try discard()
         do {

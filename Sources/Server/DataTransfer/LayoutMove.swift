@@ -71,7 +71,7 @@ struct LayoutMove {
         // A full disk leaves the notice empty.
         let text = try files.open(layout.member, .readOnly).read(count: Self.noticeStart.count, at: 0).array
         guard text.isEmpty || text.elementsEqual(Self.noticeStart) else {
-            throw TransferError("\(layout.member) is a file, but must be the member's folder: move it away")
+            throw TransferError("\(layout.member) is a file, but must be the member's directory: move it aside")
         }
         return true
     }
@@ -152,8 +152,8 @@ struct LayoutMove {
             try !files.haveEqualContents(layout.earlierStore, layout.store)
         else { return }
         throw TransferError(
-            "\(layout.directory) holds different data in \(layout.earlierStore) and in \(layout.store): move away "
-                + "those that you do not want")
+            "\(layout.directory) holds different data in \(layout.earlierStore) and in \(layout.store): move aside the "
+                + "copy that you do not want")
     }
 
     private func moveLog() throws {

@@ -55,6 +55,7 @@ extension StoreFile {
             hardState: log.hardState, entries: log.entries)
         backend = copy
         return member.undecided.allSatisfy(\.payload.isEmpty)
-            ? nil : "only the cluster can tell whether the last \(member.undecided.count) entries of its log count"
+            ? nil
+            : "only the cluster can tell whether the last \(member.undecided.count) entries of its log are committed"
     }
 }

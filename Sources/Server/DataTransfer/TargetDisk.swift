@@ -62,8 +62,8 @@ package struct TargetDisk {
     private func full(_ detail: String) -> TargetDiskFailure {
         TargetDiskFailure(
             description:
-                "the disk of \(directory) has no room for the restore: \(detail). Make room there. A restore from "
-                + "a backup location or an encrypted file also needs a temporary copy of the store, which TMPDIR can "
-                + "put on another disk")
+                "the disk of \(directory) has too little space for the restore: \(detail). Free some space there. A "
+                + "restore from a backup location or an encrypted file also needs a temporary copy of the store, which "
+                + "TMPDIR can put on another disk")
     }
 }

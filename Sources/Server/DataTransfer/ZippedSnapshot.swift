@@ -64,7 +64,7 @@ struct ZippedSnapshot {
         let directory = try TemporaryDirectory("unzip")
         let parent = parentDirectory(of: directory.path)
         guard try files.freeBytes(directory.path) > UInt64(sizeBytes) else {
-            throw problem("needs \(sizeBytes) free bytes in \(parent); set TMPDIR to a directory with more room")
+            throw problem("needs \(sizeBytes) free bytes in \(parent); set TMPDIR to a directory with more space")
         }
         let file = try files.open(directory.path("snapshot"), .createExclusive)
         directory.remove()
@@ -149,7 +149,7 @@ struct ZippedSnapshot {
         Int(clamping: bytes[offset..<offset + count].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
     }
 
-    private var damaged: TransferError { problem("is damaged or cut off") }
+    private var damaged: TransferError { problem("is damaged or truncated") }
 
     private func problem(_ text: String) -> TransferError { TransferError("the ZIP archive \(archive.path) \(text)") }
 }

@@ -36,7 +36,7 @@ struct BoltReader {
         self.header = header
         let size = try file.size()
         guard header.pageCount <= size / header.pageBytes else {
-            throw EtcdFormatError("\(file.path) is cut off at offset \(size): it needs \(header.pageCount) pages")
+            throw EtcdFormatError("\(file.path) is truncated at offset \(size): it needs \(header.pageCount) pages")
         }
         var roots: [Bytes: Bytes] = [:]
         try forEachRow(below: try node(at: header.root)) { row in

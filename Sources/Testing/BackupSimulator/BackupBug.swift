@@ -13,9 +13,9 @@ package enum BackupBug: String, CaseIterable, Sendable {
     /// A description in one line.
     package var summary: String {
         switch self {
-        case .trustSizes: "does not notice a backup's file that was cut short"
+        case .trustSizes: "does not notice a truncated backup file"
         case .forgetLag: "forgets the lag of the backups at a restart"
-        case .endAncestors: "takes every restore for the end of a history, also a rehearsal"
+        case .endAncestors: "treats every restore as the end of a history, even a rehearsal"
         case .ignoreSettings: "removes backups that another member's settings keep"
         case .keepEnded: "keeps all backups of an ended history, until the location is full"
         }

@@ -36,7 +36,7 @@ extension BackupChecker {
             BackupViolation(checker: "removal", message: "\(member.title) removes \(name.text), \(reason)")
         }
         guard let own = position(of: name, in: cluster) else {
-            throw violation("which is of another branch, or of a history that nobody has ended")
+            throw violation("which belongs to another branch, or to a history that nobody has ended")
         }
         let others: [(name: BackupName, position: Position)] = process.seen.compactMap { other in
             guard other.kind == .snapshot, other != name, let otherPosition = position(of: other, in: cluster) else {
@@ -47,7 +47,7 @@ extension BackupChecker {
         let later = others.filter { $0.position >= own }
         if let end = cluster.past.ends.first(where: { $0.history == name.history }) {
             if process.seen.contains(where: { $0.history == end.history && $0.end.index > end.last }) {
-                throw violation("although that history has gone on")
+                throw violation("although that history has continued")
             }
             let isContained = cluster.past.contained[end.history]?.has(name.end.entry) ?? false
             if !isContained, !stored.isBad, !later.contains(where: { $0.name.history == end.history }) {
@@ -75,7 +75,8 @@ extension BackupChecker {
         guard location.usedBytes - needless + SimulatedLocation.snapshotBytes <= location.capacityBytes else { return }
         throw BackupViolation(
             checker: "room",
-            message: "\(member.title) has found no room for \(world.now - refusedSince) ms, although \(needless) bytes "
+            message:
+                "\(member.title) has found no space for \(world.now - refusedSince) ms, although \(needless) bytes "
                 + "are needless, and \(location.usedBytes) of \(location.capacityBytes) are used")
     }
 

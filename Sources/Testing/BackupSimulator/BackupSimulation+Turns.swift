@@ -157,7 +157,7 @@ extension BackupSimulation {
         finish(lane, of: member, after: milliseconds) { [self] in
             guard location.faults.isDisjoint(with: [.isDown, .hangs]) else {
                 location.noteHidden(at: now, until: now)
-                return .failed(BackupFailure(.other, "the location does not answer"))
+                return .failed(BackupFailure(.other, "the location does not respond"))
             }
             return body()
         }
@@ -198,7 +198,7 @@ extension BackupSimulation {
             process.unverified.insert(name.text)
         }
         guard location.faults.contains(.losesResponses) else { return .written(receipt) }
-        return .failed(BackupFailure(.other, "no answer", receipt: receipt))
+        return .failed(BackupFailure(.other, "no response", receipt: receipt))
     }
 
     private func verify(_ receipt: BackupReceipt, _ process: SimulatedProcess) -> BackupEvent {

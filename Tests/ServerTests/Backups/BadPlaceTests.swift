@@ -109,7 +109,7 @@ extension ServerTests {
                 let log = try await Tool.run(["backup", "log", place.path, "--since", time])
                 #expect(
                     log.output.contains("/unset") && log.output.contains("/after") && !log.output.contains("/before"))
-                #expect(log.errors.contains("--since takes everything after revision 2"))
+                #expect(log.errors.contains("--since includes everything after revision 2"))
                 #expect(try await restore(place.path, "--to-time", "1s ago").errors.contains("this machine's clock"))
                 let late = try await restore(place.path, "--to-time", UTCTime.text(UTCTime.now + 86_400))
                 #expect(late.output.contains("Restored revision 4 ") && late.errors.contains("after the newest backup"))

@@ -182,7 +182,7 @@ extension ServerTests {
             let path = "\(place)/\(incrementalFiles[1].text)"
             let own = try #require(FileManager.default.contents(atPath: path))
             let foreign = FileManager.default.contents(atPath: "\(place)/\(incrementalFiles[0].text)")
-            for (content, word) in [(own.dropLast(), "cut off"), (foreign, "foreign"), (nil, "missing")]
+            for (content, word) in [(own.dropLast(), "truncated"), (foreign, "wrong file"), (nil, "missing")]
                 as [(Data?, String)]
             {
                 try FileManager.default.removeItem(atPath: path)

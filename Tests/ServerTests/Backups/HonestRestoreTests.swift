@@ -54,7 +54,7 @@ extension ServerTests {
                 }
                 let own = try #require(backupChains(in: place.path).first?.history).hex(width: 16)
                 let refusal = try await replace(place.server, from: place.path)
-                #expect(refusal.exitStatus == 1 && refusal.errors.contains("belong to history \(own)"), "\(refusal)")
+                #expect(refusal.exitStatus == 1 && refusal.errors.contains("belongs to history \(own)"), "\(refusal)")
                 #expect(
                     ["; members ", "; 2 keys", "; 5 keys"].allSatisfy { refusal.errors.contains($0) }, "\(refusal)")
                 let list = try await Tool.succeed(["backup", "list", place.path, "--histories", "-w", "json"])
@@ -81,10 +81,10 @@ extension ServerTests {
                 let own = try await replace(place.server, from: place.path, "--to-revision", "2")
                 #expect(own.exitStatus == 0 && !own.errors.contains("Warning"), "\(own)")
                 let other = try await replace(place.server, from: foreign, "--to-revision", "5")
-                #expect(other.exitStatus == 0 && other.errors.contains("the data to replace belong to"), "\(other)")
+                #expect(other.exitStatus == 0 && other.errors.contains("the data to replace belongs to"), "\(other)")
                 // The data are of that cluster now.
-                #expect(try await !replace(place.server, from: foreign).errors.contains("belong to"))
-                #expect(try await replace(place.server, from: place.path).errors.contains("belong to"))
+                #expect(try await !replace(place.server, from: foreign).errors.contains("belongs to"))
+                #expect(try await replace(place.server, from: place.path).errors.contains("belongs to"))
             }
         }
 
@@ -130,7 +130,8 @@ extension ServerTests {
                     let errors = try await Shell.run(
                         [try Binaries.martlet() + "ctl"] + words, environment: ["TMPDIR": scratch]
                     ).errors
-                    #expect(errors.contains("the disk of \(disk.folder.root) has no room"), "\(words): \(errors)")
+                    #expect(
+                        errors.contains("the disk of \(disk.folder.root) has too little space"), "\(words): \(errors)")
                     #expect(!errors.contains("problem") && fileNames(in: disk.folder.root).isEmpty, "\(errors)")
                 }
                 try await disk.remove()
@@ -175,7 +176,7 @@ extension ServerTests {
                 await members.servers[0].terminate()
                 let before = fileNames(in: members.dataDirectory(0))
                 let refusal = try await Tool.run(alone(0))
-                #expect(refusal.exitStatus == 1 && refusal.errors.contains("still answer: m2 at"), "\(refusal)")
+                #expect(refusal.exitStatus == 1 && refusal.errors.contains("still respond: m2 at"), "\(refusal)")
                 #expect(fileNames(in: members.dataDirectory(0)) == before)
                 try await Tool.succeed(alone(0) + ["--ignore-running-members"])
                 await members.servers[1].terminate()

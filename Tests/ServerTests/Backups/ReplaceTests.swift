@@ -39,7 +39,7 @@ extension ServerTests {
                 let identity = "The member is m1 at http://127.0.0.1:\(server.peerPort)\n"
                 try await members.start()
                 try await save(server, to: file)
-                #expect(try await Tool.run(command).errors.contains("a member runs in \(data)"))
+                #expect(try await Tool.run(command).errors.contains("a member is running in \(data)"))
                 await server.terminate()
 
                 let whole = try #require(FileManager.default.contents(atPath: file))
@@ -51,7 +51,7 @@ extension ServerTests {
 
                 let output = try await Tool.succeed(command)
                 let kept = try #require(fileNames(in: data).first { $0.hasPrefix("before-restore-") })
-                #expect(output.contains(identity) && output.contains("The old data are in \(data)/\(kept)\n"))
+                #expect(output.contains(identity) && output.contains("The old data is in \(data)/\(kept)\n"))
                 try await server.start()
                 #expect(try await value(server) == "saved")
                 await server.terminate()
@@ -93,7 +93,7 @@ extension ServerTests {
                 #expect(third.first > second.last + 999_999_999 && !third.errors.contains("Warning"), "\(third)")
 
                 let unbumped = try await round("--bump-revision=0")
-                #expect(unbumped.errors.contains("are given out again"))
+                #expect(unbumped.errors.contains("will be reused"))
                 try Data("damaged".utf8).write(to: URL(fileURLWithPath: data + "/member/snap/db"))
                 let blind = try await round("--bump-revision=0")
                 #expect(blind.errors.contains("the old store cannot be read"))

@@ -121,7 +121,7 @@ extension ServerTests {
                 #expect(try await save(server, to: timer).exitStatus == 0)
                 #expect(backups(in: place.path).contains(old) == stays)
                 #expect(backups(in: timer).contains(oldOfTimer) == stays)
-                #expect(server.logText.contains("has gone on writing backups") == (ending == .clone))
+                #expect(server.logText.contains("has continued to write backups") == (ending == .clone))
                 guard ending == .rehearsal else { return }
 
                 let remove = ["backup", "remove", place.path, "--history", history.hex(width: 16)]

@@ -179,7 +179,7 @@ extension ServerTests {
                 try Data("text".utf8).write(to: URL(filePath: folder.path("text")))
                 try await expectRefusal(folder.path("text"), "not a SQLite file", in: folder)
                 let other = try await make("CREATE TABLE kine (id, name); INSERT INTO kine VALUES (1, 2);", in: folder)
-                try await expectRefusal(other, "is not kine's", in: folder)
+                try await expectRefusal(other, "is not a kine database", in: folder)
 
                 let killed = try await make(script, in: folder)
                 for offset in [13, 30_000] {
@@ -188,7 +188,7 @@ extension ServerTests {
                     try flip(killed + "-wal", at: offset)
                 }
                 try FileManager.default.removeItem(atPath: killed + "-wal")
-                try await expectRefusal(killed, "needs the file with the ending -wal", in: folder)
+                try await expectRefusal(killed, "also copy the -wal file", in: folder)
 
                 let closed = try await make(script, in: folder, isKilled: false)
                 let bytes = try Data(contentsOf: URL(filePath: closed))
@@ -210,7 +210,7 @@ extension ServerTests {
                 try flip(path + "-wal", at: try Data(contentsOf: URL(filePath: path + "-wal")).count - 1)
                 #expect(lines(try await move(path, to: members).kvs) == Self.expected)
                 let again = try await Tool.run(["migrate", "from-kine", path, "--data-dir", members.folder.path("b")])
-                #expect(again.exitStatus == 0 && again.errors.contains("ends within a write"))
+                #expect(again.exitStatus == 0 && again.errors.contains("ends with an incomplete write"))
             }
         }
 
@@ -353,7 +353,7 @@ extension ServerTests {
                     }
                 }
                 defer { writer.cancel() }
-                try await kine.serving { try await expectRefusal($0, "still moves", in: server.folder) }
+                try await kine.serving { try await expectRefusal($0, "is still changing", in: server.folder) }
             }
         }
     }

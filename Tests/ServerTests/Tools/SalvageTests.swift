@@ -158,7 +158,7 @@ extension ServerTests {
             let output = try await Tool.succeed([
                 "snapshot", "restore", "--salvage", data.path, "--data-dir", data.path, "--replace",
             ])
-            #expect(output.contains("Nothing is lost") && output.contains("The old data are in"), "\(output)")
+            #expect(output.contains("Nothing is lost") && output.contains("The old data is in"), "\(output)")
             try await source.server.start()
             #expect(try await source.server.asRoot(Salvages.values) == source.values)
             await source.server.discard()

@@ -92,7 +92,7 @@ extension ServerTests {
             }
             for bytes in damaged + [whole.prefix(4), whole.dropLast(30)] {
                 try bytes.write(to: URL(fileURLWithPath: archive))
-                try await expectRefusal(archive, "damaged or cut off")
+                try await expectRefusal(archive, "damaged or truncated")
             }
         }
     }

@@ -270,7 +270,7 @@ extension ServerTests {
             try FileManager.default.createDirectory(atPath: part, withIntermediateDirectories: true)
             let notEmpty: String =
                 "not empty or could not be read. Choose an empty directory, or stop its member and move the "
-                + "directory away. To restore over the data of a stopped member, add --replace to `snapshot restore`"
+                + "directory aside. To restore over the data of a stopped member, add --replace to `snapshot restore`"
             let cases: [([String], Int32, String)] = [
                 (
                     [saved.path, "--data-dir", folder.path("y/")], 1,
@@ -337,7 +337,7 @@ extension ServerTests {
             let cases: [(Data, [String], String)] = [
                 (Data(count: 512) + whole.dropFirst(512), [], "expected sha256"),
                 (whole.dropLast(32), [], "snapshot missing hash"),
-                (whole.prefix(3 * 4096), ["--skip-hash-check"], "is cut off at offset 12288"),
+                (whole.prefix(3 * 4096), ["--skip-hash-check"], "is truncated at offset 12288"),
                 (whole.prefix(8192) + Data(count: whole.count), ["--skip-hash-check"], "is damaged: page"),
             ]
             for (bytes, flags, reason) in cases {

@@ -12,7 +12,7 @@ package struct BackupHistory: Sendable, CustomStringConvertible {
         package var description: String {
             "the changes of the revisions \(start.revision + 1) to \(end.revision) are not in the backups, between "
                 + "\(UTCTime.text(start.seconds)) and \(UTCTime.text(end.seconds))"
-                + (snapshotCount > 0 ? "; that time has only snapshots" : "")
+                + (snapshotCount > 0 ? "; only snapshots exist for that period" : "")
         }
     }
 

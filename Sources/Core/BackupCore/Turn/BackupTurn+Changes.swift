@@ -220,7 +220,7 @@ extension BackupTurn {
     }
 
     private mutating func noteSent(_ receipt: BackupReceipt, isRead: Bool) -> BackupAction {
-        guard var link = changes.link.take() else { invariantFailed("a piece belongs to a chain") }
+        guard var link = changes.link.take() else { invariantFailed("an incremental file belongs to a chain") }
         if isRead {
             link.unreadSince = nil
         } else {

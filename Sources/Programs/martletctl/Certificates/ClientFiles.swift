@@ -15,10 +15,11 @@ struct ClientFiles {
     init(name: String, directory: String) throws(CommandError) {
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:@".contains($0)) }
         guard isPlain, (1...64).contains(name.count) else {
-            throw .badArguments("a name has 1 to 64 letters, digits and characters of -_.:@")
+            throw .badArguments("a name must consist of 1 to 64 letters, digits or the characters -_.:@")
         }
         guard name != "root", name != "ca" else {
-            throw .badArguments("the names root and ca are those of the administrator and the CA: choose another name")
+            throw .badArguments(
+                "the names root and ca are reserved for the administrator and the CA: choose another name")
         }
         self.name = name
         self.directory = directory
@@ -53,7 +54,7 @@ struct ClientFiles {
                 try await $0.issue("certificate", for: ttl, "&name=\(name)&key=\(publicKey)")
             }
             let parts = response.split(separator: "\n\n").map { Array(($0.hasSuffix("\n") ? $0 : $0 + "\n").utf8) }
-            guard parts.count == 2 else { throw CommandError.failure("the member's answer cannot be read") }
+            guard parts.count == 2 else { throw CommandError.failure("the member's response cannot be read") }
             try store(root: parts[1])
             let newEnd = try PeerCertificate(pem: parts[0]).notAfter
             if let end, end > newEnd, !mayShorten || isBehind(memberTime: newEnd - Int64(ttl.seconds)) {
@@ -82,7 +83,7 @@ struct ClientFiles {
         if access(root, F_OK) == 0 {
             let new = try PeerCertificate(pem: pem)
             guard let old = try? PeerCertificate(file: root), old.publicKey == new.publicKey else {
-                throw CommandError(.io, "\(root) is not this cluster's: move it away, or choose another --out-dir")
+                throw CommandError(.io, "\(root) is not this cluster's CA: move it aside, or choose another --out-dir")
             }
             if old.isSigned(by: new) { return }
         }

@@ -37,7 +37,8 @@ struct Renewal: Report {
     init(reading path: String) throws {
         try self.init(json: try SecretFile.read(path))
         guard !directory.isEmpty, (1...Int(Int64.max / 1_000_000_000)).contains(ttlSeconds), !endpoints.isEmpty else {
-            throw CommandError.failure("the record is damaged: remove it, and issue the certificate again with --renew")
+            throw CommandError.failure(
+                "the renewal record is damaged: remove it, and issue the certificate again with --renew")
         }
     }
 

@@ -10,8 +10,8 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
         commandName: "accept-data-loss",
         abstract: "Let a member vote again although it has lost its write-ahead log and cannot recover",
         discussion: """
-            Run it on that member's host, whether the member runs or not. Acknowledged writes that none of the running \
-            members has are lost, and a member that comes back with them stops.
+            Run it on that member's host, whether or not the member is running. Acknowledged writes that none of the \
+            running members has are lost, and a member that comes back with them stops.
             """)
 
     @Option(help: "The member's data directory.")
@@ -26,12 +26,14 @@ struct AcceptDataLossCommand: AsyncParsableCommand {
         guard !dataDir.isEmpty else { throw CommandError.badArguments("--data-dir is required") }
         let directory = DataDirectory(dataDir, logDirectory: walDir).log
         let log = LostLog(in: directory, SystemFileSystem())
-        guard try log.isRecovering() else { throw CommandError.failure("no member recovers its log in \(directory)") }
+        guard try log.isRecovering() else {
+            throw CommandError.failure("no member is recovering its log in \(directory)")
+        }
         try log.acceptLoss()
         print("The member votes again. Acknowledged writes that none of the running members has are lost.")
         guard try log.wasEmpty() else { return }
         Output.error(
             "Warning: this member's disk was empty, so it serves only after another member has sent it the data. If no "
-                + "member has any, its log says how to begin a new cluster")
+                + "member has any, its log says how to create a new cluster")
     }
 }

@@ -10,12 +10,12 @@ import MartletTransportSecurity
 
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Make join tokens", subcommands: [TokenCreateCommand.self])
+        commandName: "token", abstract: "Create join tokens", subcommands: [TokenCreateCommand.self])
 }
 
 /// The options of the commands that print a token.
 struct TokenOptions: ParsableArguments {
-    @Option(help: "The time for which the token is valid.")
+    @Option(help: "How long the token is valid.")
     var ttl = GoDuration.seconds(3600)
 
     @Flag(help: "Print only the token.")
@@ -45,7 +45,7 @@ struct TokenCreateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Print a token with which one server joins the cluster")
 
-    @Flag(help: "For the third vote of two servers: a member that leads only until a server can.")
+    @Flag(help: "Create a token for a store-only member, the third vote of two servers.")
     var storeOnly: Bool = false
 
     @OptionGroup var token: TokenOptions
@@ -67,7 +67,7 @@ struct MemberReplaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace", abstract: "Print a join token for a server that replaces a member",
         usage: "martletctl member replace NAME [<options>]",
-        discussion: "A member that is down is removed when the new server joins. A member that runs stays until the "
+        discussion: "A member that is down is removed when the new server joins. A running member stays until the "
             + "new one votes.")
 
     @Argument(help: ArgumentHelp("The member's name, or its ID in hexadecimal.", valueName: "name"))
@@ -97,13 +97,14 @@ struct MemberReplaceCommand: AsyncParsableCommand {
         }
         token.write(
             response,
-            after: "Within \(token.ttl), start the successor of member \(id) with an empty data directory and --join:")
+            after:
+                "Within \(token.ttl), start the replacement for member \(id) with an empty data directory and --join:")
     }
 }
 
 struct CertificateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "certificate", abstract: "Make and renew certificates for clients",
+        commandName: "certificate", abstract: "Issue and renew certificates for clients",
         subcommands: [CertificateIssueCommand.self, CertificateRenewCommand.self])
 }
 
@@ -112,23 +113,23 @@ struct CertificateIssueCommand: AsyncParsableCommand {
         commandName: "issue", abstract: "Write NAME.crt, NAME.key and ca.crt for a client, such as an API server",
         usage: "martletctl certificate issue NAME [<options>]",
         discussion: """
-            The key is made here and is not sent. An existing NAME.key is kept, so the same command renews. If the \
-            member's clock is behind, a certificate is not replaced by one that expires earlier.
+            The key is generated locally and is never sent. An existing NAME.key is kept, so the same command renews \
+            the certificate. If the member's clock is behind, a certificate is not replaced by one that expires earlier.
             """)
 
     @Argument(help: ArgumentHelp("The common name, and the user if authentication is enabled.", valueName: "name"))
     var words: [String] = []
 
-    @Option(help: "The folder for the files.")
+    @Option(help: "The directory to write the files to.")
     var outDir = "."
 
-    @Option(help: "The time for which the certificate is valid.")
+    @Option(help: "How long the certificate is valid.")
     var ttl = GoDuration.seconds(365 * 86_400)
 
     @Flag(help: "Keep the certificate valid: record it for `certificate renew`, which the package's timer runs.")
     var renew = false
 
-    @Option(help: "The folder of the records.", completion: .directory)
+    @Option(help: "The directory of the renewal records.", completion: .directory)
     var renewalsDir = Renewal.defaultDirectory
 
     @OptionGroup var global: GlobalOptions
@@ -153,7 +154,7 @@ struct CertificateIssueCommand: AsyncParsableCommand {
         let isTimed = renewalsDir == Renewal.defaultDirectory && access(Renewal.enabledTimer, F_OK) == 0
         Output.write(
             text: isTimed
-                ? "martlet-renew.timer renews it when half of its time has passed.\n"
+                ? "martlet-renew.timer renews it when half of its lifetime has passed.\n"
                 : "No timer renews it yet. Run this every hour: martletctl certificate renew --renewals-dir \(renewalsDir)\n"
         )
     }
@@ -163,11 +164,11 @@ struct CertificateRenewCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "renew", abstract: "Renew the certificates that were issued on this host with --renew",
         discussion: """
-            A certificate is renewed when half of its time has passed. The command uses the endpoints and the \
+            A certificate is renewed when half of its lifetime has passed. The command uses the endpoints and the \
             administrator's files with which the certificate was issued.
             """)
 
-    @Option(help: "The folder of the records.", completion: .directory)
+    @Option(help: "The directory of the renewal records.", completion: .directory)
     var renewalsDir = Renewal.defaultDirectory
 
     @OptionGroup var global: GlobalOptions

@@ -5,9 +5,10 @@ import MartletToolSupport
 
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backup", abstract: "Inspect the backups in a folder or a bucket",
-        discussion: "LOCATION is the folder or s3://BUCKET/PREFIX that the server has as "
-            + "--backup-to. `snapshot restore LOCATION` restores the backups.",
+        commandName: "backup", abstract: "Inspect the backups in a directory or a bucket",
+        discussion:
+            "LOCATION is the directory or s3://BUCKET/PREFIX in the server's --backup-to. `snapshot restore LOCATION` "
+            + "restores the backups.",
         subcommands: [
             BackupListCommand.self, BackupVerifyCommand.self, BackupLogCommand.self, BackupSaveCommand.self,
             BackupRemoveCommand.self,
@@ -16,11 +17,11 @@ struct BackupCommand: ParsableCommand {
 
 struct BackupListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the spans of time that can be restored",
-        discussion: "The list is made from the names of the files alone. `backup verify` reads their contents. "
-            + "--histories restores the newest state of each history, and needs room for it in TMPDIR.")
+        commandName: "list", abstract: "List the time ranges that can be restored",
+        discussion: "The list is based only on file names. `backup verify` reads the files' contents. "
+            + "--histories restores the newest state of each history, and needs space for it in TMPDIR.")
 
-    @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
+    @Argument(help: ArgumentHelp("A directory, or s3://BUCKET/PREFIX.", valueName: "location"))
     var address: String
 
     @Flag(
@@ -111,10 +112,10 @@ struct BackupListCommand: ParsableCommand {
 
 /// The arguments of the commands that read whole chains.
 struct WalkOptions: ParsableArguments {
-    @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
+    @Argument(help: ArgumentHelp("A directory, or s3://BUCKET/PREFIX.", valueName: "location"))
     var address: String
 
-    @Option(help: "Leave out what is before this time: RFC 3339, or a duration such as \"2h ago\".")
+    @Option(help: "Skip everything before this time: RFC 3339, or a duration such as \"2h ago\".")
     var since: String?
 
     @OptionGroup var options: LocationOptions
@@ -145,8 +146,8 @@ struct WalkOptions: ParsableArguments {
 
 struct BackupVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Restore the backups into a scratch folder, and compare their hashes",
-        discussion: "The command needs room for a temporary copy of the store in TMPDIR.")
+        commandName: "verify", abstract: "Restore the backups into a temporary directory, and compare their hashes",
+        discussion: "The command needs space for a temporary copy of the store in TMPDIR.")
 
     @OptionGroup var walk: WalkOptions
     @OptionGroup var global: GlobalOptions
@@ -172,13 +173,13 @@ struct BackupLogCommand: ParsableCommand {
         discussion: """
             Each line has the time, the revision, the kind of change and the key. To undo a change, restore the \
             revision before it. If a change was backed up only after a restart, its exact time is unknown, and its \
-            line shows the earliest and the latest possible time as FROM/TO. The command needs room for a temporary \
+            line shows the earliest and the latest possible time as FROM/TO. The command needs space for a temporary \
             copy of the store in TMPDIR.
             """)
 
     @OptionGroup var walk: WalkOptions
 
-    @Option(help: "Show only the keys that begin with this.")
+    @Option(help: "Show only the keys that begin with this prefix.")
     var prefix = ""
 
     @OptionGroup var global: GlobalOptions
@@ -205,7 +206,7 @@ struct BackupLogCommand: ParsableCommand {
         }
         guard archive.chains.contains(where: { $0.id != nil }) else {
             throw CommandError.failure(
-                "\(walk.address) has only snapshots: single changes are saved only if the server runs with "
+                "\(walk.address) has only snapshots: individual changes are saved only if the server runs with "
                     + "--backup-changes-interval")
         }
     }

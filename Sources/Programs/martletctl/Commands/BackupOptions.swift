@@ -50,14 +50,14 @@ struct LocationOptions: ParsableArguments {
     @Option(help: "Use only the backups of the history with this ID, which `backup list` shows.")
     var history: String?
 
-    @Option(name: .customLong("backup-s3-endpoint"), help: "The URL of the S3 server; Amazon's unless given.")
+    @Option(name: .customLong("backup-s3-endpoint"), help: "The URL of the S3 server; Amazon's by default.")
     var endpoint: String?
 
-    @Option(name: .customLong("backup-s3-region"), help: "The region of the bucket; us-east-1 unless given.")
+    @Option(name: .customLong("backup-s3-region"), help: "The region of the bucket; us-east-1 by default.")
     var region: String?
 
     @Option(
-        name: .customLong("backup-s3-ca-file"), help: "The CA of the S3 server; the system's unless given.",
+        name: .customLong("backup-s3-ca-file"), help: "The CA of the S3 server; the system's by default.",
         completion: .file())
     var caFile: String?
 

@@ -8,10 +8,10 @@ struct BackupRemoveCommand: ParsableCommand {
         commandName: "remove", abstract: "Remove all backups of one history",
         discussion: """
             Name the history with --history; `backup list --histories` shows the IDs. Without --yes, the command only \
-            prints what it would remove. A cluster that still runs begins its backups anew, with a snapshot.
+            prints what it would remove. A cluster that is still running restarts its backups with a new snapshot.
             """)
 
-    @Argument(help: ArgumentHelp("A folder, or s3://BUCKET/PREFIX.", valueName: "location"))
+    @Argument(help: ArgumentHelp("A directory, or s3://BUCKET/PREFIX.", valueName: "location"))
     var address: String
 
     @Flag(help: "Remove the files.")

@@ -12,29 +12,29 @@ import MartletTransport
 /// The command of the package's timer.
 struct BackupSaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "save", abstract: "Save a snapshot of Martlet into a folder, verify it, and remove old ones",
+        commandName: "save", abstract: "Save a Martlet snapshot to a directory, verify it, and remove old ones",
         discussion: """
             The command removes only snapshots that it has saved itself, either of this cluster's history or of one \
-            that its restore has ended. A failed backup removes nothing, except that a full folder is \
-            pruned to the numbers of --keep, --keep-daily and --keep-weekly.
+            that its restore has ended. A failed backup removes nothing, except that a full directory is pruned to the \
+            limits of --keep, --keep-daily and --keep-weekly.
             """)
 
-    @Argument(help: "The folder for the snapshots.", completion: .directory)
+    @Argument(help: "The directory for the snapshots.", completion: .directory)
     var directory: String
 
-    @Option(help: "The number of the newest snapshots that stay.")
+    @Option(help: "The number of most recent snapshots to keep.")
     var keep = 24
 
-    @Option(help: "The number of days whose first snapshot stays too.")
+    @Option(help: "The number of days whose first snapshot is also kept.")
     var keepDaily = 0
 
-    @Option(help: "The number of weeks whose first snapshot stays too.")
+    @Option(help: "The number of weeks whose first snapshot is also kept.")
     var keepWeekly = 0
 
     @Option(
         help: """
-            The member's data directory. If it is on the folder's disk, the command leaves room there for the \
-            member's writes.
+            The member's data directory. If it is on the same disk as the snapshots, the command leaves space there \
+            for the member's writes.
             """, completion: .directory
     )
     var spare: String?
@@ -50,7 +50,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
         }
         var settings = LocationSettings()
         settings.address = directory
-        guard !settings.isURL else { throw CommandError.badArguments("backup save needs a folder") }
+        guard !settings.isURL else { throw CommandError.badArguments("backup save needs a directory") }
         settings.sparedDirectories = spare.map { [$0] } ?? []
         let location = try failingCommand { try settings.open(createsDirectory: false) { _ in false } }
         let lock = try await lockDirectory()
@@ -64,7 +64,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
             try await receive(into: snapshot)
             guard let full = snapshot.full else { return try failingCommand { try adopt(at: location) } }
             guard try failingCommand({ try prune(location, newest: nil, try checked(snapshot.identity())) }) else {
-                throw CommandError.failure("\(full). Make room, or lower --keep, --keep-daily or --keep-weekly")
+                throw CommandError.failure("\(full). Free some space, or lower --keep, --keep-daily or --keep-weekly")
             }
         }
     }
@@ -135,15 +135,16 @@ struct BackupSaveCommand: AsyncParsableCommand {
         // same flags. That one's snapshots are then ahead of this cluster's few entries, so none of them expires.
         let survey = BackupSurvey(files, for: .timer, history: identity.history, lineage: identity.lineage)
         for other in survey.others {
-            Output.error("Warning: the folder has snapshots of another history, which stay: \(other.history)")
+            Output.error(
+                "Warning: the directory contains snapshots of another history, which are kept: \(other.history)")
         }
         let forked = files.map(\.name).filter {
             $0.history == identity.history && identity.lineage.branch.contradicts($0)
         }
         if let files = Branch.describe(forked) {
             Output.error(
-                "Warning: the folder has snapshots with changes that this member lacks, as after a start from a clone "
-                    + "or an old copy of a disk. They stay: \(files)")
+                "Warning: the directory contains snapshots with changes that this member lacks, as after a start from "
+                    + "a clone or an old copy of a disk. They are kept: \(files)")
         }
         let rule = RetentionRule(.init(newest: keep, daily: keepDaily, weekly: keepWeekly), intervalSeconds: 0)
         let expired = survey.expired(by: rule, newest: newest)

@@ -35,7 +35,7 @@ struct BenchCommand: ParsableCommand {
         signal(SIGPIPE, SIG_DFL)
         if !own.isEmpty { execv(parentDirectory(of: own) + "/martlet-bench", arguments) }
         execvp("martlet-bench", arguments)
-        throw CommandError.failure("cannot run martlet-bench, beside this program or from PATH: \(errorText(errno))")
+        throw CommandError.failure("cannot run martlet-bench, beside this binary or from PATH: \(errorText(errno))")
     }
 
     /// The part of the help that martlet-bench does not know.

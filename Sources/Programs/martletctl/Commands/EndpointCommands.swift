@@ -85,7 +85,7 @@ extension EtcdClient {
 
 struct EndpointHealthCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "health", abstract: "Check that endpoints answer a linearizable read and have no alarm")
+        commandName: "health", abstract: "Check that endpoints serve a linearizable read and have no alarm")
 
     @Argument(help: .hidden)
     var words: [String] = []

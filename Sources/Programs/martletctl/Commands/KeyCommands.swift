@@ -21,7 +21,7 @@ struct GetArguments: ParsableArguments {
     @Option(help: "Sort by CREATE, KEY, MODIFY, VALUE or VERSION.")
     var sortBy = ""
 
-    @Option(help: "Maximum number of keys in the answer; 0 for no limit.")
+    @Option(help: "Maximum number of keys in the response; 0 for no limit.")
     var limit: Int64 = 0
 
     @Flag(help: "Get all keys that begin with KEY.")
@@ -107,7 +107,7 @@ struct PutArguments: ParsableArguments {
     @Option(help: "The lease to attach, in hexadecimal.")
     var lease = "0"
 
-    @Flag(help: "Return the record that is replaced.")
+    @Flag(help: "Return the previous key-value pair.")
     var prevKv = false
 
     @Flag(help: "Keep the key's value.")
@@ -157,7 +157,7 @@ struct DeleteArguments: ParsableArguments {
     @Flag(help: "Delete KEY and all keys after it.")
     var fromKey = false
 
-    @Flag(help: "Return the records that are deleted.")
+    @Flag(help: "Return the deleted key-value pairs.")
     var prevKv = false
 
     @Flag(help: "No effect: a second argument is the end of a range anyway.")
@@ -218,7 +218,7 @@ struct GetCommand: AsyncParsableCommand {
     @OptionGroup var arguments: GetArguments
     @OptionGroup var global: GlobalOptions
 
-    @Flag(help: "Only values, with -w simple.")
+    @Flag(help: "Print only the values. Requires -w simple.")
     var printValueOnly = false
 
     @Flag(help: "Receive the keys in parts, so that their size has no limit.")

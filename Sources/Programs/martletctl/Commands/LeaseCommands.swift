@@ -18,7 +18,7 @@ struct LeaseGrantCommand: AsyncParsableCommand {
         commandName: "grant", abstract: "Grant a lease",
         usage: "martletctl lease grant TTL_SECONDS [<options>]")
 
-    @Argument(help: ArgumentHelp("The time to live, seconds.", valueName: "ttl"))
+    @Argument(help: ArgumentHelp("The time to live, in seconds.", valueName: "ttl"))
     var words: [String] = []
 
     @OptionGroup var global: GlobalOptions
@@ -114,7 +114,7 @@ struct LeaseKeepAliveCommand: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The lease, in hexadecimal.", valueName: "lease-id"))
     var words: [String] = []
 
-    @Flag(help: "Renew once and end.")
+    @Flag(help: "Renew once and exit.")
     var once = false
 
     @OptionGroup var global: GlobalOptions

@@ -13,7 +13,8 @@ struct LockCommand: AsyncParsableCommand {
         usage: "martletctl lock NAME [<options>] [COMMAND ...]",
         discussion: """
             If the lock is lost, the command and its processes get SIGTERM, and SIGKILL two seconds later, and the exit \
-            code is 1. Otherwise it is the command's. Signals go to the command, and the lock is held until it ends.
+            code is 1. Otherwise it is the command's. Signals go to the command, and the lock is held until the \
+            command exits.
             """)
 
     @Argument(
@@ -21,7 +22,7 @@ struct LockCommand: AsyncParsableCommand {
             "The lock's name. Further arguments are a command to run while the lock is held.", valueName: "name"))
     var words: [String] = []
 
-    @Option(help: "The time to live of the lock's lease, seconds: a holder that dies keeps the lock that long.")
+    @Option(help: "The time to live of the lock's lease, in seconds. A crashed holder keeps the lock that long.")
     var ttl: Int64 = 10
 
     @OptionGroup var global: GlobalOptions
@@ -66,7 +67,7 @@ struct LockCommand: AsyncParsableCommand {
             return status
         }
         guard try await lease.release(lock) else {
-            throw CommandError.failure("session expired: the lock was lost before the command ended")
+            throw CommandError.failure("session expired: the lock was lost before the command exited")
         }
         return 0
     }

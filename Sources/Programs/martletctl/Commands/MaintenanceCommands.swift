@@ -80,12 +80,12 @@ struct DefragCommand: AsyncParsableCommand {
             let content = try failingCommand { try DataDirectory(dataDir, logDirectory: "").content() }
             guard content != .nothing else {
                 throw CommandError.failure(
-                    "\(dataDir) is not a data directory: as with etcdutl, name the folder that holds the folder "
-                        + "`member`")
+                    "\(dataDir) is not a data directory: as with etcdutl, name the directory that contains the "
+                        + "subdirectory `member`")
             }
             guard content != .etcd else {
                 return Output.error(
-                    "\(dataDir) has etcd's files: Martlet leaves their free pages out when it converts them")
+                    "\(dataDir) contains etcd's files: Martlet leaves their free pages out when it converts them")
             }
             return Output.error("\(dataDir) needs no defragmentation")
         }

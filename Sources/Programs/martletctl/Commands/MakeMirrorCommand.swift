@@ -31,22 +31,22 @@ struct MakeMirrorCommand: AsyncParsableCommand {
     @Flag(help: "Remove the prefix.")
     var noDestPrefix = false
 
-    @Option(help: "As --cert, for the destination.", completion: .file())
+    @Option(help: "Like --cert, for the destination.", completion: .file())
     var destCert = ""
 
-    @Option(help: "As --key, for the destination.", completion: .file())
+    @Option(help: "Like --key, for the destination.", completion: .file())
     var destKey = ""
 
-    @Option(help: "As --cacert, for the destination.", completion: .file())
+    @Option(help: "Like --cacert, for the destination.", completion: .file())
     var destCacert = ""
 
-    @Flag(inversion: .prefixedNo, help: "As --insecure-transport, for the destination.")
+    @Flag(inversion: .prefixedNo, help: "Like --insecure-transport, for the destination.")
     var destInsecureTransport = true
 
-    @Option(help: "As --user, for the destination.")
+    @Option(help: "Like --user, for the destination.")
     var destUser = ""
 
-    @Option(help: "As --password, for the destination.")
+    @Option(help: "Like --password, for the destination.")
     var destPassword = ""
 
     @OptionGroup var global: GlobalOptions

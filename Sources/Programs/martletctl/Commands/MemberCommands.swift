@@ -111,7 +111,7 @@ struct MemberUpdateCommand: AsyncParsableCommand {
         commandName: "update", abstract: "Change the peer URLs of a member",
         usage: "martletctl member update MEMBER_ID --peer-urls URLS [<options>]")
 
-    @Argument(help: ArgumentHelp("The member, in hexadecimal.", valueName: "member-id"))
+    @Argument(help: ArgumentHelp("The member's ID, in hexadecimal.", valueName: "member-id"))
     var words: [String] = []
 
     @Option(help: "The member's new peer URLs, separated by commas.")
@@ -137,7 +137,7 @@ struct MemberPromoteCommand: AsyncParsableCommand {
         commandName: "promote", abstract: "Promote a learner to a voting member",
         usage: "martletctl member promote MEMBER_ID [<options>]")
 
-    @Argument(help: ArgumentHelp("The member, in hexadecimal.", valueName: "member-id"))
+    @Argument(help: ArgumentHelp("The member's ID, in hexadecimal.", valueName: "member-id"))
     var words: [String] = []
 
     @OptionGroup var global: GlobalOptions

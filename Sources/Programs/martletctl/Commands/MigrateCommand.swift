@@ -13,8 +13,8 @@ struct MigrateToEtcdCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "to-etcd", abstract: "Convert the data directory of a stopped member for etcd 3.4 to 3.7",
         discussion: """
-            The member keeps its identity, revisions, leases, users and log. Martlet's files stay in a folder inside \
-            the directory. After an interruption, run the command again.
+            The member keeps its identity, revisions, leases, users and log. Martlet's files stay in a subdirectory of \
+            the data directory. After an interruption, run the command again.
             """)
 
     @Option(help: "Path to the member's data directory.", completion: .directory)

@@ -125,7 +125,7 @@ struct RoleGrantPermissionCommand: AsyncParsableCommand {
 
 struct RoleRevokePermissionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke-permission", abstract: "Take the permission for a key or range from a role",
+        commandName: "revoke-permission", abstract: "Revoke a role's permission for a key or range",
         usage: "martletctl role revoke-permission ROLE KEY [END] [<options>]")
 
     @Argument var words: [String] = []

@@ -20,7 +20,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "save", abstract: "Save a snapshot of the store to a file",
         usage: "martletctl snapshot save FILE [<options>]",
-        discussion: "Of several endpoints, the first that answers a linearizable read sends the snapshot.")
+        discussion: "Of several endpoints, the first that serves a linearizable read sends the snapshot.")
 
     @Argument(
         help: ArgumentHelp(

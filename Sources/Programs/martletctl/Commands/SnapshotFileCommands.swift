@@ -14,8 +14,8 @@ struct SnapshotConvertCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "convert", abstract: "Convert a snapshot between Martlet's format and etcd's",
         discussion: """
-            etcd 3.4 to 3.7 can restore the result in etcd's format. The conversion needs room for a temporary copy of \
-            the store beside the new file.
+            etcd 3.4 to 3.7 can restore the result in etcd's format. The conversion needs space for a temporary copy \
+            of the store beside the new file.
             """)
 
     @Argument(help: "The snapshot to read.", completion: .file())
@@ -63,7 +63,7 @@ struct FileHashCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "hashkv",
         abstract: "Print the hash of the keys in a snapshot, as endpoint hashkv does for a member",
-        discussion: "The command needs room for a temporary copy of the store in TMPDIR.")
+        discussion: "The command needs space for a temporary copy of the store in TMPDIR.")
 
     @Argument(help: "A snapshot in either format, or the store's file of a stopped member.", completion: .file())
     var file: String

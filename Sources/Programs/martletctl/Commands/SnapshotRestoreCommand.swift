@@ -10,27 +10,27 @@ struct SnapshotRestoreCommand: ParsableCommand {
     private static let revisionBump: UInt64 = standsInForEtcd ? 0 : UInt64(BackupRetention.revisionBump)
 
     static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Make a data directory from a snapshot, or from a backup location",
+        commandName: "restore", abstract: "Create a data directory from a snapshot, or from a backup location",
         usage: "martletctl snapshot restore FILE|LOCATION --data-dir DIRECTORY [<options>]",
         discussion: """
             Restore every member of the new cluster from the same file, each with its own --name, --data-dir and \
             --initial-advertise-peer-urls, and all other flags equal. The revision is bumped and everything before it \
-            marked as compacted, so that clients that watch or cache start again; --bump-revision 0 leaves both out.
+            marked as compacted, so that clients that watch or cache start again; --bump-revision 0 disables both.
 
             With --replace, the data directory may be that of a stopped member. The member keeps its name, its URLs \
-            and its certificates, and the files keep their owner. The old data are set aside, and a failure changes nothing. \
-            Their history ends, so its backups age out as the older ones of the restored cluster.
+            and its certificates, and the files keep their owner. The old data is moved aside, and a failure changes \
+            nothing. The old history ends, so its backups expire like older backups of the restored cluster.
 
-            LOCATION is the folder or s3://BUCKET/PREFIX that the server has as --backup-to. Its \
-            newest state is restored, or that of --to-revision or --to-time. That needs room for a second copy of the \
-            store, in TMPDIR if it is set, and else beside the data directory.
+            LOCATION is the directory or s3://BUCKET/PREFIX in the server's --backup-to. Its \
+            newest state is restored, or that of --to-revision or --to-time. That needs space for a second copy of the \
+            store, in TMPDIR if it is set, and otherwise beside the data directory.
 
             Without a snapshot, use the data file of a stopped member: \
             DATA-DIR/member/snap/db, of Martlet or of etcd, with --skip-hash-check. \
-            Keep member/wal in its place: it has the writes of the last minute.
+            Leave member/wal where it is, because it contains the writes of the last minute.
 
             If that member's files are damaged, give its data directory and --salvage. This rescues what is intact \
-            in its store and log, lists the keys that are lost or have an older value, and changes no file of it.
+            in its store and log, lists the keys that are lost or have an older value, and changes none of its files.
             """)
 
     @Argument(
@@ -46,7 +46,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
         help: "The member's --wal-dir, if its write-ahead log is outside the data directory.", completion: .directory)
     var walDir = ""
 
-    @Flag(help: "Replace the data of the stopped member in --data-dir, and keep the old data beside them.")
+    @Flag(help: "Replace the data of the stopped member in --data-dir, and keep the old data beside it.")
     var replace = false
 
     @Option(
@@ -58,7 +58,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
     @Option(help: "The names and peer URLs of all members of the new cluster, as NAME=URL,...")
     var initialCluster = ""
 
-    @Option(help: "A word that tells the new cluster apart from others; the same for all its members.")
+    @Option(help: "A token that distinguishes the new cluster from others; the same for all its members.")
     var initialClusterToken = "etcd-cluster"
 
     @Option(
@@ -86,12 +86,12 @@ struct SnapshotRestoreCommand: ParsableCommand {
 
     @Flag(
         help: """
-            The cluster that made the backup will not run again, and no store of it is left to --replace. Its backups then \
-            age out as the older ones of the restored cluster.
+            Declare that the cluster that wrote the backup will not run again, if it has no store left to --replace. \
+            Its backups then expire like older backups of the restored cluster.
             """)
     var endHistory = false
 
-    @Flag(help: "With --replace: go on although other members of the old cluster still answer. They are not stopped.")
+    @Flag(help: "With --replace: continue even if other members of the old cluster respond. They are not stopped.")
     var ignoreRunningMembers = false
 
     @Flag(help: "Rescue what is intact in the damaged data directory of a stopped member.")
@@ -161,7 +161,7 @@ struct SnapshotRestoreCommand: ParsableCommand {
             guard let toTime else { return .newest }
             return .time(try LocationOptions.time(toTime, flag: "--to-time"))
         }
-        guard toTime == nil else { throw .badArguments("--to-revision and --to-time exclude each other") }
+        guard toTime == nil else { throw .badArguments("--to-revision and --to-time are mutually exclusive") }
         guard toRevision > 0 else { throw .badArguments("--to-revision must be positive") }
         return .revision(toRevision)
     }

@@ -22,7 +22,7 @@ struct UserAddCommand: AsyncParsableCommand {
     var interactive = true
     @Option(help: "The password.")
     var newUserPassword = ""
-    @Flag(help: "Add a user that only certificates name.")
+    @Flag(help: "Add a user without a password, who authenticates only with a certificate.")
     var noPassword = false
     @OptionGroup var global: GlobalOptions
 
@@ -141,7 +141,7 @@ struct UserPasswordCommand: AsyncParsableCommand {
 
 struct UserGrantRoleCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "grant-role", abstract: "Give a role to a user",
+        commandName: "grant-role", abstract: "Grant a role to a user",
         usage: "martletctl user grant-role USER ROLE [<options>]")
 
     @Argument var words: [String] = []
@@ -162,7 +162,7 @@ struct UserGrantRoleCommand: AsyncParsableCommand {
 
 struct UserRevokeRoleCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke-role", abstract: "Take a role from a user",
+        commandName: "revoke-role", abstract: "Revoke a role from a user",
         usage: "martletctl user revoke-role USER ROLE [<options>]")
 
     @Argument var words: [String] = []

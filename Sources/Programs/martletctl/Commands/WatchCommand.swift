@@ -20,7 +20,7 @@ struct WatchArguments: ParsableArguments {
     @Flag(help: "Watch all keys that begin with KEY.")
     var prefix = false
 
-    @Flag(help: "Print the record before each event, too.")
+    @Flag(help: "Also print the previous key-value pair for each event.")
     var prevKv = false
 
     @Flag(help: "Request regular progress notifications from the server.")

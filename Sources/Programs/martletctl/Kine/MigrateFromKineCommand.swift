@@ -9,7 +9,7 @@ import MartletTransport
 
 struct MigrateFromKineCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "from-kine", abstract: "Make a data directory from the data of kine, the default store of k3s",
+        commandName: "from-kine", abstract: "Create a data directory from the data of kine, the default store of k3s",
         usage: "martletctl migrate from-kine SOURCE --data-dir DIRECTORY [<options>]",
         discussion: """
             Stop k3s first. Keys keep their values, revisions and times to live. Their history is not copied, and the \
@@ -35,7 +35,7 @@ struct MigrateFromKineCommand: AsyncParsableCommand {
     @Option(help: "The name of the member.")
     var name = "default"
 
-    @Option(help: "The names and peer URLs of all members; this member alone unless given.")
+    @Option(help: "The names and peer URLs of all members; by default, only this member.")
     var initialCluster = ""
 
     @Option(help: "The token of the new cluster.")

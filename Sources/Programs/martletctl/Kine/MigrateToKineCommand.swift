@@ -13,9 +13,9 @@ struct MigrateToKineCommand: AsyncParsableCommand {
         usage: "martletctl migrate to-kine FILE [<options>]",
         discussion: """
             Stop k3s first. The keys come from the running store, unless --data-dir or --snapshot is given, and the \
-            source is not changed. They keep their values and times to live, and the revision does not fall. History \
-            and users are not copied. An old file is moved into a folder beside it. After an interruption, run the \
-            command again.
+            source is not changed. They keep their values and times to live, and the revision does not decrease. \
+            History and users are not copied. An old file is moved into a directory beside it. After an interruption, \
+            run the command again.
             """)
 
     @Argument(help: "kine's SQLite file, state.db.", completion: .file())
@@ -27,7 +27,7 @@ struct MigrateToKineCommand: AsyncParsableCommand {
     @Option(help: "Read a snapshot.", completion: .file())
     var snapshot: String?
 
-    @Option(help: "Give kine a revision above this one, too.")
+    @Option(help: "Raise kine's revision above this value if necessary.")
     var revisionAbove: Int64 = 0
 
     @Flag(help: "Also replace a file that has a higher revision than the store, or that cannot be read.")
@@ -89,6 +89,6 @@ struct MigrateToKineCommand: AsyncParsableCommand {
         guard let pair = later.kvs.first else { return result }
         throw CommandError.failure(
             "\(file) lacks a write to \(String(decoding: pair.key, as: UTF8.self)) that came during the export: stop "
-                + "every k3s server and all else that writes, and run this again")
+                + "every k3s server and every other writer, and run this again")
     }
 }

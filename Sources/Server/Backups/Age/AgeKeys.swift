@@ -23,8 +23,8 @@ package struct AgeRecipient: Sendable {
                 (try? Age.multiply(Age.random(Age.keyBytes), key)) != nil
             else {
                 throw TransferError(
-                    "recipient \(position + 1) is mistyped, or is not an X25519 key of age: such a key has 62 characters "
-                        + "and begins with age1")
+                    "recipient \(position + 1) is mistyped, or is not an X25519 key of age: such a key has 62 "
+                        + "characters and begins with age1")
             }
             return AgeRecipient(key: key)
         }
@@ -48,8 +48,8 @@ package struct AgeIdentity: Sendable {
         for (position, line) in lines.map(\.trimmed).enumerated() where !line.isEmpty && !line.hasPrefix("#") {
             guard let secret = decodeBech32(line, prefix: prefix.lowercased()) else {
                 throw TransferError(
-                    "\(path), line \(position + 1): this is mistyped, or is not a key that begins with \(prefix). If the "
-                        + "file has a passphrase, decrypt it with `age -d`")
+                    "\(path), line \(position + 1): this is mistyped, or is not a key that begins with \(prefix). "
+                        + "If the file has a passphrase, decrypt it with `age -d`")
             }
             identities.append(AgeIdentity(secret: secret))
         }

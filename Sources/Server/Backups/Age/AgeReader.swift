@@ -9,7 +9,7 @@ import MartletSystemIO
 package final class AgeReader {
     private static let armor = "-----BEGIN AGE ENCRYPTED FILE-----"
     private static let headerBytesMax = 1 << 20
-    private static var damage: TransferError { TransferError("it is cut off or damaged: decryption failed") }
+    private static var damage: TransferError { TransferError("it is truncated or damaged: decryption failed") }
 
     private let source: () throws -> Bytes?
     private var unread: ArraySlice<UInt8> = []

@@ -38,7 +38,7 @@ extension BackupArchive {
                 let replay = try open(snapshot)
                 let start = replay.moment
                 if let before, before.moment.index == start.index, before.hash != replay.store.stateHash {
-                    onProblem("\(snapshot.text): its hash is not the one that the incremental files before it lead to")
+                    onProblem("\(snapshot.text): its hash does not match the result of the incremental files before it")
                 }
                 let next =
                     chain.standsAlone(snapshot) ? start.index : snapshots.dropFirst(position + 1).first?.end.index
@@ -98,7 +98,8 @@ extension BackupArchive {
             if !start.isClear, since > 0 {
                 let ends = history.chains.flatMap { $0.incrementalFiles + $0.snapshots }.map(\.end)
                 let first = ends.first { $0.index == start.index } ?? history.start
-                texts.append("a member's clock was wrong, so --since takes everything after revision \(first.revision)")
+                texts.append(
+                    "a member's clock was wrong, so --since includes everything after revision \(first.revision)")
             }
             return texts
         }

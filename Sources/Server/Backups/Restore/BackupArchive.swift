@@ -69,7 +69,7 @@ package final class BackupArchive {
             return
         }
         throw TransferError(
-            "this machine's clock says \(UTCTime.text(now)), but the backups have \(latest): give the time itself, "
+            "this machine's clock says \(UTCTime.text(now)), but the backups have \(latest): give an absolute time, "
                 + "or a revision")
     }
 
@@ -132,10 +132,10 @@ package final class BackupArchive {
         if let own = replacedHistories.first, let history = lineage.history, !replacedHistories.contains(history) {
             warn(
                 .otherHistory,
-                "the data to replace belong to history \(own.hex(width: 16)), but this backup is of "
+                "the data to replace belongs to history \(own.hex(width: 16)), but this backup is of "
                     + "\(choice.history.title), with the members \(replay.memberNames.joined(separator: ", ")). If "
                     + "that is another cluster, restore again with the right location or --history. The replaced data "
-                    + "are kept")
+                    + "is kept")
         }
         let files = choice.history.chains.flatMap { $0.snapshots + $0.incrementalFiles }
         let forked = files.filter { lineage.branch.contradicts($0) }
@@ -143,8 +143,8 @@ package final class BackupArchive {
             warn(
                 .forked,
                 "this history has forked, as after a start from a clone or an old copy of a disk. The state of "
-                    + "\(choice.chain.title) lacks the changes of the other branch, which has \(files). To take that "
-                    + "branch, choose its chain with --chain, or name its snapshot's file")
+                    + "\(choice.chain.title) lacks the changes of the other branch, which has \(files). To restore "
+                    + "that branch, choose its chain with --chain, or name its snapshot's file")
         }
         return (try replay.finish(named: choice.chain.title, progress: progress), replay.moment)
     }
@@ -221,7 +221,7 @@ package final class BackupArchive {
         if problem == nil, let snapshot = chain.snapshots.last(where: { $0.end.index <= replay.moment.index }),
             chain.standsAlone(snapshot)
         {
-            problem = "only snapshots are kept of that time"
+            problem = "only snapshots are kept for that period"
         }
         let next = (chain.incrementalFiles + chain.snapshots).filter { $0.end.index > replay.moment.index }
             .min { $0.first < $1.first }
@@ -273,7 +273,7 @@ package final class BackupArchive {
             while let chunk = try source.next() { file += chunk.array }
             let incremental = try IncrementalFile(decoding: file)
             guard incremental.name(isEncrypted: name.isEncrypted) == name else {
-                throw TransferError("it is foreign: its content does not match its name")
+                throw TransferError("it is the wrong file: its content does not match its name")
             }
             return incremental
         }

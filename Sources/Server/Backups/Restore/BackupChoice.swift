@@ -31,12 +31,12 @@ package struct BackupChoice {
         case .time(let seconds):
             rivals = histories.filter { BackupTimeline($0.chains).startSeconds <= seconds }
             let open = rivals.filter { BackupTimeline($0.chains).endSeconds > seconds }
-            guard open.count <= 1 else { throw Self.refusal("several histories have that moment", histories) }
+            guard open.count <= 1 else { throw Self.refusal("several histories contain that moment", histories) }
             let oldest = histories.min { $0.start.seconds < $1.start.seconds } ?? histories[0]
             try self.init(target, in: rivals.isEmpty ? oldest : open.first ?? Self.lastWritten(rivals))
         case .revision(let revision):
             let having = histories.filter { (try? BackupChoice(target, in: $0)) != nil }
-            guard having.count <= 1 else { throw Self.refusal("several histories have that moment", histories) }
+            guard having.count <= 1 else { throw Self.refusal("several histories contain that moment", histories) }
             let nearest = histories.filter { $0.start.revision <= revision }.max { $0.end.revision < $1.end.revision }
             try self.init(target, in: having.first ?? nearest ?? histories[0])
         }
@@ -104,8 +104,8 @@ package struct BackupChoice {
         }
         for other in baseless {
             warnings.append(
-                "\(other.title) has no snapshot, so its changes up to \(other.end) cannot be restored. The newest state "
-                    + "that can is \(chain.end)")
+                "\(other.title) has no snapshot, so its changes up to \(other.end) cannot be restored. The newest "
+                    + "state that can be restored is \(chain.end)")
         }
         if case .time(let seconds) = target, seconds > timeline.endSeconds {
             warnings.append("that time is after the newest backup, so this is the newest state: \(history.end)")
@@ -128,7 +128,7 @@ package struct BackupChoice {
             return
         }
         throw Self.refusal(
-            "the data to replace belong to \(own.title), but the latest backups are of \(history.title)",
+            "the data to replace belongs to \(own.title), but the latest backups are of \(history.title)",
             [own] + all.filter { $0.id != own.id })
     }
 

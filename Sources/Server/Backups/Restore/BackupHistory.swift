@@ -63,7 +63,7 @@ extension BackupHistory {
     private static func ambiguity(_ chains: [BackupChain]) -> TransferError {
         let choices = chains.map { "\($0.title), from \($0.start) to \($0.end)" }.joined(separator: "; ")
         return TransferError(
-            "the cluster went back to an earlier state, so several backups have that moment; choose a chain with "
+            "the cluster went back to an earlier state, so several backups contain that moment; choose a chain with "
                 + "--chain, or restore a snapshot's file: \(choices)")
     }
 }

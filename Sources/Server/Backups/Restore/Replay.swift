@@ -56,7 +56,7 @@ final class Replay {
         if let named = BackupName(name.text)?.history,
             ![history, header.clusterID].contains(named) || moment != name.end
         {
-            throw TransferError("it is foreign: its content does not match its name")
+            throw TransferError("it is the wrong file: its content does not match its name")
         }
         state = try StateMachine(
             store: store, lessor: Lessor(configuration: .init()),
@@ -82,7 +82,8 @@ final class Replay {
                 entry: EntryID(term: entry.term, index: entry.index), revision: store.currentRevision,
                 seconds: batch.seconds)
             if entry.index == batch.end.index, (batch.revision, batch.stateHash) != (moment.revision, store.stateHash) {
-                throw TransferError("it is foreign: after entry \(entry.index) the hash is not the member's")
+                throw TransferError(
+                    "it is the wrong file: after entry \(entry.index) the hash differs from the member's")
             }
             if try isDone() { return }
             if store.isTailFull { try persist() }

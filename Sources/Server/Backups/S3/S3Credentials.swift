@@ -82,7 +82,7 @@ final class S3Credentials {
         func text(_ name: String) -> String? { response.texts(of: name).first?.trimmed }
         guard let id = text("AccessKeyId"), let secret = text("SecretAccessKey"),
             let expiry = text("Expiration").flatMap({ UTCTime.parse($0) })
-        else { throw TransferError("\(request.url): the answer to the web identity token has no key") }
+        else { throw TransferError("\(request.url): the response to the web identity token contains no access key") }
         return (S3Key(id: id, secret: secret, token: text("SessionToken")), expiry)
     }
 

@@ -51,7 +51,7 @@ package final class Salvage {
             files.resolved(paths.log) != files.resolved(target.log)
         {
             throw TransferError(
-                "--replace must replace the member's log too: give --wal-dir \(logDirectory) in place of "
+                "--replace must replace the member's log too: give --wal-dir \(logDirectory) instead of "
                     + "--salvage-wal-dir. If that is only a copy, keep the flag and add --wal-dir \(target.log)")
         }
         self.logDirectory = paths.log
@@ -103,10 +103,10 @@ package final class Salvage {
         let marker = layout.earlierRestorePart
         guard try SystemFileSystem().isReachable(marker) else { return }
         throw TransferError(
-            "an interrupted restore has moved files of \(layout.directory) to the folder "
-                + "\(DirectoryReplacement.keptPrefix)TIME that \(marker) names. Its command, with the same --wal-dir "
-                + "and user, puts them back. If it does not, put them in the place of the new ones, remove \(marker), "
-                + "and salvage again")
+            "an interrupted restore has moved files of \(layout.directory) to the directory "
+                + "\(DirectoryReplacement.keptPrefix)TIME that \(marker) names. Rerunning that restore with the same "
+                + "--wal-dir and user puts them back. If it does not, replace the new files with them, remove "
+                + "\(marker), and salvage again")
     }
 
     /// Creates the new data directory, and completes `report`.
@@ -152,7 +152,7 @@ package final class Salvage {
         replay.lacksWrites = source.unknownCount > 0 || isStoreLost && !isLogWhole
         replay.lacksMeta = !source.metaGaps.isEmpty || isStoreLost
         if isStoreLost {
-            let lost = isLogWhole ? "that a restore or a conversion has brought" : "from before the log's first entry"
+            let lost = isLogWhole ? "that came from a restore or a conversion" : "from before the log's first entry"
             report.warnings.append(
                 "the store is lost, so this is only what the log has: all keys, leases and users \(lost) are missing, "
                     + "and authentication may be off")
@@ -178,7 +178,7 @@ package final class Salvage {
         guard try WriteAheadLog.exists(in: logDirectory, files) else {
             report.warnings.append(
                 "\(logDirectory) holds no log, so up to a minute of writes may be missing; --salvage-wal-dir names "
-                    + "another place")
+                    + "another directory")
             return search
         }
         let summary = source.summary
@@ -197,7 +197,7 @@ package final class Salvage {
         if let own = source.meta[MetaKeys.cluster].flatMap(MetaKeys.parseBigEndian),
             let other = log.metadata?.clusterID, own != other
         {
-            throw TransferError("the log in \(logDirectory) belongs to another cluster than the store: move it away")
+            throw TransferError("the log in \(logDirectory) belongs to another cluster than the store: move it aside")
         }
         lastIndex = log.lastIndex
         if !log.knowsEnd { report.warnings.append("the log may have lost its end, and with it the last writes") }
@@ -294,7 +294,7 @@ package final class Salvage {
             report.warnings.append("leases may be lost: their keys stay, and do not expire")
         }
         if isDamaged("auth/") {
-            report.warnings.append("users, roles or the switch for authentication may be lost: check them before use")
+            report.warnings.append("users, roles or the authentication setting may be lost: check them before use")
         }
         // In doubt the data stay closed, as long as somebody can still open them.
         let root = Array("\n\u{4}root".utf8)

@@ -39,21 +39,21 @@ struct BackupLog {
             logger.warning("old backups cannot be removed", metadata: ["error": "\(error)"])
         case .awaitsSettings(let members):
             logger.warning(
-                "old backups stay until every member has told its --backup-keep, or the location is full",
+                "old backups are kept until every member has reported its --backup-keep, or the location is full",
                 metadata: ["members": "\(members.joined(separator: ", "))"])
         case .forked(let files):
             logger.warning(
-                "the backup location has backups with changes that this member lacks, as after a start from a clone or an old copy of a disk; they stay",
+                "the backup location has backups with changes that this member lacks, as after a start from a clone or an old copy of a disk; they are kept",
                 metadata: ["to": "\(address)", "others": "\(files)"])
         case .otherHistories(let others, let mayHaveLostData, let beganEmpty):
             let cause = beganEmpty ? "this member has started empty beside" : "the backup location has"
             logger.log(
                 level: mayHaveLostData ? .warning : .info,
-                "\(cause) the backups of another history; they stay, and `martletctl snapshot restore --history` restores them",
+                "\(cause) the backups of another history; they are kept, and `martletctl snapshot restore --history` restores them",
                 metadata: ["to": "\(address)", "others": "\(BackupMetrics.describe(others))"])
         case .endedHistoryLivesOn(let history):
             logger.warning(
-                "the cluster from which this one was restored has gone on writing backups to the same location; they stay",
+                "the cluster from which this one was restored has continued to write backups to the same location; they are kept",
                 metadata: ["to": "\(address)", "history": "\(history.hex(width: 16))"])
         }
     }

@@ -63,7 +63,7 @@ final class BackupMetrics: MetricsSection {
 
     func add(to page: inout MetricsPage) {
         page.gauge(
-            "martlet_backup_interval_seconds", "Time between two scheduled backups; 0 without them.",
+            "martlet_backup_interval_seconds", "Time between two scheduled backups; 0 if they are disabled.",
             intervalSeconds)
         page.gauge(
             "martlet_backup_last_success_timestamp_seconds", "Start of the newest backup; 0 if none is known.",
@@ -71,7 +71,7 @@ final class BackupMetrics: MetricsSection {
         page.gauge(
             "martlet_backup_last_size_bytes", "Size of the last backup that this process made.",
             lastSizeBytes.load(ordering: .relaxed))
-        page.counter("martlet_backup_failures_total", "Attempts at a backup that failed.", failures.current)
+        page.counter("martlet_backup_failures_total", "Number of failed backup attempts.", failures.current)
         page.histogram("martlet_backup_duration_seconds", "Time to write and verify a backup.", duration)
         page.gauge(
             "martlet_backup_changes_interval_seconds",

@@ -15,7 +15,7 @@ package struct BackupSettings: Sendable {
 
     static let flags: [Flag] = [
         .text(
-            "backup-to", "LOCATION", "backup location for scheduled backups: a folder or s3://BUCKET/PREFIX",
+            "backup-to", "LOCATION", "backup location for scheduled backups: a directory or s3://BUCKET/PREFIX",
             default: "none",
             \.backup.location.address),
         .duration("backup-interval", "time between two snapshots", default: "1h", \.backup.intervalSeconds),

@@ -110,7 +110,7 @@ final class BackupSteps: Sendable {
             try files.syncDirectory(parentDirectory(of: path))
         } catch {
             if (error as? IOError)?.errno == ENOENT { return }
-            context.logger.warning("a note about the backups cannot be saved", metadata: ["error": "\(error)"])
+            context.logger.warning("the state of the backups cannot be saved", metadata: ["error": "\(error)"])
             // An older content would pass for the present one. An empty file counts as unreadable, which is safe.
             try? files.open(path, .create).truncate(0)
         }

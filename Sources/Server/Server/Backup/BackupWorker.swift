@@ -68,7 +68,7 @@ final class BackupWorker: @unchecked Sendable {
         case .ask(let members): return .responded(Self.ask(members, peers))
         case .list(let scope): return .listed(try location.files(in: scope))
         case .send(let batches, let name):
-            guard let chain = name.chain else { invariantFailed("a piece belongs to a chain") }
+            guard let chain = name.chain else { invariantFailed("an incremental file belongs to a chain") }
             var file: Bytes? = IncrementalFile(chain: chain, batches: batches).encoded()
             return write(name) { file.take() }
         case .openImage: return .opened(try openImage(steps.context))
@@ -82,7 +82,7 @@ final class BackupWorker: @unchecked Sendable {
             try BackupUpload.verify(receipt, at: location) { if lane == .snapshots { try checkRunning() } }
         case .checkRecipients(let name):
             guard try BackupUpload.isWritten(name, at: location, for: recipients) else {
-                throw TransferError("\(name.text) is for other recipients")
+                throw TransferError("\(name.text) is encrypted for other recipients")
             }
         case .identify(let name):
             return .identified(try SnapshotIdentity(of: name.text, at: location) { try checkRunning() }.proving(name))

@@ -95,7 +95,7 @@ final class GuardedDirectory: BackupLocation {
     private func perform<Value>(
         chunks next: () throws -> Bytes? = { nil }, _ body: @escaping (() throws -> Bytes?) throws -> Value
     ) throws -> Value {
-        let hang = TransferError("\(path) does not answer")
+        let hang = TransferError("\(path) does not respond")
         if let stuck {
             guard stuck.call.isDone else { throw hang }
             stuck.thread.join()
