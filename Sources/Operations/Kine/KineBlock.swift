@@ -42,7 +42,7 @@ package enum KineBlock {
         return (try? files.size(path)) == pageBytes && (try? files.contents(path))?.array == content
     }
 
-    /// Puts the block at the database's path. Returns the folder with the old files; nil if there were none.
+    /// Puts the block at the database's path. Returns the directory with the old files; nil if there were none.
     package static func place(at path: String) throws -> String? {
         guard !isBlock(path) else { return nil }
         let target: KineFileReplacement = try KineFileReplacement(path: path)

@@ -22,7 +22,7 @@ package struct KineExport {
         package var expiringKeyCount: Int = 0
         /// kine's revision.
         package var revision: Int64 = 0
-        /// The folder with the files that were at the path; nil if there were none.
+        /// The directory with the files that were at the path; nil if there were none.
         package var keptDirectory: String?
         /// Lines for the operator.
         package var warnings: [String] = []
@@ -53,7 +53,7 @@ package struct KineExport {
     private let replacesNewer: Bool
 
     /// - Parameters:
-    ///   - path: kine's file, state.db. An old one is moved into a folder beside it.
+    ///   - path: kine's file, state.db. An old one is moved into a directory beside it.
     ///   - revisionAbove: kine's revision will be above this one, too. At most `revisionMax`.
     ///   - replacesNewer: False to refuse an old file that has a higher revision, or that cannot be read.
     package init(path: String, revisionAbove: Int64 = 0, replacesNewer: Bool = false) {

@@ -19,7 +19,7 @@ struct KineFileReplacement {
     /// The new file, until it is whole.
     var part: String { path + ".part" }
 
-    /// Makes the folder if it is missing, and keeps other exports out of it.
+    /// Makes the directory if it is missing, and keeps other exports out of it.
     init(path given: String) throws {
         let files: SystemFileSystem = SystemFileSystem()
         let target: String = Self.followingLinks(given)
@@ -39,7 +39,7 @@ struct KineFileReplacement {
         lock = try AdvisoryLock(directory)
     }
 
-    /// Makes `part` an empty file that only the folder's owner can read.
+    /// Makes `part` an empty file that only the directory's owner can read.
     func createPart() throws {
         discardPart()
         try files.open(part, .createExclusive).close()
@@ -51,7 +51,7 @@ struct KineFileReplacement {
 
     func discardPart() { try? files.remove(part) }
 
-    /// Syncs `part`, and renames it. Returns the folder with the old files; nil if there were none.
+    /// Syncs `part`, and renames it. Returns the directory with the old files; nil if there were none.
     func finish() throws -> String? {
         let file: any File = try files.open(part, .readOnly)
         try file.syncData()
@@ -72,7 +72,7 @@ struct KineFileReplacement {
             Int($0.dropFirst(prefix.count))
         }
         let newest: Int = numbers.max() ?? 1
-        // The files that an interrupted move has left belong to the database in the newest folder.
+        // The files that an interrupted move has left belong to the database in the newest directory.
         let isTaken: Bool = try names.contains { try files.exists("\(directory)/\(prefix)\(newest)/\($0)") }
         let kept: String = "\(directory)/\(prefix)\(isTaken ? newest + 1 : newest)"
         try files.createDirectoryAndParents(kept)

@@ -13,7 +13,7 @@ import MartletSystemIO
 import MartletToolSupport
 import MartletTransportSecurity
 
-/// Restores backups into a scratch folder, to see what they hold. It changes no backup.
+/// Restores backups into a scratch directory, to see what they hold. It changes no backup.
 package struct BackupInspector {
     /// `/tmp` may be small, or in memory.
     private static let scratchParent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"

@@ -30,7 +30,7 @@ package struct SnapshotRestore {
         /// Says which revision has given way to which; nil if nothing was replaced.
         package var replacement: String?
         package var warnings: [String] = []
-        /// The folders with the replaced data.
+        /// The directories with the replaced data.
         package var keptDirectories: [String] = []
         /// True if the source is the newest state of a backup location, and the operator has named no moment.
         var isNewestOfLocation = false
@@ -123,7 +123,7 @@ package struct SnapshotRestore {
         complete: (SavedSnapshot, inout DataDirectoryRestore.Plan) throws -> Void = { _, _ in }
     ) throws -> Outcome {
         let path = source.address
-        // The system's folder for temporary files may be small, or in memory.
+        // The system's directory for temporary files may be small, or in memory.
         let parent = parentDirectory(of: plan.dataDirectory)
         let scratch = Environment.value("TMPDIR") == nil && access(parent, W_OK) == 0 ? parent : nil
         let log = DataDirectory(plan.dataDirectory, logDirectory: plan.walDirectory).log

@@ -7,10 +7,11 @@ enum UnfinishedStore {
     // These are set once, before the restore writes a file.
     /// What a signal removes, in this order.
     nonisolated(unsafe) private static var paths: [UnsafeMutablePointer<CChar>] = []
-    /// The folder of the new log. Once that exists, the first path is only emptied: a member would take a log without a
-    /// store for its own, but refuses to start beside that file.
+    /// The directory of the new log. Once that exists, the first path is only emptied: a member would take a log
+    /// without a store for its own, but refuses to start beside that file.
     nonisolated(unsafe) private static var log: UnsafeMutablePointer<CChar>?
-    /// The open folder of a staged log, which a signal empties. A handler must not allocate, so it could not open one.
+    /// The open directory of a staged log, which a signal empties. A handler must not allocate, so it could not open
+    /// one.
     nonisolated(unsafe) private static var stagedLog: OpaquePointer?
 
     /// For the directories that the restore makes beside the old data.

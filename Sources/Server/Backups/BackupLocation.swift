@@ -1,6 +1,6 @@
 // Backups: what the server, which makes backups, shares with martletctl, which restores them.
 //
-// - `BackupLocation`: a folder or a bucket. `BackupUpload` writes and verifies a file there.
+// - `BackupLocation`: a directory or a bucket. `BackupUpload` writes and verifies a file there.
 // - `IncrementalFile`: the format of committed entries. `AgeWriter`, `AgeReader`: encryption.
 // - `BackupChoice`, `BackupArchive`: choose the files for a moment, and rebuild its store.
 //
@@ -15,7 +15,7 @@ import MartletIOInterfaces
 package import MartletPrimitives
 import MartletSystemIO
 
-/// A place for backups.
+/// A directory or bucket for backups.
 package protocol BackupLocation {
     /// The names of the files, in any order.
     func names() throws -> [String]
@@ -33,14 +33,14 @@ package protocol BackupLocation {
     func remove(_ name: String) throws
 }
 
-/// A file of any kind at a place.
+/// A file of any kind at a backup location.
 package struct LocationEntry: Sendable {
     let text: String
-    /// Nil if the place does not tell.
+    /// Nil if the location does not tell.
     let sizeBytes: Int?
 }
 
-/// A place has no room for a file.
+/// A backup location has no room for a file.
 package struct LocationFull: Error, CustomStringConvertible {
     package let description: String
 }
@@ -75,9 +75,9 @@ extension BackupLocation {
 /// Waits for at most that time, and returns true if the work is cancelled.
 package typealias BackupPause = (_ milliseconds: Int) -> Bool
 
-/// The address of a place, and the settings of its S3 server.
+/// The address of a backup location, and the settings of its S3 server.
 package struct LocationSettings: Sendable {
-    /// A folder, or `s3://BUCKET/PREFIX`.
+    /// A directory, or `s3://BUCKET/PREFIX`.
     package var address = ""
     /// Empty for Amazon's endpoint of the region.
     package var s3Endpoint = ""
@@ -87,7 +87,7 @@ package struct LocationSettings: Sendable {
     package var s3CredentialsFile = ""
     /// True if the bucket is a part of the host's name, and not of the path.
     package var s3UsesVirtualHost = false
-    /// The folders of the store and of its log. Backups on the same disk leave room for them.
+    /// The directories of the store and of its log. Backups on the same disk leave room for them.
     package var sparedDirectories: [String] = []
 
     package init() {}
@@ -112,9 +112,9 @@ package struct LocationSettings: Sendable {
         }
     }
 
-    /// Checks the settings, but does not contact the place: an outage there must not keep a member from starting.
+    /// Checks the settings, but does not contact the location: an outage there must not keep a member from starting.
     ///
-    /// - Parameter createsDirectory: True to create a missing folder whose parent exists.
+    /// - Parameter createsDirectory: True to create a missing directory whose parent exists.
     package func open(createsDirectory: Bool, pause: @escaping BackupPause) throws -> any BackupLocation {
         if isBucket { return try S3Bucket(self, pause: pause) }
         guard !isURL else { throw TransferError("the backup location must be a directory or s3://BUCKET/PREFIX") }
@@ -127,11 +127,11 @@ package struct LocationSettings: Sendable {
     }
 }
 
-/// Backups in a folder.
+/// Backups in a directory.
 struct BackupDirectory: BackupLocation {
     /// The store's own disk keeps a quarter of its size free, or this much if that is less.
     private static let reserveBytesMax = 512 << 20
-    /// With less than this, a folder is full whatever the error says.
+    /// With less than this, a directory is full whatever the error says.
     private static let roomBytesMin = 64 << 10
 
     let path: String
@@ -195,7 +195,7 @@ struct BackupDirectory: BackupLocation {
         return min(Self.reserveBytesMax, Int(clamping: disk.f_blocks) * Int(disk.f_frsize) / 4)
     }
 
-    /// Tells a full disk from other errors, and adds the remedy for a folder that may not be written.
+    /// Tells a full disk from other errors, and adds the remedy for a directory that may not be written.
     func explaining<Result>(_ body: () throws -> Result) throws -> Result {
         do { return try body() } catch {
             let cause = error as? IOError

@@ -3,16 +3,17 @@ import MartletDataTransfer
 package import MartletPrimitives
 import MartletTransportSecurity
 
-/// Writes one file to a place, encrypted if there are recipients, and compares the stored bytes with those it sent.
+/// Writes one file to a backup location, encrypted if there are recipients, and compares the stored bytes with those it
+/// sent.
 package final class BackupUpload {
-    /// The place has other bytes than those that were sent. Only this shows that a file is bad.
+    /// The location has other bytes than those that were sent. Only this shows that a file is bad.
     package struct Mismatch: Error, CustomStringConvertible {
         package let description: String
     }
 
     package let name: BackupName
     private let location: any BackupLocation
-    /// Nil until the last chunk was handed to the place.
+    /// Nil until the last chunk was handed to the location.
     package private(set) var receipt: BackupReceipt?
 
     package init(_ name: BackupName, to location: any BackupLocation) {

@@ -7,7 +7,7 @@ package import MartletSnapshots
 import MartletSystemIO
 
 /// The stream of a snapshot that is being uploaded. While its image is open, the store cannot reuse pages, and its file
-/// grows with every write. So the image is given up if the place is too slow.
+/// grows with every write. So the image is given up if the location is too slow.
 package final class HeldImage {
     package let header: SnapshotHeader
     private let store: Store

@@ -1,4 +1,4 @@
-// File format of a piece of changes, version 1. Numbers are little-endian.
+// File format of an incremental file, version 1. Numbers are little-endian.
 //
 //   header   magic "MRTLCHNG"; format version u32; length of the content u64.
 //   body     the content, compressed with zlib.
@@ -16,7 +16,7 @@ package import MartletPrimitives
 
 /// A part of a chain's entries, as one file.
 package struct IncrementalFile: Equatable, Sendable {
-    /// The largest piece that is written or read, as a file and as its content.
+    /// The largest incremental file that is written or read, as a file and as its content.
     package static let bytesMax = ChangeBacklog.fileBytesMax
     private static let magic = Array("MRTLCHNG".utf8)
     private static let version: UInt32 = 1

@@ -1,7 +1,7 @@
 import Glibc
 import MartletIOInterfaces
 
-/// The rules of access in a folder that several hosts use, whose users have different numbers.
+/// The rules of access in a directory that several hosts use, whose users have different numbers.
 package enum SharedDirectory {
     /// A user and a group, as a file system sees them.
     package struct Account {
@@ -33,14 +33,14 @@ package enum SharedDirectory {
 
     /// The mode that lets the other hosts read a backup; nil if it stays private, as every file in clear text does.
     ///
-    /// A folder is shared through its group, or with everybody if its server ignores further groups.
+    /// A directory is shared through its group, or with everybody if its server ignores further groups.
     package static func mode(of name: String, inDirectoryWith directoryMode: UInt32) -> UInt32? {
         guard name.hasSuffix(".age") else { return nil }
         if directoryMode & S_IWOTH != 0 { return 0o644 }
         return directoryMode & S_ISGID != 0 ? 0o640 : nil
     }
 
-    /// The owner of a file or a folder. Nil if it is unknown, or if this process cannot act for another.
+    /// The owner of a file or a directory. Nil if it is unknown, or if this process cannot act for another.
     package static func owner(of path: String) -> Account? {
         func visible() -> Account? {
             var about = stat()
@@ -48,7 +48,7 @@ package enum SharedDirectory {
         }
         guard geteuid() == 0 else { return nil }
         if let found = visible() { return found }
-        // Only the owner of the folder may be able to look into it.
+        // Only the owner of the directory may be able to look into it.
         guard errno == EACCES, case let parent = parentDirectory(of: path), parent != path else { return nil }
         return owner(of: parent)?.act(visible)
     }

@@ -60,7 +60,7 @@ package struct SnapshotIdentity: Sendable {
 }
 
 extension SnapshotIdentity {
-    /// Reads a file of a place.
+    /// Reads a file of a backup location.
     package init(
         of name: String, at location: any BackupLocation, identities: [AgeIdentity] = [],
         eachChunk: () throws -> Void = {}

@@ -1,8 +1,8 @@
 import MartletDataTransfer
 import MartletPrimitives
 
-/// Takes the stream of a snapshot for the folder of the package's timer. If the folder is full, it still reads the stream
-/// to its end: the history there says which files may go to make room.
+/// Takes the stream of a snapshot for the directory of the package's timer. If the directory is full, it still reads
+/// the stream to its end: the history there says which files may go to make room.
 package final class TimerSnapshot: SnapshotTarget {
     /// The name of the file until it is verified.
     package static let uncheckedName = "unchecked"

@@ -10,7 +10,7 @@ extension DataDirectory {
     private static let linkToLog = "member/wal"
     private static let explanation: Bytes = "The member's data are in ../member. This folder holds only links.\n"
 
-    /// Tells a folder of links, even after a copy has followed them, from the folder of an earlier version.
+    /// Tells a directory of links, even after a copy has followed them, from the directory of an earlier version.
     private var explanationPath: String { layout.earlierSnap + "/README" }
 
     var hasLinkToLog: Bool { files.linkTarget(layout.earlierLog) == Self.linkToLog }
@@ -19,7 +19,7 @@ extension DataDirectory {
     package func linkEarlierPaths() {
         try? steps.createDirectory(layout.earlierSnap)
         try? steps.create(explanationPath, Self.explanation)
-        // From a folder that is itself a link, `..` leads elsewhere.
+        // From a directory that is itself a link, `..` leads elsewhere.
         let isLink = files.linkTarget(layout.earlierSnap) != nil
         let snap = isLink ? files.resolved(layout.directory) + "/member/snap" : "../member/snap"
         try? steps.link(layout.earlierStore, to: "\(snap)/\(SnapshotInstall.storeFileName)")

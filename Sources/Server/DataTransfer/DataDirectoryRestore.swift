@@ -17,8 +17,8 @@ package import MartletWriteAheadLog
 ///
 /// Keys, revisions, leases, users, roles and alarms come from the image. The members are those of the plan.
 ///
-/// Files: each folder may be a mount point, so the files are written in their places. The store is named `restore.part`
-/// until it and the log are durable. A member does not start while that name exists.
+/// Files: each directory may be a mount point, so the files are written in their places. The store is named
+/// `restore.part` until it and the log are durable. A member does not start while that name exists.
 package enum DataDirectoryRestore {
     /// The new member's name, cluster and directories.
     package struct Plan: Sendable {

@@ -5,7 +5,7 @@ import MartletMemberCore
 import MartletSystemIO
 import Synchronization
 
-/// Locks a data directory, and the folder of its store: another data directory may lead to the same folder.
+/// Locks a data directory, and the directory of its store: another data directory may lead to the same store.
 package final class DirectoryLock: FileLock {
     private let layout: DataLayout
     private let file: any FileLock
@@ -17,7 +17,7 @@ package final class DirectoryLock: FileLock {
         try coverStore()
     }
 
-    /// Locks the store's folder, if it exists and is not locked yet.
+    /// Locks the store's directory, if it exists and is not locked yet.
     package func coverStore() throws(IOError) {
         guard snapLock.withLock({ $0 == nil }), try SystemFileSystem().isDirectory(layout.snap) else { return }
         let lock = try AdvisoryLock(layout.snap)
@@ -30,7 +30,7 @@ package final class DirectoryLock: FileLock {
     }
 }
 
-/// The lock on a folder itself. It leaves no file, and ends with the object.
+/// The lock on a directory itself. It leaves no file, and ends with the object.
 package final class AdvisoryLock: Sendable {
     private let descriptor: Int32
 
@@ -38,7 +38,7 @@ package final class AdvisoryLock: Sendable {
     package init(_ path: String, isShared: Bool = false) throws(IOError) {
         descriptor = martlet_open(path, Int32(MARTLET_OPEN_DIRECTORY))
         guard descriptor >= 0 else { throw IOError(.lock, path, errno: -descriptor) }
-        // Other errors mean that the file system cannot lock a folder.
+        // Other errors mean that the file system cannot lock a directory.
         guard flock(descriptor, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
             throw IOError(.lock, path, errno: EWOULDBLOCK, detail: "another process uses this data directory")
         }

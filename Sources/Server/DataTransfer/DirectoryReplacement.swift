@@ -6,12 +6,12 @@ import MartletSystemIO
 
 /// Replaces the data of a stopped member by restored ones, and keeps the old.
 ///
-/// The store's folder and the log's may each be a link or a mount point. So the new files are made inside them, and only
-/// files are renamed. An error undoes every step. During the renames the data directory has the file `restore.part`,
-/// and no member starts on the mixture that a power cut would leave. The next replacement undoes the renames by that
-/// file (`ReplacementJournal`).
+/// The store's directory and the log's may each be a link or a mount point. So the new files are made inside them, and
+/// only files are renamed. An error undoes every step. During the renames the data directory has the file
+/// `restore.part`, and no member starts on the mixture that a power cut would leave. The next replacement undoes the
+/// renames by that file (`ReplacementJournal`).
 package final class DirectoryReplacement {
-    /// The beginning of the names of the folders with the old files.
+    /// The beginning of the names of the directories with the old files.
     package static let keptPrefix = "before-restore-"
     private static let newDataName = "restore.new"
     private static let newLogName = "restore-log.new"
@@ -19,7 +19,7 @@ package final class DirectoryReplacement {
     /// The data directory and the log's directory for the restore. They do not exist yet.
     package private(set) var newData = ""
     package private(set) var newLog = ""
-    /// The folders with the old files: one, unless some of them are on other disks.
+    /// The directories with the old files: one, unless some of them are on other disks.
     package private(set) var keptDirectories: [String] = []
     /// True if the old files of an interrupted replacement were put back first.
     package private(set) var hasRolledBack = false
@@ -51,7 +51,7 @@ package final class DirectoryReplacement {
 
     /// Puts the restored files in the place of the old ones.
     ///
-    /// - Parameter stamp: Ends the name of the folder for the old files.
+    /// - Parameter stamp: Ends the name of the directory for the old files.
     package func commit(stamp: String) throws {
         let candidates = [layout.store, layout.member, layout.earlierStore, layout.directory]
         let owned: String = candidates.first(where: { (Self.owner(of: $0) ?? 0) != 0 }) ?? layout.directory
@@ -158,7 +158,7 @@ package final class DirectoryReplacement {
             return names.map { ("\(parent)/\($0)", "\(relativePath)/\($0)") }
         }
         var paths = try content(of: layout.snap, as: "member/snap")
-        // A folder that `--wal-dir` names may hold other folders.
+        // A directory that `--wal-dir` names may hold other directories.
         paths += try content(of: directory.log, as: "member/wal").filter {
             try $0.path.hasSuffix(".part") || !files.isDirectory($0.path)
         }
@@ -173,7 +173,7 @@ package final class DirectoryReplacement {
         let hasCertificates = isPresent(layout.member + "/pki")
         let relativePaths = hasAuthority ? ["member/pki/peers"] : hasCertificates ? ["member/pki", "pki"] : []
         paths += relativePaths.map { ("\(layout.directory)/\($0)", $0) }
-        // The log's folder may be that of the store.
+        // The log's directory may be that of the store.
         var seen: Set<String> = []
         return paths.filter { path, _ in
             let name = path.split(separator: "/").last ?? ""

@@ -5,10 +5,10 @@ import MartletSystemIO
 
 /// Replaces etcd's files in a data directory by Martlet's, or Martlet's by etcd's, so that a crash loses nothing.
 ///
-/// The store's folder and the log's may be on different disks, so each gets a work folder for its new files, and only
-/// files are renamed. The file `ready` says that the new files are complete. Before the switch is decided, the old
+/// The store's directory and the log's may be on different disks, so each gets a work directory for its new files, and
+/// only files are renamed. The file `ready` says that the new files are complete. Before the switch is decided, the old
 /// files are valid, and `recover` removes the new ones. After that, `recover` moves the remaining files. The old files
-/// end up in the work folders, which then become `etcd-files` or `martlet-files`.
+/// end up in the work directories, which then become `etcd-files` or `martlet-files`.
 ///
 /// etcd cannot open Martlet's store, and must never see a mixture. So the store is replaced first on the way from etcd,
 /// and that rename decides the switch. On the way to etcd `ready` decides it, and the store is replaced last.
@@ -125,7 +125,7 @@ struct DirectorySwitch {
         LayoutMove.isFileOfLog(name) || name.hasSuffix(".tmp") || name.hasSuffix(".broken")
     }
 
-    /// Moves the old files of a folder out and the new ones in. After a crash, the name of the new files' directory
+    /// Moves the old files of a directory out and the new ones in. After a crash, the name of the new files' directory
     /// shows which of the two steps was running.
     func switchFiles(in parent: String, through work: String, isOld: (String) -> Bool) throws {
         let incoming = work + "/incoming"
@@ -165,7 +165,7 @@ struct DirectorySwitch {
         return keptPaths.reversed().joined(separator: " and ")
     }
 
-    /// Gives a folder of old files its final name. The files of earlier switches stay.
+    /// Gives a directory of old files its final name. The files of earlier switches stay.
     func keep(_ path: String) throws -> String {
         let base = parentDirectory(of: path) + "/" + keptName
         var (name, number) = (base, 1)

@@ -12,7 +12,7 @@ struct DurableSteps {
     private let files = SystemFileSystem()
     /// Called before each change. Tests interrupt the work here.
     var beforeChange: () throws -> Void = {}
-    /// Tests turn these off, to play folders on different disks, and file systems with few features.
+    /// Tests turn these off, to play directories on different disks, and file systems with few features.
     var canRenameAcrossDirectories = true
     var canLinkAndExchange = true
 

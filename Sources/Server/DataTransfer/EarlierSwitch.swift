@@ -5,8 +5,8 @@ import MartletSystemIO
 
 /// Undoes or completes a conversion that version 0.2 has begun. The result has that version's layout, or etcd's.
 ///
-/// That version writes the new files into a work folder in the data directory. The conversion is decided when the work
-/// folder contains old files.
+/// That version writes the new files into a work directory in the data directory. The conversion is decided when the
+/// work directory contains old files.
 struct EarlierSwitch {
     private let direction: DirectorySwitch.Direction
     private let directory: DataDirectory

@@ -5,13 +5,13 @@ import MartletSystemIO
 
 /// Moves the files of versions 0.1 and 0.2 from `store` and `wal` into `member`, so that a crash loses nothing.
 ///
-/// 1. `member` becomes a folder with the file `moving`, and with a text in the place of the store. The text keeps etcd
-///    out. Earlier versions refuse any `member/snap`.
+/// 1. `member` becomes a directory with the file `moving`, and with a text in the place of the store. The text keeps
+///    etcd out. Earlier versions refuse any `member/snap`.
 /// 2. The files move one by one. If `member` is on another disk, they are copied, and removed when the copy is durable.
 /// 3. `moving` is removed. As long as it exists, each start continues the move.
 ///
-/// If `store` or `wal` is a link or a mount point, the operator has chosen a disk. Its files stay there, and the folder
-/// in `member` becomes a link to it. A log in `--wal-dir` stays where it is.
+/// If `store` or `wal` is a link or a mount point, the operator has chosen a disk. Its files stay there, and the
+/// directory in `member` becomes a link to it. A log in `--wal-dir` stays where it is.
 struct LayoutMove {
     private static let placeholder: Bytes = "Martlet is moving its store here. Start it again to complete that.\n"
     /// The beginning of the text that version 0.2 writes into the file `member`.

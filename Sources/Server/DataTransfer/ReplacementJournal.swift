@@ -8,8 +8,8 @@ import MartletSystemIO
 /// files back after a power cut.
 ///
 /// Format: a line for each step, which is durable before the step begins. It is `old PATH KEPT-PATH`, `new PATH` or
-/// `folder PATH`, with tabs between the fields. A path in the data directory is relative to it, because the disk may be
-/// mounted elsewhere next time. A file with any other line is not followed.
+/// `folder PATH`, with tabs between the fields. A path in the data directory is relative to it, because the disk may
+/// be mounted elsewhere next time. A file with any other line is not followed.
 struct ReplacementJournal {
     private struct Steps {
         /// The places where the old files are kept, by their paths.
@@ -36,8 +36,8 @@ struct ReplacementJournal {
 
     /// Puts the old files back, and removes the journal. It may be interrupted and repeated.
     ///
-    /// - Parameter log: The log's directory. No other folder outside the data directory is touched: this directory may
-    ///   be a copy, whose original runs on the log that the journal names.
+    /// - Parameter log: The log's directory. No other directory outside the data directory is touched: this directory
+    ///   may be a copy, whose original runs on the log that the journal names.
     /// - Returns: False if there is no journal, or if the files are not where it says. No old file is overwritten.
     func rollBack(log: String) throws -> Bool {
         guard isTrusted, let steps = try read() else { return false }
@@ -53,7 +53,7 @@ struct ReplacementJournal {
                 try files.syncDirectory(parentDirectory(of: file))
             }
         }
-        // Versions 0.1 and 0.2 have a file in the place of the folder `member`.
+        // Versions 0.1 and 0.2 have a file in the place of the directory `member`.
         for directory in steps.directories.reversed() { rmdir(directory) }
         guard old.allSatisfy({ isPresent($0.key) != isPresent($0.value) }) else { return false }
         for (file, kept) in old where isPresent(kept) {

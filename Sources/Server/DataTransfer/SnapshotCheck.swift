@@ -2,7 +2,7 @@ package import MartletPrimitives
 package import MartletSnapshots
 import MartletTransportSecurity
 
-/// Checks the SHA-256 at the end of a snapshot that comes in pieces.
+/// Checks the SHA-256 at the end of a snapshot that comes in chunks.
 struct TrailerCheck {
     private let digest = Digest(.sha256)
     /// The last bytes so far. They are not hashed yet, because they may be the SHA-256.
@@ -53,7 +53,7 @@ extension SnapshotStatus {
     }
 }
 
-/// Passes all pieces of a snapshot to `body`, and returns the unfinished check of its SHA-256.
+/// Passes all chunks of a snapshot to `body`, and returns the unfinished check of its SHA-256.
 func forEachChunk(of read: (_ offset: Int) throws -> Bytes, _ body: (Bytes) throws -> Void) rethrows
     -> TrailerCheck
 {

@@ -15,7 +15,7 @@ extension StoreFile {
     /// - Returns: The reason why the store may lack writes; nil if it lacks none that the log knows to be committed.
     mutating func applyLog(besideStoreAt path: String, orIn logDirectory: String) -> String? {
         let files: SystemFileSystem = SystemFileSystem()
-        // In both layouts the folder `wal` lies beside the store's folder.
+        // In both layouts the directory `wal` lies beside the store's directory.
         let directories: [String] = [path, files.resolved(path)].map { parentDirectory(of: $0) }
             .flatMap { [parentDirectory(of: $0) + "/wal", $0 + "/../wal"] }
         let candidates: [String] = logDirectory.isEmpty ? directories : [logDirectory]

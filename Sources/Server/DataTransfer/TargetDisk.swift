@@ -10,7 +10,7 @@ package struct TargetDiskFailure: Error, CustomStringConvertible {
     package let description: String
 }
 
-/// The disk of a folder to which a restore writes.
+/// The disk of a directory to which a restore writes.
 package struct TargetDisk {
     /// The smallest log that a restore makes.
     package static let logBytesMin = WALOptions().segmentBytes / 16

@@ -26,7 +26,7 @@ struct ZippedSnapshot {
         try file.read(count: 4, at: 0).array == [0x50, 0x4b, 3, 4]
     }
 
-    /// Finds the archive's file. Folders do not count.
+    /// Finds the archive's file. Directories do not count.
     init(_ archive: any File) throws {
         self.archive = archive
         let archiveBytes = try archive.size()

@@ -107,8 +107,8 @@ package final class BackupSimulation {
         var random = random
         let isBucket = options.isBucket
         self.options = options
-        // An audit is due after 30 intervals in a bucket, and here after two in a folder. Three more are for its round.
-        // A bucket's listing of more than 120 names is due one interval later for every four.
+        // An audit is due after 30 intervals in a bucket, and here after two in a directory. Three more are for its
+        // round. A bucket's listing of more than 120 names is due one interval later for every four.
         location = SimulatedLocation(noticeMilliseconds: (isBucket ? 33 : 5) * 4000) { names in
             isBucket ? max(0, names / 4 - 30) * 4000 : 0
         }

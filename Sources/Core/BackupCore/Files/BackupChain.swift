@@ -2,8 +2,9 @@ import MartletPrimitives
 
 /// The files of one chain, or one snapshot on its own.
 ///
-/// Pieces may overlap: all members have the same committed entries, so it does no harm if two leaders send one. A
-/// leader that cannot continue the pieces begins a new chain. So a hole inside a chain means that a file was lost.
+/// Incremental files may overlap: all members have the same committed entries, so it does no harm if two leaders send
+/// one. A leader that cannot continue the incremental files begins a new chain. So a hole inside a chain means that a
+/// file was lost.
 package struct BackupChain: Sendable {
     /// An unbroken run of moments that can be restored.
     package struct Span: Sendable {
@@ -11,7 +12,7 @@ package struct BackupChain: Sendable {
         package var end: BackupMoment
         package var snapshots: [BackupName]
         package var incrementalFileCount = 0
-        /// Describes the missing entries after `end`, if later pieces exist.
+        /// Describes the missing entries after `end`, if later incremental files exist.
         package var gap: String?
     }
 
@@ -22,7 +23,7 @@ package struct BackupChain: Sendable {
     /// In the order of their entries, like `incrementalFiles`.
     package let snapshots: [BackupName]
     package let incrementalFiles: [BackupName]
-    /// The oldest state of a snapshot, or else of a piece.
+    /// The oldest state of a snapshot, or else of an incremental file.
     package let start: BackupMoment
     /// The newest state of any file.
     package let end: BackupMoment
@@ -46,8 +47,8 @@ package struct BackupChain: Sendable {
         return singles.map { BackupChain([$0]) } + chains.sorted { $0.key < $1.key }.map { BackupChain($0.value) }
     }
 
-    /// The files that restore the newest state of any chain: one snapshot, and the pieces after it. Another chain may have
-    /// a later snapshot, and yet end earlier.
+    /// The files that restore the newest state of any chain: one snapshot, and the incremental files after it. Another
+    /// chain may have a later snapshot, and yet end earlier.
     package static func newestState(among names: [BackupName]) -> [BackupName] {
         let spans = group(names).flatMap(\.spans)
         let end = spans.map(\.end.index).max()
@@ -57,14 +58,15 @@ package struct BackupChain: Sendable {
         return [base] + names.filter { $0.chain == base.chain && $0.kind == .changes && $0.end.index > base.end.index }
     }
 
-    /// The entry after which the next piece must begin.
+    /// The entry after which the next incremental file must begin.
     package var head: BackupMoment { incrementalFiles.map(\.end).max { $0.index < $1.index } ?? end }
 
     package var title: String { id.map { "chain \($0)" } ?? snapshots[0].text }
 
-    /// Describes the pieces that no snapshot precedes; nil if there are none, or if the chain has no snapshot at all.
+    /// Describes the incremental files that no snapshot precedes; nil if there are none, or if the chain has no
+    /// snapshot at all.
     package var missingStart: String? {
-        // A new chain may get a piece in the second or two before its first snapshot is taken.
+        // A new chain may get an incremental file in the second or two before its first snapshot is taken.
         guard let snapshot = snapshots.first, let file = incrementalFiles.first, file.end.index <= snapshot.end.index,
             file.end.seconds < snapshot.end.seconds - 2
         else { return nil }
@@ -94,7 +96,8 @@ package struct BackupChain: Sendable {
         return spans
     }
 
-    /// True if no pieces are kept up to the next snapshot, as after one that retention keeps for its day or week.
+    /// True if no incremental files are kept up to the next snapshot, as after one that retention keeps for its day or
+    /// week.
     package func standsAlone(_ snapshot: BackupName) -> Bool {
         guard let next = snapshots.first(where: { $0.end.index > snapshot.end.index }) else { return false }
         return incrementalFiles.first.map {

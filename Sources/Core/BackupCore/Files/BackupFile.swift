@@ -1,6 +1,6 @@
 /// A file in the listing of a location.
 package struct BackupFile: Equatable, Sendable {
-    /// Ends the name of a file in a folder until it is complete.
+    /// Ends the name of a file in a directory until it is complete.
     package static let partSuffix = ".part"
 
     package var name: BackupName

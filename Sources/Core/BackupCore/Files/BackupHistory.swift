@@ -2,7 +2,7 @@ import MartletPrimitives
 
 /// The backups of one history: of a cluster from its founding or its restore on.
 package struct BackupHistory: Sendable, CustomStringConvertible {
-    /// Changes that no piece has.
+    /// Changes that no incremental file has.
     package struct Gap: Sendable, CustomStringConvertible {
         package let start: BackupMoment
         package var end: BackupMoment

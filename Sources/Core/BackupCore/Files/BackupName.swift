@@ -1,8 +1,8 @@
 package import MartletPrimitives
 
-/// Identifies a chain: snapshots of one history, and the pieces with all entries since the first of them.
+/// Identifies a chain: snapshots of one history, and the incremental files with all entries since the first of them.
 package struct ChainID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// Counts the chains of a place. Unlike a time, it is in order also after a wrong clock.
+    /// Counts the chains of a backup location. Unlike a time, it is in order also after a wrong clock.
     package let number: Int
     /// Tells clusters apart, also those that were founded with the same flags or restored from the same backup.
     package let history: UInt64
@@ -52,7 +52,7 @@ package struct BackupMoment: Equatable, Sendable, CustomStringConvertible {
     package var description: String { (revision > 0 ? "revision \(revision) of " : "") + UTCTime.text(seconds) }
 }
 
-/// The name of a file at a place. It says all that the server must know, because the server cannot decrypt.
+/// The name of a file at a backup location. It says all that the server must know, because the server cannot decrypt.
 ///
 ///     martlet-MEMBER-TIME-hHISTORY-iINDEX-tTERM-rREVISION.snapshot        a member's own snapshot
 ///     TIME-hHISTORY-iINDEX-tTERM-rREVISION.snapshot                       a snapshot of the package's timer
@@ -69,7 +69,7 @@ package struct BackupName: Equatable, Sendable {
     /// Nil for a snapshot on its own.
     package let chain: ChainID?
     package let member: MemberID?
-    /// The first entry of a piece of changes.
+    /// The first entry of an incremental file.
     package let first: LogIndex
     /// The state at the end of the file.
     package var end: BackupMoment

@@ -33,7 +33,7 @@ package struct BackupRetention {
     private let counts: Counts
     /// The histories that the operator has ended for the owner's, the nearest first.
     package var ended: [EndedHistory] = []
-    /// The names of files that are cut short or were never read back. Such a snapshot takes no other's place.
+    /// The names of files that are cut short or were never read back. Such a snapshot supersedes no other.
     package var doubted: Set<String> = []
     /// The members that add no snapshots of their own any more. Theirs go when they precede the newest that are kept.
     package var abandoned: [MemberID] = []
@@ -52,7 +52,7 @@ package struct BackupRetention {
         self.counts = counts
     }
 
-    /// Returns the files to remove. Snapshots come first: their pieces must stay as long as they do.
+    /// Returns the files to remove. Snapshots come first: their incremental files must stay as long as they do.
     ///
     /// The snapshots form one line: those of the ended histories, and then the owner's. The counts apply to that line.
     ///

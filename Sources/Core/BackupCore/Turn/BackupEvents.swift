@@ -6,7 +6,7 @@ package struct BackupSchedule: Sendable {
     /// The time between two incremental files; 0 without continuous backups.
     package var changesMilliseconds: Int
     package var isEncrypted: Bool
-    /// A bucket charges for requests and for the names in a listing, so it is checked less often than a folder.
+    /// A bucket charges for requests and for the names in a listing, so it is checked less often than a directory.
     package var isBucket: Bool
 
     package init(rule: RetentionRule, changesMilliseconds: Int, isEncrypted: Bool, isBucket: Bool) {
@@ -148,7 +148,7 @@ package struct BackupFailure: Sendable {
     }
 }
 
-/// A small file in the member's folder.
+/// A small file in the member's directory.
 package enum BackupNote: Equatable, Sendable {
     case missing
     case unreadable

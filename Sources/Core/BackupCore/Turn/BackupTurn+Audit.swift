@@ -6,7 +6,7 @@ struct AuditState: Sendable {
     private(set) var start = LogIndex.zero
     /// The number of names that an audit lists.
     private(set) var nameCount = 0
-    /// The names at the whole location. A folder's listing passes them all.
+    /// The names at the whole location. A directory's listing passes them all.
     var otherNames: Int
     /// The chain's last file.
     private(set) var newest: BackupName?

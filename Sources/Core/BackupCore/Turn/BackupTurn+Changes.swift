@@ -7,12 +7,12 @@ struct ChainLink: Sendable {
     let term: Term
     /// The last entry at the location.
     var sent: LogIndex
-    /// True once the chain is known to have a snapshot that its pieces continue.
+    /// True once the chain is known to have a snapshot that its incremental files continue.
     var hasSnapshot: Bool
-    /// A piece that the location may have or lack. It is repeated under its name.
+    /// An incremental file that the location may have or lack. It is repeated under its name.
     var pending: [ChangeBatch]?
     var refusal: RefusedWrites?
-    /// The pieces that were written and could not be read back yet. They are not sent again.
+    /// The incremental files that were written and could not be read back yet. They are not sent again.
     var unread: [BackupReceipt] = []
     /// The time of the oldest change that is not known to be at the location, if the backlog does not show it.
     var unreadSince: Int?
@@ -236,10 +236,10 @@ extension BackupTurn {
         return sendNext()
     }
 
-    /// Verifies the pieces that could not be read at first.
+    /// Verifies the incremental files that could not be read at first.
     private mutating func readBackNext() -> BackupAction {
         guard var link = changes.link, !link.unread.isEmpty, !member.isStopping else { return endRound() }
-        // Retention may remove the pieces that a verified snapshot supersedes.
+        // Retention may remove the incremental files that a verified snapshot supersedes.
         if let snapshot = snapshots.verified?.receipt.name, snapshot.chain == link.chain {
             link.unread.removeAll { $0.name.end.index <= snapshot.end.index }
         }

@@ -49,7 +49,7 @@ struct Neighbours: Sendable {
 extension BackupTurn {
     /// The removal gives up after this many refusals. A key that may not delete would fail at every file.
     private static let refusalsMax = 3
-    /// Another lane or member may still be writing a younger piece.
+    /// Another lane or member may still be writing a younger incremental file.
     private static let leftoverSeconds = 600
 
     // MARK: The inventory
@@ -128,7 +128,8 @@ extension BackupTurn {
             snapshots.inventory?.remove(pruning.removed)
             pruning.queue = expired(newest: pruning.newest)[...]
         }
-        // A snapshot that stays needs its pieces. There may be thousands, so a member that stops leaves them too.
+        // A snapshot that stays needs its incremental files. There may be thousands, so a member that stops leaves them
+        // too.
         let removesIncrementalFiles = pruning.refusals.isEmpty && !member.isStopping
         if let next = pruning.queue?.first,
             next.kind == .changes ? removesIncrementalFiles : pruning.refusals.count < Self.refusalsMax

@@ -220,7 +220,7 @@ extension BackupTurn {
         guard link.hasSnapshot || name.end.entry.term >= link.term else { return }
         changes.link?.hasSnapshot = true
         changes.link?.audit.noteWritten(name)
-        // The pieces since the snapshot may have been lost meanwhile, so only an audit ends the lag.
+        // The incremental files since the snapshot may have been lost meanwhile, so only an audit ends the lag.
         if !link.hasSnapshot {
             changes.link?.audit.isDue = true
             effects.wakesOtherLane = true

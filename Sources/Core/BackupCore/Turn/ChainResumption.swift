@@ -1,8 +1,8 @@
 package import MartletPrimitives
 
-/// What a leader does with the chains at its place. The members agree on nothing beyond their log.
+/// What a leader does with the chains at its backup location. The members agree on nothing beyond their log.
 package enum ChainResumption: Equatable, Sendable {
-    /// Adds pieces to a chain, from the entry after this one.
+    /// Adds incremental files to a chain, from the entry after this one.
     case resume(ChainID, after: LogIndex, hasSnapshot: Bool)
     case begin(ChainID)
 
@@ -14,7 +14,7 @@ package enum ChainResumption: Equatable, Sendable {
     ///
     /// - Parameters:
     ///   - chains: In the order of `BackupChain.group`.
-    ///   - broken: The chain that this leader has given up. The place may no longer show it.
+    ///   - broken: The chain that this leader has given up. The location may no longer show it.
     ///   - isForked: True for a file of another branch.
     ///   - continues: True if an entry is in the leader's history, and its journal has all later ones.
     package init(
@@ -35,7 +35,7 @@ package enum ChainResumption: Equatable, Sendable {
     }
 }
 
-/// Compares what a place has of a chain with what its leader has sent there.
+/// Compares what a backup location has of a chain with what its leader has sent there.
 package enum ChainAudit: Equatable, Sendable {
     /// All that was sent can be restored. The next audit needs no file that begins before this entry.
     case sound(from: LogIndex)

@@ -8,7 +8,7 @@ import Synchronization
 package final class ChangeBacklog: Sendable {
     /// The largest incremental file that is written or read.
     package static let fileBytesMax = 256 << 20
-    /// The size of a piece before compression. That much is sent without waiting for the interval.
+    /// The size of an incremental file before compression. That much is sent without waiting for the interval.
     private static let fileBytesTarget = 4 << 20
     /// The calendar has jumped if it moves by this much more or less than the monotonic clock.
     private static let jumpSecondsMin = 10
@@ -50,7 +50,7 @@ package final class ChangeBacklog: Sendable {
     /// Notes that the entries after `index` are applied when they are made. Call this before the turn's first step.
     package func noteCaughtUp(with index: LogIndex) { content.withLock { $0.caughtUp = index } }
 
-    /// Returns true if the lane `changes` must wake, because there is a new leader or a full piece.
+    /// Returns true if the lane `changes` must wake, because there is a new leader or a full incremental file.
     package func record(_ batch: ChangeBatch, at milliseconds: Int) -> Bool {
         var batch = batch
         let bytes = batch.footprintBytes
@@ -83,8 +83,8 @@ package final class ChangeBacklog: Sendable {
         }
     }
 
-    /// Returns the next batches, for one piece. Returns nil if the entries right after `index` are gone, or are too
-    /// large for a piece.
+    /// Returns the next batches, for one incremental file. Returns nil if the entries right after `index` are gone, or
+    /// are too large for an incremental file.
     ///
     /// - Parameter term: Batches that begin in a later term are left to their leader.
     func nextBatches(after index: LogIndex, through term: Term) -> [ChangeBatch]? {
@@ -92,7 +92,7 @@ package final class ChangeBacklog: Sendable {
             guard content.base.index <= index else { return nil }
             var (selected, bytes) = ([ChangeBatch](), 0)
             for var batch in content.batches where batch.end.entry.index > index {
-                // The place has the earlier entries, with their true times. A restart gives them a later one.
+                // The location has the earlier entries, with their true times. A restart gives them a later one.
                 if batch.entries[0].index <= index { batch.entries.removeAll { $0.index <= index } }
                 guard bytes < Self.fileBytesTarget, batch.entries[0].term <= term else { break }
                 // This member won `term` after its start. An empty entry changes nothing.

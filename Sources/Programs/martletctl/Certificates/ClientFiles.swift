@@ -41,7 +41,7 @@ struct ClientFiles {
     ///
     /// - Parameter mayShorten: the user has chosen `ttl`, so only a clock that is behind keeps the old certificate.
     func issue(for ttl: GoDuration, mayShorten: Bool = false, _ global: GlobalOptions) async throws -> String? {
-        // A folder that cannot be made shows when the key is written.
+        // A directory that cannot be made shows when the key is written.
         for end in directory.indices.dropFirst()
         where directory[end] == "/" && !directory[end...].allSatisfy({ $0 == "/" }) {
             mkdir(String(directory[..<end]), 0o755)

@@ -56,7 +56,7 @@ struct Renewal: Report {
     /// Renews the certificate if it is damaged or half of its time has passed. Returns a line that says what was done.
     func run(_ global: GlobalOptions) async throws -> String {
         let files = try ClientFiles(name: name, directory: directory)
-        // The folder may be a missing mount, so nothing is made there and the record stays.
+        // The directory may be a missing mount, so nothing is made there and the record stays.
         guard access(files.key, F_OK) == 0 else {
             throw CommandError(.io, "\(files.key) is missing. If the client is gone, remove this record")
         }
@@ -74,9 +74,9 @@ struct Renewal: Report {
         return "Renewed \(files.certificate) until \(CalendarText.second(files.end ?? 0))."
     }
 
-    // MARK: The folder of the records
+    // MARK: The directory of the records
 
-    /// Makes the folder, so that a lack of rights shows before anything is issued.
+    /// Makes the directory, so that a lack of rights shows before anything is issued.
     static func prepare(_ directory: String) throws(CommandError) {
         let parent = parentDirectory(of: directory)
         mkdir(parent, 0o755)

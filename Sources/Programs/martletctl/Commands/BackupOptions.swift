@@ -40,7 +40,7 @@ struct IdentityOptions: ParsableArguments {
     }
 }
 
-/// The flags that describe a place with backups. Those for S3 have the server's names and variables.
+/// The flags that describe a backup location. Those for S3 have the server's names and variables.
 struct LocationOptions: ParsableArguments {
     @OptionGroup var keys: IdentityOptions
 

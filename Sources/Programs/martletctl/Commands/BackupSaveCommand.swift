@@ -77,7 +77,7 @@ struct BackupSaveCommand: AsyncParsableCommand {
         if let gap { Output.error("Warning: the snapshot may lack the last writes, because \(gap)") }
     }
 
-    /// Waits for other runs on this folder, because all of them write the same unchecked file.
+    /// Waits for other runs on this directory, because all of them write the same unchecked file.
     private func lockDirectory() async throws -> AdvisoryLock {
         var hasTold = false
         while true {

@@ -50,7 +50,7 @@ package final class AgeReader {
     }
 
     /// Calls `body` with the path of a file's content: the file itself, or a temporary copy if it is encrypted. The
-    /// copy has no name in any folder, so it ends with the process.
+    /// copy has no name in any directory, so it ends with the process.
     ///
     /// - Parameter parent: The directory for the copy; nil for the system's directory for temporary files.
     package static func withContent<Result>(

@@ -5,18 +5,19 @@ import MartletMVCC
 package import MartletPrimitives
 import MartletSystemIO
 
-/// A part of a history that is read in one go: a snapshot, and the pieces up to a later snapshot or to a span's end.
+/// A part of a history that is read in one go: a snapshot, and the incremental files up to a later snapshot or to a
+/// span's end.
 package struct BackupStretch {
     fileprivate let chain: BackupChain
     fileprivate let span: BackupChain.Span
-    /// The place of its first snapshot in `span.snapshots`.
+    /// The index of its first snapshot in `span.snapshots`.
     fileprivate let first: Int
     fileprivate let last: LogIndex
 
     /// The state in its first snapshot.
     package var start: BackupMoment { span.snapshots[first].end }
 
-    /// Describes the lost piece at which the stretch ends; nil if there is none.
+    /// Describes the lost incremental file at which the stretch ends; nil if there is none.
     package var gap: String? { last == span.end.index ? span.gap : nil }
 
     /// True if the other stretch continues this one without a gap.
@@ -61,7 +62,8 @@ extension BackupArchive {
     ) throws -> ClosedRange<Int64>? {
         try withReplay(of: stretch.span, from: stretch.first, warn: warn) { replay, isOldest in
             var revision = replay.moment.revision
-            // The pieces have the times, so the history inside a snapshot is used only where no piece has it.
+            // The incremental files have the times, so the history inside a snapshot is used only where no incremental
+            // file has it.
             let start = isOldest ? replay.store.readableRevisions.lowerBound : revision
             guard start <= limit ?? .max else { return nil }
             try replay.store.forEachRecord(prefixes: prefixes, in: start...min(revision, limit ?? .max), body)

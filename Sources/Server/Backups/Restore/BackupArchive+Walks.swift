@@ -21,7 +21,8 @@ package struct KeyChange {
 /// Walks through whole chains. They report each problem, and go on with the next snapshot. They throw only if the
 /// disk of the scratch file fails, which is no problem of the backups.
 extension BackupArchive {
-    /// Restores each snapshot of a chain, and applies the pieces up to the next one, whose hash must be the same.
+    /// Restores each snapshot of a chain, and applies the incremental files up to the next one, whose hash must be the
+    /// same.
     ///
     /// - Parameters:
     ///   - since: Leaves out what is not needed for the moments from this time on.
@@ -42,7 +43,7 @@ extension BackupArchive {
                 }
                 let next =
                     chain.standsAlone(snapshot) ? start.index : snapshots.dropFirst(position + 1).first?.end.index
-                // The pieces up to the newest snapshot may not have been sent yet.
+                // The incremental files up to the newest snapshot may not have been sent yet.
                 try advance(replay, in: chain, to: .newest, through: next.map { min($0, chain.head.index) })
                 reached = (replay.moment, replay.store.stateHash)
                 onVerified(start, replay.moment, try replay.store.makeReader().hashKV(revision: 0).hash)
@@ -88,11 +89,11 @@ extension BackupArchive {
     }
 
     /// Describes the changes from a time on that the walks cannot show, and the times that they cannot trust. A missing
-    /// piece is no such warning, but a problem of the walk.
+    /// incremental file is no such warning, but a problem of the walk.
     package func warnings(since: Int) -> [String] {
         histories.flatMap { history in
             let start = BackupTimeline(history.chains).lastEntry(before: since)
-            // A bucket's rule that expires old objects leaves pieces without their snapshot all the time.
+            // A bucket's rule that expires old objects leaves incremental files without their snapshot all the time.
             var texts = history.chains.filter { $0.start.index > start.index }.compactMap(\.missingStart)
             texts += history.gaps.filter { $0.end.index > start.index }.map(\.description)
             if !start.isClear, since > 0 {

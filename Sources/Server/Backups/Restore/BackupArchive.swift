@@ -9,20 +9,20 @@ import MartletSnapshots
 import MartletStateMachine
 import MartletSystemIO
 
-/// The backups at a place, for reading.
+/// The backups at a backup location, for reading.
 package final class BackupArchive {
-    /// That many pieces are read at once, each up to that size.
+    /// That many incremental files are read at once, each up to that size.
     private static let readAheadCount = 32
     private static let readAheadBytes = 1 << 20
 
     /// At least one, in the order of `BackupChain.group`.
     package let chains: [BackupChain]
-    /// The highest revision in any backup at the place, also in chains that were not chosen.
+    /// The highest revision in any backup at the location, also in chains that were not chosen.
     package let newestRevision: Int64
-    /// The directory for scratch folders; nil for the system's directory for temporary files.
+    /// The parent of scratch directories; nil for the system's directory for temporary files.
     package var scratchParent: String?
     package var progress: TransferProgress = { _, _, _ in }
-    /// The last entry of each history at the place.
+    /// The last entry of each history at the location.
     package let ends: [UInt64: LogIndex]
     /// See `BackupChoice.checkReplacing`. Leave it empty if the operator has chosen a history.
     package var replacedHistories: [UInt64] = []
@@ -30,7 +30,7 @@ package final class BackupArchive {
     let sizes: [String: Int]
     private let location: any BackupLocation
     private let identities: [AgeIdentity]
-    /// The first bytes of the pieces that are needed next.
+    /// The first bytes of the incremental files that are needed next.
     private var readAhead: [String: Bytes] = [:]
 
     /// - Parameters:
@@ -169,7 +169,7 @@ package final class BackupArchive {
         }
     }
 
-    /// Applies pieces up to the target, but no entry after `last`. Throws at a gap.
+    /// Applies incremental files up to the target, but no entry after `last`. Throws at a gap.
     ///
     /// - Parameters:
     ///   - certain: The entries up to this one are before the target, whatever their times say.
@@ -184,7 +184,7 @@ package final class BackupArchive {
             if case .revision(let revision) = target, replay.moment.revision >= revision { return true }
             return isPast || replay.moment.index >= last
         }
-        // A piece that cannot be read matters only if no other has its entries.
+        // An incremental file that cannot be read matters only if no other has its entries.
         var problem: String?
         for (position, name) in chain.incrementalFiles.enumerated()
         where name.end.index > replay.moment.index && !isDone() {
@@ -229,7 +229,8 @@ package final class BackupArchive {
         throw BackupTarget.gap(problem ?? missing ?? "\(chain.title) ends early", last: replay.moment)
     }
 
-    /// Throws if the times run backwards inside the piece in which a time is looked for. Its name shows only the last.
+    /// Throws if the times run backwards inside the incremental file in which a time is looked for. Its name shows only
+    /// the last.
     private static func checkOrder(of incremental: IncrementalFile, after start: BackupMoment) throws {
         var latest = start.seconds
         for batch in incremental.batches where batch.end.index > start.index {
@@ -250,7 +251,7 @@ package final class BackupArchive {
     }
 
     /// - Parameters:
-    ///   - next: This piece and those after it.
+    ///   - next: This incremental file and those after it.
     ///   - last: The last entry that is needed.
     private func read(_ name: BackupName, before next: ArraySlice<BackupName>, _ last: LogIndex) throws
         -> IncrementalFile

@@ -29,7 +29,7 @@ extension BackupHistory {
             }
             return last
         }
-        // The first piece has changes from before its end, so a target that no chain precedes may lie in it.
+        // The first incremental file has changes from before its end, so a target that no chain precedes may lie in it.
         let cut = chains.first { chain in
             chain.missingStart != nil && order(chain.start) > 0
                 && (begun.isEmpty || order(chain.incrementalFiles[0].end) <= 0)
@@ -44,7 +44,8 @@ extension BackupHistory {
             throw BackupTarget.gap(cause + "no backup has revision \(revision)", last: before)
         }
         let chain = try BackupHistory(id: id, chains: begun).newestChain()
-        // Pieces from before the first snapshot of a later chain show that `chain` was no longer the newest state.
+        // Incremental files from before the first snapshot of a later chain show that `chain` was no longer the newest
+        // state.
         for later in chains where order(later.start) > 0 {
             if later.incrementalFiles.contains(where: { $0.end.index > chain.end.index && order($0.end) <= 0 }) {
                 let problem = "\(later.title) has changes of that time, but no snapshot before them"

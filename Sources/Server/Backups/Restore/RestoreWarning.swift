@@ -1,7 +1,7 @@
 /// A reason why a restored state may not be the one that the operator wants.
 package struct RestoreWarning: Equatable, Sendable {
     package enum Kind: Sendable {
-        /// An older snapshot takes the place of a bad one, without loss.
+        /// An older snapshot replaces a bad one, without loss.
         case badSnapshot
         /// The location has other histories or chains that may be meant.
         case choice

@@ -28,7 +28,7 @@ final class ParallelReaders {
 
     /// See `BackupLocation.readStarts`.
     ///
-    /// - Parameter open: Opens the place for one more thread.
+    /// - Parameter open: Opens the location for one more thread.
     func read(_ names: [String], bytes count: Int, open: () throws -> any BackupLocation) -> [String: Bytes] {
         while shares.count < min(names.count, Self.readerCount), let location = try? open() {
             shares.append(Share(location))

@@ -35,7 +35,7 @@ package final class Salvage {
     /// Examines the store.
     ///
     /// - Parameters:
-    ///   - path: a data directory, its folder `member`, or its store.
+    ///   - path: a data directory, its directory `member`, or its store.
     ///   - logDirectory: the member's `--wal-dir`; empty if it has none.
     ///   - target: the directory whose data the result is going to replace, if any. The caller holds its lock.
     package init(
@@ -112,7 +112,7 @@ package final class Salvage {
     /// Creates the new data directory, and completes `report`.
     ///
     /// - Parameters:
-    ///   - scratch: the folder for the temporary store; nil for the system's.
+    ///   - scratch: the directory for the temporary store; nil for the system's.
     ///   - complete: can change the plan once the rescued store is open.
     package func restore(
         _ plan: DataDirectoryRestore.Plan, scratch: String?,

@@ -24,7 +24,7 @@ final class BackupMetrics: MetricsSection {
     var intervalSeconds: Int { status.intervalSeconds }
     var lastSuccessSeconds: Int { status.lastSuccessSeconds }
 
-    /// The time between two pieces of changes; 0 unless this member sends them.
+    /// The time between two incremental files; 0 unless this member sends them.
     var changesIntervalSeconds: Double { Double(status.changesMilliseconds) / 1000 }
 
     /// See `BackupStatus.lagSeconds`.

@@ -62,7 +62,8 @@ package struct BackupSettings: Sendable {
             isBucket: location.isBucket)
     }
 
-    /// The settings that should be equal on all members. The metrics port shows them, so places and keys are digests.
+    /// The settings that should be equal on all members. The metrics port shows them, so locations and keys are
+    /// digests.
     var sharedFlags: [FlagReport] {
         func digest(_ kind: String, _ parts: [Substring]) -> String {
             let text = Array(parts.joined(separator: ",").utf8)
@@ -94,7 +95,7 @@ package struct BackupSettings: Sendable {
         return list
     }
 
-    /// Opens the place for one thread.
+    /// Opens the location for one thread.
     func openLocation(pause: @escaping BackupPause) throws(ConfigurationError) -> any BackupLocation {
         do {
             let opened = try location.open(createsDirectory: true, pause: pause)

@@ -5,13 +5,13 @@ import MartletPrimitives
 import MartletSystemIO
 import Synchronization
 
-/// A folder whose calls run on another thread. A network folder can hold a system call for ever, and the caller must
-/// still be able to close the store's image and to stop. Used by one thread at a time.
+/// A directory whose calls run on another thread. A network share can hold a system call for ever, and the caller
+/// must still be able to close the store's image and to stop. Used by one thread at a time.
 final class GuardedDirectory: BackupLocation {
     private static let pollMilliseconds = 100
     /// A call is given up after this time without progress.
     private static let patienceSeconds: UInt64 = 120
-    /// The same while the member stops. It is enough for the last piece.
+    /// The same while the member stops. It is enough for the last incremental file.
     private static let graceSeconds: UInt64 = 5
 
     /// What the caller and the thread of one call share.
@@ -61,7 +61,7 @@ final class GuardedDirectory: BackupLocation {
     private let directory: any BackupLocation
     private let path: String
     private let pause: BackupPause
-    /// A call that was given up. No other begins until it has returned, so a folder holds one thread at most.
+    /// A call that was given up. No other begins until it has returned, so a directory holds one thread at most.
     private var stuck: (call: Call, thread: WorkerThread)?
 
     /// - Parameter pause: Called now and then while a call is under way.
