@@ -50,7 +50,7 @@ import Testing
     @Test("a restart, a slow card, elections and notes cause no message, and nothing for the disk")
     func quiet() {
         var timer = Timer()
-        let down = Self.finding("pi2 does not answer.", rule: .memberDown, .critical)
+        let down = Self.finding("pi2 does not respond.", rule: .memberDown, .critical)
         #expect(timer.run(down) + timer.run(down) + timer.run() + timer.run() + timer.run(down) == [])
         for rule in NotificationLedger.quietRules { #expect(timer.announce(Self.finding("Slow.", rule: rule)) == []) }
         #expect(timer.announce(Self.finding("Noted.", .note)) == [])

@@ -114,7 +114,7 @@ class Browser(Case):
         self.shows("3 of 3", ".tiles")
         m3.process.send_signal(signal.SIGSTOP)
         start = time.monotonic()
-        self.shows("no answer", "#members tr:nth-child(3)")
+        self.shows("no response", "#members tr:nth-child(3)")
         if os.environ.get("MARTLET_SOAK"):
             self.assertLess(time.monotonic() - start, 5)
         m3.kill()
@@ -123,7 +123,7 @@ class Browser(Case):
         until(lambda: self.evaluate(drawing) != first)
         until(lambda: len(m1.api("history")["rows"]) >= int(os.environ.get("MARTLET_PLOT_SAMPLES", 0)))
         until(lambda: "–" not in self.text(".legend"))
-        for text in ["m3 does not answer", "of its quota of 8 MB", "The disk of m2 is slow"]:
+        for text in ["m3 does not respond", "of its quota of 8 MB", "The disk of m2 is slow"]:
             self.shows(text, "#findings")
         self.picture("cluster")
 

@@ -134,11 +134,11 @@ class HostOfSetup(Case):
         shutil.rmtree(self.root / "run/martlet-doctor")
         self.receiver.status = 200
         [message] = self.timer(*down)
-        self.assertRegex(message, r"(?s)CRITICAL: The member of this host does not answer.*\$ journalctl.*is late")
+        self.assertRegex(message, r"(?s)CRITICAL: The member of this host does not respond.*\$ journalctl.*is late")
         self.assertEqual(self.timer(*down), [])
         self.launch([self.member])
         message, beat = self.timer("--notify-after=0s")
-        self.assertIn("ENDED: The member of this host does not answer", message)
+        self.assertIn("ENDED: The member of this host does not respond", message)
         self.assertEqual([beat, *self.timer("--notify-after=0s")], ["beat", "beat"])
 
     def test_lost_files_on_a_read_only_card_are_reported_once(self) -> None:

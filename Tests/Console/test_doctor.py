@@ -43,7 +43,7 @@ class BrokenClusters(DoctorCase):
         m1, _, m3 = self.start(3)
         until(lambda: not self.rules(m1))
         m3.kill()
-        self.says(m1, "CRITICAL: m3 does not answer; 2 of 3 voting members are left.", "systemctl restart martlet")
+        self.says(m1, "CRITICAL: m3 does not respond; 2 of 3 voting members are left.", "systemctl restart martlet")
         m3.launch()
         until(lambda: not self.rules(m1))
 
@@ -52,7 +52,7 @@ class BrokenClusters(DoctorCase):
         self.says(m1, "CRITICAL: The cluster cannot be examined: *", "martletctl doctor --endpoints *",
                   "--command-timeout=100ms")
         m1.launch()
-        self.says(m1, "CRITICAL: m*, m* do not answer; 1 of 3 voting members is left.", "systemctl start martlet",
+        self.says(m1, "CRITICAL: m*, m* do not respond; 1 of 3 voting members is left.", "systemctl start martlet",
                   f"--endpoints=127.0.0.1:{m1.metrics_port}", "--command-timeout=2s")
 
     def test_endpoint_unreachable(self):
@@ -75,7 +75,7 @@ class BrokenClusters(DoctorCase):
                             "--peer-client-cert-auth"]
         members[2].launch()
         self.launch(members[:2])
-        self.says(members[0], "CRITICAL: m3 does not answer; 2 of 3 voting members are left.", "journalctl *")
+        self.says(members[0], "CRITICAL: m3 does not respond; 2 of 3 voting members are left.", "journalctl *")
         self.assertRegex(self.findings(members[0])[0]["consequence"], "m[12] cannot connect to m3: .*certificate")
 
         def alone():
@@ -106,7 +106,7 @@ class BrokenClusters(DoctorCase):
         for _ in range(40):
             member.put("/registry/configmaps/shop/state", "x" * 20_000, source="127.0.0.7")
         self.mend(member, self.says(
-            member, "WARNING: The store takes 85 % of its quota of 1 MB; /registry/configmaps/ holds 80* kB; "
+            member, "WARNING: The store uses 85 % of its quota of 1 MB; /registry/configmaps/ holds 80* kB; "
             "most recent writes came from 127.0.0.7.", "martletctl compaction 42"))
 
     def test_certificate_near_its_end(self):
@@ -167,7 +167,7 @@ class BrokenClusters(DoctorCase):
         self.assertEqual(self.rules(member), set())
         while member.ctl("put", "/registry/events/a/e", "x" * 100_000, check=False).returncode == 0:
             pass
-        command = self.says(member, "CRITICAL: The store takes * of its quota of 2 MB; /registry/events/ holds 100 kB.",
+        command = self.says(member, "CRITICAL: The store uses * of its quota of 2 MB; /registry/events/ holds 100 kB.",
                             "martletctl compaction * && martletctl defrag --cluster && martletctl alarm disarm")
         self.mend(member, command)
 
@@ -193,7 +193,7 @@ class StoppedMembers(DoctorCase):
     def test_sound_files_stay_unchanged(self):
         before = self.files()
         self.assertEqual(self.rules(self.member, self.flag), set())
-        self.says(self.member, "WARNING: The store takes 9* % of its quota of 100 kB; /registry/pods/ holds 90 kB.",
+        self.says(self.member, "WARNING: The store uses 9* % of its quota of 100 kB; /registry/pods/ holds 90 kB.",
                   "martletctl du", self.flag, "--quota-backend-bytes=100000")
         self.member.slow_down(0.011)
         self.assertIn("is slow", martletctl("doctor", self.flag, environment=self.member.environment).stdout)

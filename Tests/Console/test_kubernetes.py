@@ -36,7 +36,7 @@ class UnderAPIServer(DoctorCase):
         self.assertEqual(self.rules(member), set())
         member.put("/registry/ranges/serviceips", "k8s\0")
         said = member.ctl("doctor", OF_MACHINE).stdout
-        self.assertIn("NOTE: No member makes backups.", said)
+        self.assertIn("NOTE: No member writes backups.", said)
         self.assertIn(f"no certificate or password at {member.url} and {member.peer_url}.", said)
         verdict = json.loads(member.ctl("doctor", OF_MACHINE, "--ignore=no-backup", "-w", "json").stdout)
         self.assertEqual([finding["rule"] for finding in verdict["findings"]], ["open-port"])

@@ -47,7 +47,7 @@ import Testing
         invitation.settings[Settings.location] = location
         let host = ModelHost.bare.changed { $0.found.answering = [ModelHost.partner.peerURL] }
         let plan = try HostPlan.join(invitation, SetupRequest(), on: host.found)
-        #expect(words(plan).contains("only the times") == (location != Self.nas))
+        #expect(words(plan).contains("only of the periods") == (location != Self.nas))
     }
 
     @Test("a new location or receiver on one host names the others")

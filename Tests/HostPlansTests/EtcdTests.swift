@@ -82,7 +82,7 @@ import Testing
               pi1# martletctl invite    # and its command on pi2
             """
         ),
-        (Situation("a silent member", three { $0.silent = [2] }, .setup()), "pi2 does not answer"),
+        (Situation("a silent member", three { $0.silent = [2] }, .setup()), "pi2 does not respond"),
         (Situation("leave beside a silent member", three { $0.silent = [2] }, .leave), "delete node pi2"),
         (Situation("a learner", three { $0.others[1].isLearner = true }, .setup()), "pi-3 does not vote"),
         (Situation("no majority in etcd", three { $0.hasQuorum = false }, .leave), "no majority"),
@@ -93,7 +93,7 @@ import Testing
             "pi4 runs with disable-etcd"
         ),
         (Situation("a bad location", oneOfThree, .setup { $0.backupLocation = "/home/pi/b" }), "below /home"),
-        (Situation("an etcd that starts", three { $0.problem = "it does not answer" }, .setup()), "cannot be read"),
+        (Situation("an etcd that starts", three { $0.problem = "it does not respond" }, .setup()), "cannot be read"),
         (Situation("setup on a removed server", three { $0.isRemoved = true }, .setup()), "martletctl leave"),
         (Situation("setup on a server that has left", left, .setup()), "has left k3s' etcd"),
         (Situation("join on a member of etcd", invited(oneOfThree), .join), "leave` first"),

@@ -57,7 +57,7 @@ import Testing
         func question(_ host: ModelHost) throws -> String? {
             try HostPlan.invite(replacing: "pi2", address: nil, seconds: 60, on: host.found).question
         }
-        #expect(try question(Self.member) == "Replace pi2 all the same?")
+        #expect(try question(Self.member) == "Replace pi2 anyway?")
         #expect(try question(Self.member.changed { $0.found.answering = [ModelHost.third.peerURL] }) == nil)
     }
 

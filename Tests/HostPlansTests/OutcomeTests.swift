@@ -30,7 +30,7 @@ import Testing
         for host in [elsewhere, stale] {
             #expect(#expect(throws: PlanRefusal.self) { try setup(host) }?.description.contains("data-dir") == true)
         }
-        #expect(words(try setup(elsewhere) { $0.startsAfresh = true }).contains("All its pods end"))
+        #expect(words(try setup(elsewhere) { $0.startsAfresh = true }).contains("All its pods will stop"))
         _ = try setup(elsewhere.changed { $0.found.k3s.hasRun = false })
         _ = try setup(.onSQLite.changed { $0.found.k3s.servedUID = "cluster own" })
     }

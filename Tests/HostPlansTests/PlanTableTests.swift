@@ -315,7 +315,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         let situation = Situation("", .onSQLite, .setup { $0.backupLocation = "s3://bucket/lab" })
         #expect(
             try situation.plan(on: situation.host.found).steps.first?.text(on: HostLayout())
-                == "check that the bucket takes a file")
+                == "check that the bucket accepts a file")
         let later = situation.host.after { try situation.plan(on: $0) }
         #expect(try HostPlan.setup(SetupRequest(), on: later.found).steps.first == .checkClosed)
     }
@@ -397,7 +397,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
                     $0.found.k3s.renamedUnit = "k3s-lab.service"
                 }, .setup()), "k3s-lab.service"
         ),
-        (Situation("another token", k3s(HostPath.k3sSettings, "token", "mine"), .restore()), "another token"),
+        (Situation("another token", k3s(HostPath.k3sSettings, "token", "mine"), .restore()), "token that differs"),
         (
             Situation("own certificates", service("ETCD_CERT_FILE", "/x"), .setup()),
             "/etc/default/martlet sets ETCD_CERT_FILE"
@@ -426,7 +426,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         ),
         (Situation("replace a stranger", .member(beside: [ModelHost.partner]), .invite(replacing: "pi9")), "are: pi2"),
         (Situation("an expired code", invited.changed { $0.found.now = 3000 }, .join), "expired"),
-        (Situation("a firewall", .bare, .join), "no member answers"),
+        (Situation("a firewall", .bare, .join), "no member responds"),
         (Situation("the same name", invited.changed { $0.found.hostName = "pi2" }, .join), "--name"),
         (Situation("join on a member", .member(beside: [ModelHost.third]), .join), "leave` first"),
         (

@@ -42,7 +42,7 @@ import Testing
             #expect(found.record == whole.record && found.settings == whole.settings, note)
             #expect(found.keys[.identity] == whole.keys[.identity] && found.files[.request] == nil, note)
             // The receiver may run in the cluster that is down.
-            #expect(!plan.texts(on: HostLayout()).contains("send a test message"), note)
+            #expect(!plan.texts(on: HostLayout()).contains("send a test notification"), note)
             let shown = host.found.files.filter { !$0.key.isSecret }.map(\.value) + plan.summary.map(\.text)
             #expect(!shown.contains { $0.contains("password") }, note)
         }
@@ -120,7 +120,7 @@ import Testing
             $0.found.answering = [ModelHost.partner.peerURL]
         }
         let end = try words(Situation("", member, .leave)).end
-        #expect(end.contains("enable --now k3s") && end.contains("Only if this host leaves for good"))
+        #expect(end.contains("enable --now k3s") && end.contains("Only if this host leaves permanently"))
         #expect(try words(Situation("", grown, .leave)).end.contains("On each server that has left"))
         #expect(try !words(Situation("", EtcdTests.moved, .leave)).end.contains("On each server"))
         let fromSQLite = try words(Situation("", .member(beside: [ModelHost.partner]), .leave)).end

@@ -135,7 +135,7 @@ class OtherHosts(Case):
         self.assertIn("is a copy of store-1, which stays", third.run("martletctl leave --dry-run"))
         join(third)
         self.expect_members(second, NAMES)
-        self.assertIn("store-1 answers", first.run("if martletctl invite --replace store-1; then exit 1; fi"))
+        self.assertIn("store-1 responds", first.run("if martletctl invite --replace store-1; then exit 1; fi"))
 
     def move_all(self, hosts: list[Host]) -> None:
         [tell] = blocks("docs/operating/cluster.md", "All members have new addresses")

@@ -82,7 +82,7 @@ class EmbeddedEtcd(HostCase):
 
         before = self.revision(host, ETCD)
         output = self.command(host, SETUP)
-        for text in [f"k3s gets the cluster {self.uid[:8]}", "also those to S3", "Leases in memory"]:
+        for text in [f"k3s gets the cluster {self.uid[:8]}", "including those to S3", "Leases in memory"]:
             self.assertIn(text, output)
         self.expect_on_store(host)
         self.assertGreater(self.revision(host), before)

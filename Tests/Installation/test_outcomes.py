@@ -63,7 +63,7 @@ class Outcomes(HostCase):
 
     def miss_the_data(self):
         self.host.run("systemctl stop k3s; mv /mnt/ssd/rancher/k3s /mnt/ssd/unmounted")
-        self.assertIn("its data are not in", self.refused(self.host, SETUP))
+        self.assertIn("its data is not in", self.refused(self.host, SETUP))
         self.host.run("mv /mnt/ssd/unmounted /mnt/ssd/rancher/k3s; systemctl start k3s")
         self.expect_nothing_changed()
 

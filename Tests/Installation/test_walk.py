@@ -133,7 +133,7 @@ class Walk(HostCase):
 
         before = host.run(STATE)
         self.assertNotIn("Copy ", self.command(host, "martletctl setup"))
-        self.assertIn("the token opens its data", self.command(host, rehearse))
+        self.assertIn("the token decrypts its data", self.command(host, rehearse))
         self.assertEqual(host.run(STATE), before)
         [calls] = blocks("docs/operating/monitoring.md", "Be told of trouble")
         self.command(host, calls.strip().replace("https://ntfy.example/lab", self.url)
@@ -300,7 +300,7 @@ class OneHost(HostCase):
         [install] = blocks("docs/getting-started/install.md", "")
         # The manual has its reader export this variable, and `setup` has a flag --key of its own.
         setup = "echo y | ETCDCTL_KEY=/var/lib/martlet/pki/client.key " + install.splitlines()[-1]
-        self.assertIn("die with this card", self.command(host, setup))
+        self.assertIn("are lost if it fails", self.command(host, setup))
         host.run("! grep -E '^ETCD_(CLUSTER_INIT|LISTEN)' /etc/default/martlet")
         self.assertLessEqual(adopted, host.objects())
         key = host.run("grep AGE-SECRET martlet-recovery.key")

@@ -168,7 +168,7 @@ package struct ClusterCheck {
     private func repairing(_ progress: String) -> Finding {
         Finding(
             .critical, .repairing, progress, why: "It neither votes nor serves until it has another member's store.",
-            remedy: "Start the other members if they are stopped. Its log says what each has answered:",
+            remedy: "Start the other members if they are stopped. Its log shows the response of each member:",
             command: "journalctl -u martlet -n 20")
     }
 
@@ -177,13 +177,13 @@ package struct ClusterCheck {
         let samples = try await sampler.sample().members
         let answered = Date().timeIntervalSince1970
         guard let status = samples.compactMap(\.status).first else {
-            throw .failure("no member answers on its advertised client URL: \(samples.first?.error ?? "")")
+            throw .failure("no member responds on its advertised client URL: \(samples.first?.error ?? "")")
         }
         var sight = Sight(cluster: ClusterReport(), client: sampler.seed, isEtcd: !samples.contains(where: \.isMartlet))
         sight.cluster.id = status.header.clusterID.hex()
         sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
         let leases = try? await sampler.seed.leaseLeases().leases.count
-        if leases == nil { sight.notChecked.append("leases (no answer)") }
+        if leases == nil { sight.notChecked.append("leases (no response)") }
         let listed: [StoreFacts.Member] = (try? await sampler.seed.memberList(isLinearizable: false).findings) ?? []
         for sample in samples {
             let name = sample.member.name
@@ -220,7 +220,7 @@ package struct ClusterCheck {
         if let host {
             let invite: String = "martletctl invite" + (host.record?.isStoreOnly == true ? " --store-only" : "")
             examination.add(
-                .critical, .unreachable, "The member of this host does not answer: \(error).",
+                .critical, .unreachable, "The member of this host does not respond: \(error).",
                 why: "It is stopped, has lost its files, or waits for a majority of its cluster.",
                 remedy: "If it is stopped, run systemctl start martlet. Start the other members too. After a restore "
                     + "on another host, run \(invite) there instead. Its log names the cause:",
@@ -230,7 +230,7 @@ package struct ClusterCheck {
         examination.add(
             .critical, .unreachable, "The cluster cannot be examined: \(error).",
             why: "Either the endpoints or credentials are wrong, or the members do not serve clients.",
-            remedy: "Read the member's log with journalctl -u martlet. A member with --listen-metrics-urls answers "
+            remedy: "Read the member's log with journalctl -u martlet. A member with --listen-metrics-urls responds "
                 + "there even without a quorum, so try that URL on its host:",
             command: "martletctl doctor --endpoints http://127.0.0.1:2381")
         return Verdict(subject: "No endpoint gives a report.", findings: examination.findings)

@@ -94,8 +94,8 @@ package struct DirectoryCheck {
             if error.code == .failed { throw error }
             guard error.code != .notFound else {
                 throw CommandError.failure(
-                    "\(logDirectory) holds no log: if the member has --wal-dir, give that flag here too. If the log "
-                        + "is lost, a member of a cluster recovers at its next start")
+                    "\(logDirectory) contains no log: if the member has --wal-dir, give that flag here too. If the "
+                        + "log is lost, a member of a cluster recovers at its next start")
             }
             return damagedLog("\(error)")
         }
@@ -143,20 +143,22 @@ package struct DirectoryCheck {
         }
         if try StartMarkers(in: logDirectory, files).has(.displaced) {
             examination.add(
-                .critical, .displaced, "The member has founded a cluster beside one that knows it from before.",
-                why: "Its disk was empty or not mounted. It refuses to start, and keeps the writes that it has taken.",
+                .critical, .displaced,
+                "The member has bootstrapped a new cluster, although an existing cluster still lists it.",
+                why: "Its disk was empty or not mounted. It refuses to start, and keeps the writes that "
+                    + "it has accepted.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
         if try StartMarkers(in: logDirectory, files).has(.superseded) {
             examination.add(
                 .critical, .superseded, "The member's cluster has been restored on another host.",
-                why: "It refuses to start beside the restored cluster, and keeps its files.",
+                why: "It refuses to start alongside the restored cluster, and keeps its files.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
         if try StartMarkers(in: logDirectory, files).has(.outgrown) {
             examination.add(
-                .critical, .outgrown, "The member's files are an old image from when it was alone.",
-                why: "It refuses to start beside the cluster that has come from them, and keeps its files.",
+                .critical, .outgrown, "The member's files are an old disk image from before it had peers.",
+                why: "It refuses to start alongside the cluster that has grown from that data, and keeps its files.",
                 remedy: "The last error in its log names your choices:", command: "journalctl -u martlet -n 20")
         }
         if let fault = store.opening.catalogFault {
@@ -178,7 +180,7 @@ package struct DirectoryCheck {
     private func mismatch(_ log: WALExamination, _ store: Store) -> String? {
         func number(_ key: Bytes) -> UInt64? { store.meta(key).flatMap(MetaKeys.parseBigEndian) }
         if let cluster = number(MetaKeys.cluster), cluster != log.metadata.clusterID {
-            return "it belongs to another cluster than the store"
+            return "it belongs to a different cluster than the store"
         }
         // If the store is a newly installed snapshot, the server resets the log at startup.
         if number(MetaKeys.installed) == store.appliedIndex.rawValue { return nil }
@@ -229,11 +231,11 @@ package struct DirectoryCheck {
         let log = logDirectory == data.layout.defaultLog ? "" : " --wal-dir " + quoted(logDirectory)
         let finding = Finding(
             .critical, rule, problem, why: "The member cannot run on these files. Its disk may be failing.",
-            remedy: "In a cluster, start the member: it repairs itself, or says why not. For a single member, "
-                + "restore a backup, or rescue what is intact. If its disk takes no more writes, leave out --replace, "
-                + "and name an empty folder on a sound disk in --data-dir:",
+            remedy: "In a cluster, start the member: it repairs itself, or says why not. For a single member, restore "
+                + "a backup, or rescue what is intact. If its disk accepts no more writes, leave out --replace, and "
+                + "name an empty directory on a healthy disk in --data-dir:",
             command: "martletctl snapshot restore --salvage \(quoted(directory)) --data-dir \(quoted(directory))"
                 + "\(log) --replace")
-        return Verdict(subject: subject + ".", findings: [finding], notChecked: ["everything behind the damage"])
+        return Verdict(subject: subject + ".", findings: [finding], notChecked: ["everything after the damage"])
     }
 }

@@ -20,7 +20,7 @@ extension EtcdClient {
             throw ClientError(.unavailable, String(answer.text.prefix(200).prefix { !$0.isNewline }))
         }
         do { return try Response(json: answer.body) } catch {
-            throw ClientError(.internal, "the console's answer cannot be read: \(error)")
+            throw ClientError(.internal, "the console's response cannot be read: \(error)")
         }
     }
 

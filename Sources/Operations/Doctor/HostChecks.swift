@@ -29,11 +29,12 @@ struct HostChecks {
         let locations = cluster.members.map { $0.report?.flags.first { $0.name == "backup-to" }?.value }
         guard locations.allSatisfy({ $0 == "none" }), !isEnabled("martlet-backup.timer") else { return nil }
         return Finding(
-            severity, .noBackup, "No member makes backups.",
-            why: "Unless another job saves snapshots, a dead disk or a wrong deletion loses the cluster's objects.",
+            severity, .noBackup, "No member writes backups.",
+            why: "Unless another job saves snapshots, a failed disk or an accidental deletion loses the "
+                + "cluster's objects.",
             remedy:
-                "Give the members --backup-to, with a folder on another disk or a bucket as LOCATION. Under systemd, "
-                + "this does it:",
+                "Give the members --backup-to, with a directory on another disk or a bucket as LOCATION. Under "
+                + "systemd, this does it:",
             command: "martletctl setup --backup-to LOCATION")
     }
 
@@ -47,7 +48,7 @@ struct HostChecks {
             severity, .openPort, open.joined(separator: "; ") + ".",
             why: "Every local user, every pod on the host's network and whoever else reaches such a port can read and "
                 + "change the Secrets.",
-            remedy: "Let --listen-client-urls and --listen-peer-urls name only sockets, or https URLs that demand a "
+            remedy: "Let --listen-client-urls and --listen-peer-urls name only sockets, or https URLs that require a "
                 + "certificate. Under systemd, this does it:",
             command: "martletctl setup")
     }
@@ -80,7 +81,7 @@ struct HostChecks {
         return Finding(
             severity, .k3sElsewhere, "The k3s of this host is not set to use this store: \(cause).",
             why: k3s.isSQLiteBlocked && origin == nil
-                ? "It does not start, because its data are in this store."
+                ? "It does not start, because its data is in this store."
                 : "Its objects are not in this store, and so not in this store's backups.",
             remedy: "Remove a setting that names another datastore, and then connect k3s:", command: "martletctl setup")
     }

@@ -22,7 +22,7 @@ struct LocationChecks {
         return Finding(
             .warning, .backupOnCard,
             "\(point) is not mounted, so the backups in \(location) do not reach their disk.",
-            why: "They fail, or they lie on this host's own disk and die with it.",
+            why: "The backups fail, or they go to this host's own disk and are lost if it fails.",
             remedy: isListed ? "Mount it:" : "Add it to /etc/fstab, so that it is there after a boot, and mount it:",
             command: "mount \(Settings.shellWord(point))")
     }
@@ -32,8 +32,8 @@ struct LocationChecks {
         return Finding(
             .warning, .backupOnCard,
             "Since a restore, the backups go to \(location), and not to \(record.meantLocation).",
-            why: "They lie on this host's own disk, and die with it.",
-            remedy: "Make that location usable, or name another one, which may also be the present one:",
+            why: "The backups are on this host's own disk, and are lost if it fails.",
+            remedy: "Make that location usable, or name another one, which may also be the current one:",
             command: "martletctl setup --backup-to \(Settings.shellWord(record.meantLocation))")
     }
 
@@ -44,8 +44,8 @@ struct LocationChecks {
         return Finding(
             .note, .backupSplit,
             "The members share no backup location: \(HostPlan.textOfSplitBackups(in: location)).",
-            why: "A restore finds only a part of the moments on each host, and those of a dead host are lost.",
-            remedy: "Run this on every host, with one network folder or bucket as LOCATION:",
+            why: "Each host can restore only some points in time, and the backups of a failed host are lost.",
+            remedy: "Run this on every host, with one network share or bucket as LOCATION:",
             command: "martletctl setup --backup-to LOCATION")
     }
 }

@@ -30,7 +30,7 @@ struct ServerCheck {
     private var token: Finding? {
         guard !hasSavedToken else { return nil }
         return Finding(
-            .critical, .recoveryFileStale, "Neither the backups nor the recovery file have the token of k3s' data.",
+            .critical, .recoveryFileStale, "Neither the backups nor the recovery file contain the token of k3s' data.",
             why: "On a new machine, k3s cannot read a restored store without that token.",
             remedy: "Save it from a server whose k3s runs. After a rotation, that is the one on which you rotated:",
             command: "martletctl setup")
@@ -59,7 +59,7 @@ struct ServerCheck {
         guard plan.presentRivals.isEmpty else {
             let rivals: String = plan.presentRivals.joined(separator: " and ")
             return Finding(
-                .warning, .electionTimers, "The election timers of this server and of \(rivals) do not fit together.",
+                .warning, .electionTimers, "The election timers of this server and of \(rivals) are incompatible.",
                 why: "With k3s before 1.27, a controller can have two leaders while a server is slow.",
                 remedy: "Give all servers the same leader-elect arguments, or remove yours, and run this on each:",
                 command: command)
@@ -76,7 +76,8 @@ struct ServerCheck {
             why:
                 "k3s exits when its disk stalls for about 10 s, and the elections cause most writes of an idle cluster.",
             remedy: "Patient timers avoid both, but controllers then take about a minute to fail over. To keep the "
-                + "present ones and end this note, choose kubernetes instead. Run this on each server, one at a time:",
+                + "current timers and dismiss this note, choose kubernetes instead. Run this on each "
+                + "server, one at a time:",
             command: command)
     }
 
@@ -113,8 +114,8 @@ struct ServerCheck {
         return Finding(
             .note, .serverRecordIncomplete, "The backups lack these files of k3s: \(paths.joined(separator: ", ")).",
             why:
-                "They are programs, cannot be read, or do not fit into \(Wording.bytes(ServerRecord.filesBytesMax)) "
-                + "beside the others.",
+                "They are binaries, cannot be read, or do not fit into \(Wording.bytes(ServerRecord.filesBytesMax)) "
+                + "together with the other files.",
             remedy: "Keep a copy with the recovery file. This shows what a new machine would get:",
             command: "martletctl restore --rehearse")
     }

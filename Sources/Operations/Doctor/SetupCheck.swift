@@ -45,11 +45,11 @@ package struct SetupCheck {
     private static func unfinished(_ progress: HostState.Progress) -> Finding? {
         guard let work = progress.unfinishedWork else { return nil }
         return Finding(
-            progress == .untried ? .warning : .critical, .unfinished, "\(work.title) has not ended.",
+            progress == .untried ? .warning : .critical, .unfinished, "\(work.title) has not finished.",
             why: progress == .untried
                 ? "Nothing shows that a restore would work."
                 : "k3s may be stopped, or may not come back after a reboot.",
-            remedy: "This finishes it, or says what is in the way:", command: work.command)
+            remedy: "This finishes it, or says what prevents that:", command: work.command)
     }
 
     static func lostAddress(of host: HostFacts, isServing: Bool) -> Finding? {
@@ -62,7 +62,8 @@ package struct SetupCheck {
             isServing ? .warning : .critical, .addressLost,
             "This host has the new address \(new), and its member still has \(old).",
             why:
-                "The other members look for it at the old address. A card that was copied from another host looks the same.",
+                "The other members look for it at the old address. A disk that was copied from another "
+                + "host looks the same.",
             remedy: "The command below gives the member the new address." + (isServing ? "" : ofAll),
             command: "martletctl setup")
     }
@@ -73,7 +74,7 @@ package struct SetupCheck {
             return Finding(
                 .warning, .backupEdited, "The member's settings encrypt the backups for a key that this host lacks.",
                 why: "Neither this host nor its recovery file can restore them.",
-                remedy: "Take your change of \(Settings.recipients) back, or give the file of that key:",
+                remedy: "Revert your change to \(Settings.recipients), or give the file of that key:",
                 command: "martletctl setup --key FILE")
         }
         guard let location = host.backupLocation, let recorded = host.record?.backupLocation, location != recorded
@@ -84,20 +85,21 @@ package struct SetupCheck {
             .warning, .backupEdited,
             "The member's settings send the backups to \(location), and the recovery file names \(recorded).",
             why: "On a new machine, that file leads to old backups.",
-            remedy: "This tries the new location, and writes a new recovery file:", command: "martletctl setup")
+            remedy: "This tests the new location, and writes a new recovery file:", command: "martletctl setup")
     }
 
     static func metricsPort(of host: HostFacts, isListening: Bool) -> Finding? {
         let why = "k3s has etcd-expose-metrics, so a monitor may scrape that port. The store itself is not affected."
         if let old = MetricsPort.addresses(on: host).first(where: { !host.addresses.contains($0) }) {
             return Finding(
-                .warning, .metricsPort, "The metrics are offered at \(old), which is not an address of this host.",
-                why: why, remedy: "If the address has changed for good, this moves them:", command: "martletctl setup")
+                .warning, .metricsPort, "The metrics are served at \(old), which is not an address of this host.",
+                why: why, remedy: "If the address has changed permanently, this moves them:",
+                command: "martletctl setup")
         }
         guard !isListening else { return nil }
         return Finding(
             .warning, .metricsPort, "Port \(MetricsPort.number) could not be opened for the metrics.", why: why,
-            remedy: "Stop the program that `ss -ltnp` shows at that port, and run:",
+            remedy: "Stop the process that `ss -ltnp` shows at that port, and run:",
             command: "systemctl restart \(Unit.metricsSocket.rawValue)")
     }
 
@@ -123,7 +125,7 @@ package struct SetupCheck {
             // `leave` has set the data of such a k3s aside, so a plain `setup` would refuse.
             let way =
                 hasRunK3s
-                ? "martletctl setup --afresh begins an empty cluster. To join one, \(joining)"
+                ? "martletctl setup --afresh creates an empty cluster. To join one, \(joining)"
                 : "To join a cluster, run martletctl invite on a member. This sets one up:"
             return Finding(
                 .critical, .unreachable, problem,
@@ -136,7 +138,7 @@ package struct SetupCheck {
         Finding(
             .critical, .k3sDown, "The k3s of this host is enabled, but does not stay up.",
             why: "This host serves no Kubernetes API, and does not manage its pods.",
-            remedy: "If it is meant to stay off, disable it. Otherwise this starts it, or shows why it ends:",
+            remedy: "If it is meant to stay off, disable it. Otherwise this starts it, or shows why it exits:",
             command: "martletctl setup")
     }
 
@@ -150,8 +152,9 @@ package struct SetupCheck {
             return Finding(
                 .warning, .restoreBlocked, "martletctl restore would refuse on this host: \(reason).",
                 why:
-                    "So would setup, invite and leave. On the day that you need them, you would have to mend this first.",
-                remedy: "Mend it now, and check with:", command: "martletctl restore --rehearse")
+                    "So would setup, invite and leave. On the day that you need them, you would have "
+                    + "to fix this first.",
+                remedy: "Fix it now, and check with:", command: "martletctl restore --rehearse")
         }
     }
 }

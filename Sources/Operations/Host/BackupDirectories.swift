@@ -38,11 +38,12 @@ package enum BackupDirectories {
         folder.mountPoint = mount?.point == "/" ? "" : mount?.point
         var disk = statvfs()
         if about.st_mode & S_IFMT != S_IFDIR {
-            folder.problem = "\(nearest) is not a folder"
+            folder.problem = "\(nearest) is not a directory"
         } else if statvfs(nearest, &disk) == 0, disk.f_flag & UInt(ST_RDONLY) != 0 {
             folder.problem = "\(nearest) is read-only: mount it with the option rw"
         } else if hasOtherUse(path), !names(in: path).contains(where: { BackupName($0) != nil }) {
-            folder.problem = "\(path) has other files: give the backups a folder of their own, such as \(path)/martlet"
+            folder.problem =
+                "\(path) contains other files: give the backups a directory of their own, such as \(path)/martlet"
         }
         return folder
     }
@@ -63,7 +64,7 @@ package enum BackupDirectories {
         }
         let parent = parentDirectory(of: path)
         if status(of: path) == nil, !change(parent, { mkdir(path, 0o700) }) {
-            throw failure("\(path) cannot be made: \(errorText(errno).lowercased())", at: parent)
+            throw failure("\(path) cannot be created: \(errorText(errno).lowercased())", at: parent)
         }
         let isOnNetwork = MountTable().mount(of: HostFiles.resolved(path))?.isOnNetwork == true
         let isOwn = !hasOtherUse(path)
@@ -87,7 +88,9 @@ package enum BackupDirectories {
                 change(path) { chmod(path, before.st_mode & 0o7777) }
             }
         }
-        if problem != nil, isFull(path) { throw CommandError.failure("the disk of \(path) is full: make room there") }
+        if problem != nil, isFull(path) {
+            throw CommandError.failure("the disk of \(path) is full: free some space there")
+        }
         if let problem { throw failure("the user \(user) cannot write to \(path): \(problem)", at: path) }
         shareFiles(in: path)
         return notice
@@ -103,7 +106,8 @@ package enum BackupDirectories {
             return nil
         }
         return
-            "\(point) is not mounted, so \(path) would be on this host's own disk. Mount it, or choose another folder"
+            "\(point) is not mounted, so \(path) would be on this host's own disk. Mount it, or choose "
+            + "another directory"
     }
 
     /// A copy of a backup in clear text may have been private only through its folder.
@@ -139,7 +143,7 @@ package enum BackupDirectories {
         let script = #"cd "$1" && file=$(mktemp martlet-check.XXXXXX) && echo check >"$file" && rm "$file""#
         let asUser = ["setpriv", "--reuid", user, "--regid", user, "--init-groups"]
         let (status, output) = try Program.attempt(["timeout", "60"] + asUser + ["sh", "-c", script, "sh", path])
-        return status == 0 ? nil : output.isEmpty ? "it does not answer" : output
+        return status == 0 ? nil : output.isEmpty ? "it does not respond" : output
     }
 
     private static func isFull(_ path: String) -> Bool {
@@ -157,12 +161,12 @@ package enum BackupDirectories {
         }
         guard mount?.isNFS == true else {
             return .failure(
-                "\(problem). Let the group with the number \(groupID) write there, and enter the folders above it")
+                "\(problem). Let the group with the ID \(groupID) write there, and enter the directories above it")
         }
         return .failure(
-            "\(problem). On the NFS server, export the share with rw, make the folder with `install -d -m 0777`, and let "
-                + "all users enter the folders above it. Or export it with rw,all_squash,anonuid=OWNER, which a NAS "
-                + "calls mapping all users to one account")
+            "\(problem). On the NFS server, export the share with rw, create the directory with `install -d -m 0777`, "
+                + "and let all users enter the directories above it. Or export it with rw,all_squash,anonuid=OWNER, "
+                + "which a NAS calls mapping all users to one account")
     }
 
     /// True for a folder with files of the user's, whose access must stay as it is.

@@ -14,7 +14,7 @@ extension EtcdClient {
         if answer.status == 404 {
             throw CommandError.failure(
                 "the cluster has no join tokens: it was not started with --cluster-init. In such a cluster, add "
-                    + "members with `martletctl member add`, and make certificates yourself")
+                    + "members with `martletctl member add`, and issue certificates yourself")
         }
         guard answer.status == 200 else {
             throw CommandError.failure(String(answer.text.prefix(300).prefix { !$0.isNewline }))

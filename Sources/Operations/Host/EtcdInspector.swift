@@ -76,7 +76,7 @@ package enum EtcdInspector {
     }
 
     private static func readFiles(_ layout: HostLayout, into etcd: inout EtcdFacts) throws -> ClusterFacts? {
-        guard let stopped = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("it does not answer") }
+        guard let stopped = try StoppedEtcd(layout.etcd) else { throw CommandError.failure("it does not respond") }
         etcd.ownID = stopped.ownID.rawValue
         etcd.list(stopped.members.map(StoreFacts.Member.init))
         let scratch = parentDirectory(of: HostFiles.resolved(layout.etcd))

@@ -130,7 +130,8 @@ package enum HostInspector {
     package static func keys(in text: String, of path: String) throws -> [RecoveryFile.Key] {
         try text.split(whereSeparator: \.isNewline).map(\.trimmed).filter { !$0.isEmpty && !$0.hasPrefix("#") }.map {
             guard let identity = AgeIdentity(text: $0) else {
-                throw CommandError.failure("\(path) is damaged, or is not a recovery file: take a copy of that file")
+                throw CommandError.failure(
+                    "\(path) is damaged, or is not a recovery file: use another copy of the recovery file")
             }
             return try key(identity)
         }

@@ -16,7 +16,7 @@ package enum ServerRecords {
 
     static func seal(_ record: ServerRecord, at key: String, with secret: RecoveryFile.Key) throws -> [UInt8] {
         guard let identity = AgeIdentity(text: secret.secret) else {
-            throw CommandError.failure("the backups' key is damaged")
+            throw CommandError.failure("the backup key is damaged")
         }
         let sealed = try identity.encrypt(Array(record.text.utf8))
         return identity.tag(Array(key.utf8) + [0] + sealed, purpose: purpose) + sealed

@@ -36,7 +36,7 @@ package struct HostCommand {
         let text = String(saved.unicodeScalars.drop { $0 == "\u{FEFF}" })
         let file = RecoveryFile(text: text, keys: try HostInspector.keys(in: text, of: path))
         guard !file.keys.isEmpty else {
-            throw CommandError.failure("\(path) has no private key: it is not a recovery file, or it is cut off")
+            throw CommandError.failure("\(path) contains no private key: it is not a recovery file, or it is cut off")
         }
         return file
     }
@@ -125,7 +125,7 @@ package struct HostCommand {
             // The other members may run during a rehearsal, so only they are not looked for.
             try addFindings(for: backup, to: &host)
             do { _ = try HostPlan.restore(request, from: backup, on: host) } catch {
-                throw CommandError.failure("the backup is sound, but `martletctl restore` would refuse here: \(error)")
+                throw CommandError.failure("the backup is intact, but `martletctl restore` would refuse here: \(error)")
             }
         }
         Line("", "The rehearsal passed. Nothing was changed.").print()
@@ -158,7 +158,7 @@ package struct HostCommand {
         if let question = plan.question, !isAgreed || plan.needsPerson {
             guard let answer = isAgreed ? nil : Self.ask(question) else {
                 let remedy = plan.needsPerson ? "give --yes and --history" : "give --yes"
-                throw CommandError.failure("nothing was changed: answer the question on a terminal, or \(remedy)")
+                throw CommandError.failure("nothing was changed: confirm the plan on a terminal, or \(remedy)")
             }
             guard answer else { throw CommandError.failure("nothing was changed") }
         }
@@ -183,10 +183,10 @@ package struct HostCommand {
             do {
                 try await rollback.go(since: runner.beginning)
                 lines.append("The host is as it was before this command.")
-            } catch { lines.append("The host could not be put back as it was: \(error)") }
+            } catch { lines.append("The changes to this host could not be rolled back: \(error)") }
         }
         guard let command = OwnHost().state.progress.unfinishedWork?.command else { return lines }
-        return lines + ["The work is unfinished. Mend the cause, and run: \(command)"]
+        return lines + ["The command did not finish. Fix the cause, and run: \(command)"]
     }
 
     /// Nil at the end of the input.

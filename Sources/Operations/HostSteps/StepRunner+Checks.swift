@@ -24,7 +24,7 @@ extension StepRunner {
                     HTTPClient.Request("/version"), to: endpoint, tls: tls, timeout: .seconds(10)),
                 answer.status == 200
             else { continue }
-            throw CommandError.failure("\(url) answers without a certificate: see `systemctl cat martlet`")
+            throw CommandError.failure("\(url) responds to clients without a certificate: see `systemctl cat martlet`")
         }
     }
 
@@ -58,9 +58,10 @@ extension StepRunner {
         try await StoreConnector.withClient { try await $0.remove(key) }
         guard hasPassed == true else {
             guard leads else {
-                return Line("backups", "only the leader makes them, and its files are not in \(location) here").print()
+                return Line("backups", "only the leader writes them, and its files are not in \(location) here").print()
             }
-            throw CommandError.failure("\(reason). All else is set up. `martletctl doctor` says why backups fail")
+            throw CommandError.failure(
+                "\(reason). Everything else is set up. `martletctl doctor` says why backups fail")
         }
         let isOnStoreDisk = !settings.hasBucket && BackupDirectories.findings(location).isOnStoreDisk
         let disk = settings.hasBucket ? "in a bucket" : isOnStoreDisk ? "in \(location)" : "on another disk"
@@ -69,7 +70,11 @@ extension StepRunner {
             "\(interval > 0 ? "every \(interval) s" : "snapshots"), encrypted, \(disk); a trial restore passed"
         ).print()
         if isOnStoreDisk {
-            Line("backups", "they die with this card. Choose another disk: martletctl setup --backup-to FOLDER").print()
+            Line(
+                "backups",
+                "are on the store's disk, and are lost if it fails. Choose another disk: martletctl setup "
+                    + "--backup-to DIRECTORY"
+            ).print()
         }
     }
 }

@@ -36,7 +36,7 @@ extension StepRunner {
     private func note(_ aside: MovedFiles, topic: String?) {
         onFailure(aside.undo)
         guard let topic, !aside.targets.isEmpty else { return }
-        Line(topic, "the old data are in \(aside.targets.joined(separator: " and "))").print()
+        Line(topic, "the old data is in \(aside.targets.joined(separator: " and "))").print()
     }
 
     func placeStore(in folder: String) throws {
@@ -86,7 +86,7 @@ extension StepRunner {
         for warning in outcome.warnings { Output.error("Warning: \(warning)") }
         Line("store", outcome.report).print()
         if !outcome.keptDirectories.isEmpty {
-            Line("store", "The old data are in \(outcome.keptDirectories.joined(separator: " and "))").print()
+            Line("store", "The old data is in \(outcome.keptDirectories.joined(separator: " and "))").print()
         }
     }
 

@@ -34,7 +34,7 @@ extension StepRunner {
         let result = try copy.snapshot.restore(plan)
         // systemd leaves the files alone in a folder that the service owns already.
         try SystemFileSystem().giveContentsToOwner(of: HostPath.data)
-        Line("store", "\(HostPath.data) has etcd's store and log, at revision \(result.currentRevision).").print()
+        Line("store", "\(HostPath.data) contains etcd's store and log, at revision \(result.currentRevision).").print()
     }
 
     /// A store that was imported from a full etcd has its alarm, until the member has seen that its own quota has room.
@@ -77,7 +77,7 @@ extension StepRunner {
         try Program.run(["sync", "--file-system", part])
         try files.rename(part + "/member", to: folder + "/member")
         try files.syncDirectory(folder)
-        Line("k3s", "\(folder) has the store's data, at revision \(result.currentRevision).").print()
+        Line("k3s", "\(folder) contains the store's data, at revision \(result.currentRevision).").print()
     }
 
     func saveEtcd(through endpoints: [String]) async throws {

@@ -24,7 +24,7 @@ extension StepRunner {
             plan.walDirectory = layout.log
             try GivenUpHistories.record(histories, in: plan)
         } catch {
-            Line("warning", "`martletctl doctor` may take the old backups for the sign of a lost disk: \(error)")
+            Line("warning", "`martletctl doctor` may mistake the old backups for a sign of a lost disk: \(error)")
                 .print()
         }
     }

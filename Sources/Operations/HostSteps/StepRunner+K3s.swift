@@ -47,7 +47,7 @@ extension StepRunner {
             guard state.isActive else { return nil }
             switch try K3sInspector.servedUID(of: k3s) {
             case .success(let uid): return uid
-            case .failure(let error): problem = "it does not answer: \(error)"
+            case .failure(let error): problem = "it does not respond: \(error)"
             }
             return nil
         }
@@ -88,8 +88,8 @@ extension StepRunner {
             try await client.remove(key)
         }
         guard host.k3s.isSQLiteBlocked, try UnitState(.k3s).isActive else {
-            throw CommandError.failure("k3s takes no write: \(refusal). See `journalctl -u k3s`")
+            throw CommandError.failure("k3s accepts no writes: \(refusal). See `journalctl -u k3s`")
         }
-        Line("warning", "k3s serves, and the store takes writes, but k3s refuses a test write: \(refusal)").print()
+        Line("warning", "k3s serves, and the store accepts writes, but k3s refuses a test write: \(refusal)").print()
     }
 }

@@ -83,7 +83,9 @@ extension StepRunner {
     }
 
     func tryJoin(_ text: String, name: String, peerURL: String) async throws {
-        guard let token = JoinToken(text) else { throw CommandError.failure("the code's token cannot be read") }
+        guard let token = JoinToken(text) else {
+            throw CommandError.failure("the token in the join code cannot be read")
+        }
         let root = "/run/martlet-join-ca.crt"
         try HostFiles.write(String(decoding: token.rootPEM, as: UTF8.self), to: root, isSecret: false)
         let listeners = HostNetwork.listen(port: 2380)
@@ -184,8 +186,8 @@ struct LearnerMonitor {
         let isUndialled = has("stays a learner until the others can dial it") && !has("votes from now on")
         if isUndialled, wasUndialled {
             throw CommandError.failure(
-                "the other members cannot dial this one, so it does not vote and changes nothing for them. Open the "
-                    + "ports 2379 and 2380 of this host, or give another --address")
+                "the other members cannot connect to this one, so it does not vote and changes nothing for them. Open "
+                    + "the ports 2379 and 2380 of this host, or give another --address")
         }
         wasUndialled = isUndialled
         guard let last = lines.last.map({ String($0) }), last != shown else { return }

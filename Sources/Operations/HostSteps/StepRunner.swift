@@ -150,7 +150,7 @@ final class StepRunner {
             }
         case .checkBucket(let settings, let mayFail):
             do { try BackupInspector(settings, keys: []).checkWriting() } catch  where mayFail {
-                Line("warning", "this host cannot write the backups when it leads: \(error)").print()
+                Line("warning", "this host cannot write the backups while it is the leader: \(error)").print()
             }
         case .writeAttachment(let path, let text):
             try HostFiles.write(text, to: path, isSecret: true)
@@ -160,7 +160,7 @@ final class StepRunner {
         case .sendTestMessage(let notifyURL, let heartbeatURL):
             if !notifyURL.isEmpty { try await Receiver(notifyURL, flag: "--notify").postTest() }
             if !heartbeatURL.isEmpty { try await Receiver(heartbeatURL, flag: "--heartbeat").fetch() }
-            Line("notify", notifyURL.isEmpty ? "test heartbeat sent" : "test message sent").print()
+            Line("notify", notifyURL.isEmpty ? "test heartbeat sent" : "test notification sent").print()
         case .checkClosed: try await checkClosed()
         case .checkK3s(let uid): try await checkK3s(uid: uid)
         case .trialRestore(let settings): try await trialRestore(settings)
@@ -217,7 +217,7 @@ final class StepRunner {
 
     private func join(with token: String) async throws {
         do { try await startMember(.join(token: token)) } catch {
-            let failure = CommandError.failure("\(error)\nFor a new code, run `martletctl invite` on a member.")
+            let failure = CommandError.failure("\(error)\nFor a new join code, run `martletctl invite` on a member.")
             // With its certificate, it is a member.
             if HostFiles.exists(StoreConnector.keyDirectory + "peer.crt") { throw failure }
             throw WithoutEffect(failure)

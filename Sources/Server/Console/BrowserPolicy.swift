@@ -37,6 +37,8 @@ package struct BrowserPolicy: Sendable {
 
     /// Refuses requests of other sites. They could not read the answer, but could start scans and time them.
     func checkOrigin(_ request: HTTPRequest) throws(ConsoleError) {
-        if request.isCrossOrigin { throw ConsoleError(403, "the console does not answer requests of other web sites") }
+        if request.isCrossOrigin {
+            throw ConsoleError(403, "the console does not respond to requests from other web sites")
+        }
     }
 }

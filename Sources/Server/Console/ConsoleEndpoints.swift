@@ -152,7 +152,7 @@ extension HTTPQuery {
     func number(_ name: String) throws(ConsoleError) -> Int64? {
         guard let text = values(name).first else { return nil }
         guard let number = Int64(text), number >= 0 else {
-            throw ConsoleError(400, "\(name) must be a number from 0 on")
+            throw ConsoleError(400, "\(name) must be a non-negative number")
         }
         return number
     }

@@ -90,7 +90,7 @@ final class KeyRequest {
             switch errand.result {
             case .success(let value): do throws(ConsoleError) { try then(value) } catch { reply.send(error) }
             case .failure(let error): reply.send(refusal(error))
-            case nil: invariantFailed("a read has ended without a result")
+            case nil: invariantFailed("a read has finished without a result")
             }
         }
     }

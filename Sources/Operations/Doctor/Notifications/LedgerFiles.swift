@@ -33,7 +33,7 @@ package final class LedgerFiles {
         mkdir(working, 0o700)
         let descriptor = open(working + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0, lockf(descriptor, F_LOCK, 0) == 0 else {
-            let problem = "cannot keep the state of the messages in \(working): \(errorText(errno))"
+            let problem = "cannot keep the state of the notifications in \(working): \(errorText(errno))"
             throw CommandError(.io, problem + ". Run the command as root, or give --state-dir")
         }
         let paths = (working: "\(working)/\(name)", copy: folder == nil ? "\(Self.diskDirectory)/\(name)" : nil)
@@ -60,7 +60,7 @@ package final class LedgerFiles {
             mkdir(Self.diskDirectory, 0o700)
             try SecretFile.write(ledger.lasting.json, to: copyPath, isSecret: true)
             try SystemFileSystem().syncDirectory(Self.diskDirectory)
-        } catch { Output.error("Warning: a reboot may repeat or lose messages: \(error)") }
+        } catch { Output.error("Warning: a reboot may repeat or lose notifications: \(error)") }
     }
 
     private static func read(_ path: String) -> NotificationLedger? {

@@ -40,11 +40,11 @@ package struct Notifier {
 
     package func test() async throws(CommandError) {
         guard notify != nil || heartbeat != nil else {
-            throw .badArguments("this host has no URL for messages: give --notify or --heartbeat")
+            throw .badArguments("this host has no URL for notifications: give --notify or --heartbeat")
         }
         if let notify {
             try await notify.postTest()
-            Output.write(text: "Sent a test message.\n")
+            Output.write(text: "Sent a test notification.\n")
         }
         if let heartbeat {
             try await heartbeat.fetch()
@@ -92,7 +92,8 @@ package struct Notifier {
         try files.save()
         while let notify, let message = files.ledger.outbox.first {
             do throws(CommandError) {
-                try await notify.post(message + (lateCount > 0 ? "\nThis message is late: it could not be sent." : ""))
+                try await notify.post(
+                    message + (lateCount > 0 ? "\nThis notification is late: it could not be sent earlier." : ""))
             } catch { throw CommandError(error.code, error.message + ". The next run tries again") }
             lateCount -= 1
             files.ledger.outbox.removeFirst()

@@ -16,7 +16,7 @@ package struct Receiver {
     private let headers: [(String, String)]
 
     package init(_ url: String, flag: String) throws(CommandError) {
-        let refusal = CommandError.badArguments("\(flag) takes a URL with http:// or https://, and without blanks")
+        let refusal = CommandError.badArguments("\(flag) takes a URL with http:// or https://, and without spaces")
         guard let scheme = ServerURL.scheme(of: url), scheme == .http || scheme == .https,
             url.utf8.allSatisfy({ (0x21...0x7e).contains($0) }), url.dropFirst(scheme.rawValue.count).hasPrefix("://")
         else { throw refusal }
@@ -66,12 +66,12 @@ package struct Receiver {
         // Healthchecks answers so for a check that does not exist.
         if answer.text.trimmed == "OK (not found)" {
             throw CommandError(
-                .badConnection, "\(flag): \(endpoint) answers \"OK (not found)\": it does not know this URL")
+                .badConnection, "\(flag): \(endpoint) responds \"OK (not found)\": it does not know this URL")
         }
         let status = answer.status
         guard (200..<300).contains(status) else {
             let hint = (300..<400).contains(status) ? ": give the URL to which it redirects" : ""
-            throw CommandError(.badConnection, "\(flag): \(endpoint) answers with the status \(status)\(hint)")
+            throw CommandError(.badConnection, "\(flag): \(endpoint) responds with the status \(status)\(hint)")
         }
     }
 

@@ -17,7 +17,8 @@ extension HostFacts {
         }
         let all = serviceContradictions + (asStoreOnly ?? isStoreOnly ? [] : k3sContradictions)
         guard let first = all.first else { return }
-        throw PlanRefusal(all.count == 1 ? first : "these settings are in the way:" + all.map { "\n  " + $0 }.joined())
+        throw PlanRefusal(
+            all.count == 1 ? first : "these settings conflict with this command:" + all.map { "\n  " + $0 }.joined())
     }
 
     /// Throws if the user has given k3s another token than the cluster's.
@@ -27,7 +28,7 @@ extension HostFacts {
 
     var refusalOfHandMadeToken: PlanRefusal {
         let (origin, name) = (k3s.handMadeToken?.origin ?? "", k3s.handMadeToken?.name ?? "")
-        return PlanRefusal("\(origin) gives k3s another token than that of this cluster: remove `\(name)` there")
+        return PlanRefusal("\(origin) gives k3s a token that differs from this cluster's: remove `\(name)` there")
     }
 
     /// Throws if k3s would not use its SQLite without the commands' files.
@@ -40,15 +41,15 @@ extension HostFacts {
         else { return }
         let choice = isChosen ? "" : ", or choose with --to sqlite or --to etcd"
         throw PlanRefusal(
-            "\(other.origin) sets \(other.name), which would keep k3s from using SQLite: remove it first\(choice)")
+            "\(other.origin) sets \(other.name), which would prevent k3s from using SQLite: remove it first\(choice)")
     }
 
     /// Throws if the store's folder is a link that leads nowhere.
     func checkStoreDisk() throws(PlanRefusal) {
         guard disks.isStoreTargetMissing, let target = disks.storeTarget else { return }
         throw PlanRefusal(
-            "\(HostPath.data) is a link to \(target), which is missing. Mount its disk. If that is lost, run `rm "
-                + "\(HostPath.data)`, and then `martletctl restore`, or `martletctl join` with a new code")
+            "\(HostPath.data) is a symlink to \(target), which is missing. Mount its disk. If that disk is lost, run "
+                + "`rm \(HostPath.data)`, and then `martletctl restore`, or `martletctl join` with a new join code")
     }
 
     /// A flag overrides the variables that the commands set, and they do not see its value.
@@ -62,18 +63,19 @@ extension HostFacts {
     }
 
     private var serviceContradictions: [String] {
-        let byHand = "Remove it, or go on by hand: \(HostPath.manual)"
+        let byHand = "Remove it, or continue by hand: \(HostPath.manual)"
         var found = extraArguments.filter(Self.isInTheWay).map {
             "the unit martlet.service has the argument \($0.prefix { $0 != "=" }). \(byHand)"
         }
         for (file, settings) in [("the unit martlet.service", unitSettings)] + handMade.map({ ($0.file, $0.settings) })
         {
             for name in Self.foreignSettings where settings[name] != nil {
-                found.append("\(file) sets \(name), which does not suit a cluster with join tokens. \(byHand)")
+                found.append("\(file) sets \(name), which is incompatible with a cluster with join tokens. \(byHand)")
             }
             if let folder = settings["ETCD_DATA_DIR"], folder.split(separator: "/") != ["var", "lib", "martlet"] {
                 found.append(
-                    "\(file) sets ETCD_DATA_DIR. Make \(HostPath.data) a link to that folder, and remove the setting")
+                    "\(file) sets ETCD_DATA_DIR. Make \(HostPath.data) a symlink to that directory, and "
+                        + "remove the setting")
             }
         }
         for (file, settings) in handMade {
@@ -91,7 +93,7 @@ extension HostFacts {
             return ["\(role.origin) sets \(role.name), which needs embedded etcd: remove it, and restart k3s"]
         }
         if installed.contains(.k3sAgent), !installed.contains(.k3s) {
-            return ["this host is an agent of k3s, which needs no store. To make it a server, uninstall the agent"]
+            return ["this host is a k3s agent, which needs no store. To make it a server, uninstall the agent"]
         }
         if let unit = k3s.renamedUnit, k3s.token != nil, !installed.contains(.k3s) {
             return ["k3s runs as \(unit), and this command knows only k3s.service: see \(HostPath.manual)"]
@@ -105,7 +107,7 @@ extension HostFacts {
             let namesData = isEndpoint && setting.isOn && files[.k3sTLS] == nil
             guard namesData || k3s.overrides(setting, .k3sTLS) else { return nil }
             guard isEndpoint, setting.isOn else {
-                return "\(start), which would keep k3s from using this store: remove it"
+                return "\(start), which would prevent k3s from using this store: remove it"
             }
             let isMartlet =
                 setting.value == HostPath.socket

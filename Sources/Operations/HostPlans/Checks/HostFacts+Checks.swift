@@ -4,22 +4,22 @@ extension HostFacts {
     func checkLocation(_ location: String) throws(PlanRefusal) {
         if location.hasPrefix("s3://") { return try checkCurlLibrary() }
         guard location.hasPrefix("/"), !location.contains(where: \.isNewline) else {
-            throw PlanRefusal("the backup location must be a folder or s3://BUCKET/PREFIX")
+            throw PlanRefusal("the backup location must be a directory or s3://BUCKET/PREFIX")
         }
         let parts = location.split(separator: "/")
         let hidden = ["usr", "boot", "efi", "etc", "home", "root", "tmp", "var/tmp", "run", "dev", "var/lib/martlet"]
         if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
-            throw PlanRefusal("the service keeps no backups below /\(top): choose a folder below /mnt or /srv")
+            throw PlanRefusal("the service keeps no backups below /\(top): choose a directory below /mnt or /srv")
         }
         if parts.starts(with: k3s.dataFolder.split(separator: "/")) {
-            throw PlanRefusal("k3s' uninstaller erases \(k3s.dataFolder): choose a folder outside of it")
+            throw PlanRefusal("k3s' uninstaller erases \(k3s.dataFolder): choose a directory outside of it")
         }
         if let problem = folders[location]?.problem { throw PlanRefusal(problem) }
     }
 
     func checkPorts() throws(PlanRefusal) {
         guard let port = takenPorts.first else { return }
-        throw PlanRefusal("another program listens on port \(port), which Martlet needs: `ss -ltnp` names it")
+        throw PlanRefusal("another process listens on port \(port), which Martlet needs: `ss -ltnp` names it")
     }
 
     func checkCurlLibrary() throws(PlanRefusal) {

@@ -18,7 +18,7 @@ extension HostPlan {
         }
         guard state.isSetUp, state.progress.leavesDataAlone, let store = host.store else {
             let command = state.progress.unfinishedWork?.command ?? "martletctl setup"
-            throw PlanRefusal("this host is not set up, or not to the end: run `\(command)` first")
+            throw PlanRefusal("this host is not set up, or its setup did not finish: run `\(command)` first")
         }
         try host.checkNoCopy()
         var lost: [StoreFacts.Member] = []
@@ -37,13 +37,14 @@ extension HostPlan {
         if !store.hasQuorum, !store.others.isEmpty {
             if let old = lost.first(where: { host.answering.contains($0.peerURL) }) {
                 throw PlanRefusal(
-                    "the cluster has no majority, although \(old.title) answers: `martletctl doctor` says what keeps it"
+                    "the cluster has no majority, although \(old.title) responds: `martletctl doctor` shows the cause"
                 )
             }
             guard store.others.allSatisfy(lost.contains) else {
                 throw PlanRefusal(
-                    "the cluster has no majority. Start its members; `martletctl doctor` says what keeps them. If all "
-                        + "others are lost for good, give --replace \(store.others.map(\.title).joined(separator: ","))"
+                    "the cluster has no majority. Start its members; `martletctl doctor` shows why they are down. If "
+                        + "all others are permanently lost, give --replace "
+                        + "\(store.others.map(\.title).joined(separator: ","))"
                 )
             }
             forcing = [.mark(.changing), .startMember(.forceNewCluster)]
@@ -63,15 +64,17 @@ extension HostPlan {
         if !plan.steps.contains(where: { $0 == .mark(.changing) }) { plan.steps = [] }
         if !forcing.isEmpty {
             let names = store.others.map(\.title).joined(separator: " and ")
-            plan.tell("store", "has no majority, and gets no answer from \(names): go on alone")
-            plan.tell("", "Switch \(names) off for good. Writes that this member has not received are lost.")
+            plan.tell("store", "has no majority, and gets no response from \(names): continue as the only member")
+            plan.tell("", "Switch \(names) off permanently. Writes that this member has not received are lost.")
             if store.others.count(where: { !$0.isLearner }) > 1 {
-                plan.tell("warning", "if only this host is cut off, \(names) still take writes, and all those are lost")
+                plan.tell(
+                    "warning",
+                    "if only this host is cut off, \(names) still accept writes, and all those writes are lost")
             }
-            plan.question = "Go on?"
+            plan.question = "Continue?"
         } else if let old = lost.first, host.answering.contains(old.peerURL) {
-            plan.tell("store", "\(old.title) answers. It is removed, and stops, when its successor has joined")
-            plan.question = "Replace \(old.title) all the same?"
+            plan.tell("store", "\(old.title) responds. It is removed, and stops, when its replacement has joined")
+            plan.question = "Replace \(old.title) anyway?"
         }
         if forcing.isEmpty, lost.isEmpty, store.otherServers.count == 1,
             let third = store.others.first(where: \.isStoreOnly)

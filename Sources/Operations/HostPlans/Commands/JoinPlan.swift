@@ -72,13 +72,13 @@ extension HostPlan {
             // While the mark names another command, a repetition sets the old data aside.
             plan.steps += [.mark(.joining(invitation: ""))] + (host.isK3sAttached ? host.stopping([.k3s]) : [])
             plan.steps += host.disabling([.volatileStore, .martlet]) + [.moveAsideStore]
-            if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
+            if host.store != nil { plan.tell("store", "move \(host.titleOfStore) aside") }
             let placing = member.placeNewStore(in: &plan)
             plan.steps += placing + [.mark(.joining(invitation: invitation.id))]
         }
-        if host.hasK3sOwnData { plan.tell("k3s", "stop it, and set \(host.titleOfK3sData) aside. Its pods end") }
+        if host.hasK3sOwnData { plan.tell("k3s", "stop it, and move \(host.titleOfK3sData) aside. Its pods will stop") }
         if host.hasK3sOwnData || host.running.contains(.k3s) || host.store != nil && !isResumed {
-            plan.question = host.running.contains(.k3s) ? "Stop k3s and go on?" : "Go on?"
+            plan.question = host.running.contains(.k3s) ? "Stop k3s and continue?" : "Continue?"
         }
         // A k3s of the old data must not come back at a boot before it has the new token.
         // An embedded etcd also has the member's ports.
@@ -105,22 +105,22 @@ extension HostPlan {
             !store.others.isEmpty
         {
             let others = store.others.map(\.title).joined(separator: ", ")
-            throw PlanRefusal("this host is a member beside \(others): run `martletctl leave` first")
+            throw PlanRefusal("this host is in a cluster with \(others): run `martletctl leave` first")
         }
         if host.now > invitation.expiry {
-            throw PlanRefusal("the code has expired, or this host's clock is ahead: run `martletctl invite` again")
+            throw PlanRefusal("the join code has expired, or this host's clock is ahead: run `martletctl invite` again")
         }
         if let secret = host.k3s.handMadeSecret, let hint = invitation.tokenHint, Invitation.hint(of: secret) != hint {
             throw host.refusalOfHandMadeToken
         }
         if invitation.names.contains(member.name) {
             throw PlanRefusal(
-                "the cluster has a member named \(member.name). Give this one another --name, or use the code of "
-                    + "`martletctl invite --replace \(member.name)`")
+                "the cluster has a member named \(member.name). Give this one another --name, or use the join code "
+                    + "from `martletctl invite --replace \(member.name)`")
         }
         guard invitation.peerURLs.contains(where: host.answering.contains) else {
             let urls = invitation.peerURLs.joined(separator: ", ")
-            throw PlanRefusal("no member answers at \(urls): open the ports 2379 and 2380 between the hosts")
+            throw PlanRefusal("no member responds at \(urls): open the ports 2379 and 2380 between the hosts")
         }
         try host.checkPorts()
     }
@@ -159,7 +159,7 @@ extension Invitation {
     fileprivate func checkElections(on host: HostFacts) throws(PlanRefusal) {
         guard elections.choice != nil, !electionPlan(on: host).rivals.isEmpty else { return }
         throw PlanRefusal(
-            "this host has its own leader-elect timers. Beside the cluster's, and with k3s before 1.27, they could give "
-                + "a controller two leaders. Remove them, or give --keep-k3s-settings")
+            "this host has its own leader-elect timers. With k3s before 1.27, and combined with the cluster's timers, "
+                + "they could give a controller two leaders. Remove them, or give --keep-k3s-settings")
     }
 }

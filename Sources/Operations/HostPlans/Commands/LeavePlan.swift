@@ -20,7 +20,7 @@ extension HostPlan {
         case .idle where !state.isSetUp:
             if host.k3s.etcd != nil { return try leaveEtcd(resuming: nil, on: host) }
             guard host.store == nil else {
-                throw PlanRefusal("`martletctl setup` has not made this host: run it first")
+                throw PlanRefusal("`martletctl setup` has not configured this host: run it first")
             }
             return HostPlan(steps: [.report(Line("store", "this host has none"))])
         default: try host.checkHandMadeSettings()
@@ -43,7 +43,7 @@ extension HostPlan {
             tell("store", "finish an interrupted `martletctl leave`")
             return own
         case (.joining, _) where host.store?.own?.isLearner != false:
-            tell("store", "give up the join. The next one removes this host from `martletctl member list`")
+            tell("store", "cancel the join. The next join removes this host from `martletctl member list`")
             guard host.isK3sAttached else { return own }
             steps = host.disabling([.k3s]) + [.moveAsideK3s(keeping: host.k3s.usersFiles)]
             return .nothing
@@ -67,15 +67,15 @@ extension HostPlan {
     }
 
     private mutating func discardStore(on host: HostFacts) {
-        question = "Go on?"
-        tell("store", "stop it, and set \(host.titleOfStore) aside")
+        question = "Continue?"
+        tell("store", "stop it, and move \(host.titleOfStore) aside")
     }
 
     private mutating func clearCopy(on host: HostFacts) {
         let original = host.store?.own?.title ?? "a member"
-        tell("store", "this card is a copy of \(original), which stays a member. Set the copy's data aside")
+        tell("store", "this disk is a copy of \(original), which stays a member. Move the copy's data aside")
         if host.hasServerOnStore { tell("k3s", "stop and disable it") }
-        question = "Go on?"
+        question = "Continue?"
         steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
         if !host.hasK3sOwnData { steps.append(.moveAsideK3s(keeping: host.k3s.usersFiles)) }
     }
@@ -85,8 +85,9 @@ extension HostPlan {
         // While the original is silent, a copy cannot be told from a host that has moved.
         if let own = store.own, let address = host.lostAddress, !host.isOwn(own.peerURL) {
             throw PlanRefusal(
-                "the member \(own.title) has the address \(address), and this host has not. If this card is a copy, start "
-                    + "the original, and repeat the command. If this host has moved, run `martletctl setup` first")
+                "the member \(own.title) has the address \(address), and this host does not. If this disk is a copy, "
+                    + "start the original, and repeat the command. If this host has moved, run "
+                    + "`martletctl setup` first")
         }
         let voters = store.others.filter { !$0.isLearner }
         let up = voters.filter { host.answering.contains($0.peerURL) }
@@ -94,13 +95,13 @@ extension HostPlan {
             let silent = store.others.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
             throw PlanRefusal(
                 "the other members would have no majority\(silent.isEmpty ? "" : ", because \(silent) cannot vote"). "
-                    + "Start them. Take out one that is lost with `martletctl member remove ID`, or in a cluster of "
-                    + "two with `martletctl invite --replace NAME`")
+                    + "Start them. Remove a lost member with `martletctl member remove ID`, or in a cluster of two "
+                    + "with `martletctl invite --replace NAME`")
         }
-        tell("store", "leave \(store.others.map(\.title).joined(separator: ", ")), and set this host's data aside")
+        tell("store", "leave \(store.others.map(\.title).joined(separator: ", ")), and move this host's data aside")
         if voters.count == 2 { tell("", "Two members stop when either fails. Add another, or let one more leave.") }
         if host.hasServerOnStore { describeServer(leaving: voters.filter { !$0.isStoreOnly }, on: host) }
-        question = "Go on?"
+        question = "Continue?"
         steps = [.mark(.leaving)] + (host.hasServerOnStore ? host.disabling([.k3s]) : [])
         let endpoints: [String] = up.filter { !$0.isStoreOnly }.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
         steps += store.own.map { [.removeMember($0.id, through: endpoints)] } ?? []
@@ -116,7 +117,7 @@ extension HostPlan {
             "k3s",
             "once the last member has left, this server can join its etcd. Within about 5 minutes, that needs no drain")
         tell("to join", host.wayIntoEtcd(through: voters.first))
-        tell("", "If this host leaves for good, drain its node first: \(drain)")
+        tell("", "If this host leaves permanently, drain its node first: \(drain)")
     }
 
     /// Returns the datastore that gets the data.
@@ -135,10 +136,10 @@ extension HostPlan {
         var choice = given
         if case .leaving(let earlier) = state.progress { choice = given ?? earlier }
         if host.store?.cluster?.etcdOrigin != nil || state.progress == .importedEtcd { choice = choice ?? .etcd }
-        question = host.running.contains(.k3s) ? "Stop k3s and go on?" : "Go on?"
-        tell("store", "stop it, and set its data aside")
+        question = host.running.contains(.k3s) ? "Stop k3s and continue?" : "Continue?"
+        tell("store", "stop it, and move its data aside")
         if host.files[.k3sVolatile] != nil {
-            tell("Leases", "those in memory are dropped. Their owners make them again")
+            tell("Leases", "those in memory are dropped. Their owners create them again")
         }
         steps = [.mark(choice.map { .returning($0) } ?? .leaving)]
         steps += host.running.contains(.k3s) ? host.enabling(.k3s) + [.stop(.k3s)] : []
@@ -200,7 +201,7 @@ extension HostPlan {
                     Line(
                         "next", "To go back to etcd, run `martletctl leave` on the other servers, and then here: \(way)"
                     )),
-                .report(Line("next", "Only if this host leaves for good: unless \(gone)")),
+                .report(Line("next", "Only if this host leaves permanently: unless \(gone)")),
             ]
         }
     }

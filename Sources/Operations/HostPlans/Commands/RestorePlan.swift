@@ -96,7 +96,7 @@ extension HostPlan {
         plan.describeLoss(request, backup, on: host)
         plan.tellOfNextBackups(inheritance, on: host)
         if host.store == nil, !request.endsHistory {
-            plan.tell("backups", "the old ones stay until you remove them. With --end-history, they age out")
+            plan.tell("backups", "the old backups stay until you remove them. With --end-history, they age out")
         }
         try plan.describe(others, request, on: host)
         plan.question = host.running.contains(.k3s) ? "Stop k3s and restore?" : "Restore?"
@@ -157,7 +157,8 @@ extension HostPlan {
         guard !running.isEmpty else { return }
         let names = running.joined(separator: " and ")
         guard !request.ignoresMembers else {
-            return tell("warning", "what answers at \(names) is not stopped, and may go on as a second cluster")
+            return tell(
+                "warning", "the process that responds at \(names) is not stopped, and may continue as a second cluster")
         }
         let members = others.filter { running.contains($0.title) }
         let stops: [String] = members.map(\.commandToStop).distinct.map { command in
@@ -165,8 +166,8 @@ extension HostPlan {
             return "run this on \(names.joined(separator: " and ")):\n  \(command)\n"
         }
         var refusal = PlanRefusal(
-            "other members still run, and would go on as a second cluster. If one of them is restored already, "
-                + "run `martletctl invite` there instead. Otherwise first " + stops.joined(separator: "Then ")
+            "other members still run, and would continue as a second cluster. If one of them is restored already, run "
+                + "`martletctl invite` there instead. Otherwise first " + stops.joined(separator: "Then ")
                 + "For a host that belongs to another cluster now, give --ignore-members")
         refusal.summary = summary
         throw refusal
@@ -191,7 +192,8 @@ extension HostPlan {
         guard !transfer.changedManifests.isEmpty else { return }
         tell(
             "warning",
-            "these manifests are not as at that moment. k3s applies them at its start, and prunes what they lack: "
+            "these manifests have changed since that moment. k3s applies them at startup, and prunes the objects that "
+                + "they do not contain: "
                 + transfer.changedManifests.joined(separator: ", "))
     }
 
@@ -202,8 +204,8 @@ extension HostPlan {
         }
         if isNewServer, backup.serverNodes.contains(host.nodeName) {
             lines.append(
-                "If this is another machine than the old \(host.nodeName), it has another node password: k3s kubectl "
-                    + "--namespace kube-system delete secret \(host.nodeName).node-password.k3s")
+                "If this is not the same machine as the old \(host.nodeName), it has a different node password: k3s "
+                    + "kubectl --namespace kube-system delete secret \(host.nodeName).node-password.k3s")
         }
         guard !backup.agentNodes.isEmpty else { return lines }
         let address = isNewServer ? ". If this server has a new address, first change their K3S_URL" : ""
@@ -247,18 +249,21 @@ extension HostPlan {
     private mutating func describeLoss(_ request: RestoreRequest, _ backup: BackupFacts, on host: HostFacts) {
         let revision = host.store?.revision
         if let revision, revision > backup.revision {
-            tell("given up", "all writes after that moment, up to revision \(revision). The present data are set aside")
+            tell(
+                "given up", "all writes after that moment, up to revision \(revision). The current data is moved aside")
         } else {
             tell(
                 "given up",
-                "all writes after that moment" + (host.store == nil ? "" : ". The present data are set aside"))
+                "all writes after that moment" + (host.store == nil ? "" : ". The current data is moved aside"))
         }
         if let uid = host.store?.cluster?.uid, uid != backup.cluster.uid { tell("given up", host.titleOfStore) }
         if host.hasK3sOwnData {
-            tell("given up", "\(host.titleOfK3sData) in k3s' \(host.k3sDatastoreName), which is set aside")
+            tell("given up", "\(host.titleOfK3sData) in k3s' \(host.k3sDatastoreName), which is moved aside")
         }
         if backup.hasK3sData {
-            tell("", "Pods that the backup lacks end. Leases that were in memory are dropped, and made again.")
+            tell(
+                "",
+                "Pods that are not in the backup will stop. Leases that were in memory are dropped, and created again.")
         }
         var isDoubtful = backup.hasSeveralHistories
         let isNewest = backup.revision >= backup.newestRevision
@@ -268,13 +273,13 @@ extension HostPlan {
         if isNewest, isSilent, hadOthers, revision.map({ $0 > backup.newestRevision }) ?? mayBeOwnDirectory {
             tell(
                 "warning",
-                "only the leader makes backups, and this folder may end where another member began to lead. Compare "
-                    + "`martletctl backup list` on the other hosts")
+                "only the leader writes backups, and this directory may lack those from after another member became "
+                    + "the leader. Compare `martletctl backup list` on the other hosts")
             isDoubtful = true
         }
         let lacksToken = backup.hasK3sData && backup.k3sToken == nil || backup.secrets.isMissing
         needsPerson = (isDoubtful || lacksToken) && request.history == nil && request.chain == nil
-        if needsPerson { tell("", "To take this backup without a question, give --yes --history \(backup.history).") }
+        if needsPerson { tell("", "To restore this backup without a prompt, give --yes --history \(backup.history).") }
     }
 }
 

@@ -17,12 +17,12 @@ extension HostPlan {
         let servers: [StoreFacts.Member] = store.otherServers.filter { !$0.isLearner }
         guard !servers.isEmpty else {
             throw PlanRefusal(
-                "a store-only member needs two servers. Beside one, the cluster would stop if either machine failed. "
-                    + "Add the second server first: martletctl invite")
+                "a store-only member needs two servers. With only one, the cluster would stop if either machine "
+                    + "failed. Add the second server first: martletctl invite")
         }
         guard !servers.count.isMultiple(of: 2) else {
             throw PlanRefusal(
-                "\(servers.count + 1) servers need no further vote: it would not let the cluster survive more")
+                "\(servers.count + 1) servers need no further vote: it would not let the cluster survive more failures")
         }
         for server in servers {
             guard let release = server.release, store.hasQuorum else {
@@ -34,7 +34,7 @@ extension HostPlan {
             }
         }
         var plan = HostPlan()
-        plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and makes no backups")
+        plan.tell("store", "add a member that votes and keeps all data, but runs no k3s and writes no backups")
         let old: StoreFacts.Member? = store.others.first(where: \.isStoreOnly)
         if let old { plan.tell("store", "it replaces \(old.title), which stays a member until the code is used") }
         plan.summary += priceOfStoreOnly
@@ -97,8 +97,8 @@ extension HostPlan {
         plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
             if host.store != nil {
-                plan.tell("store", "set \(host.titleOfStore) aside")
-                plan.question = "Go on?"
+                plan.tell("store", "move \(host.titleOfStore) aside")
+                plan.question = "Continue?"
             }
             plan.steps += [.mark(.joining(invitation: ""))] + host.disabling([.martlet]) + [.moveAsideStore]
             plan.steps.append(.mark(.joining(invitation: invitation.id)))
@@ -116,7 +116,7 @@ extension HostPlan {
         let state: HostState = host.state
         guard state.progress.leavesDataAlone else {
             throw state.progress.isJoining
-                ? PlanRefusal("a join was interrupted: repeat `martletctl join`, with a new code if need be")
+                ? PlanRefusal("a join was interrupted: repeat `martletctl join`, with a new join code if necessary")
                 : HostFacts.refusalOfInterruptedLeave
         }
         guard request.backupLocation == nil, request.key == nil, request.electionTimers == nil,
@@ -160,19 +160,19 @@ extension HostPlan {
         let servers: [StoreFacts.Member] = host.store?.others.filter { !$0.isLearner } ?? []
         let up: [StoreFacts.Member] = servers.filter { host.answering.contains($0.peerURL) }
         if host.state.progress != .left, let store = host.store, let own = store.own, !store.isCopy {
-            plan.question = "Go on?"
+            plan.question = "Continue?"
             if store.hasQuorum {
                 guard up.count > servers.count / 2 else {
                     let silent: String = servers.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
                     throw PlanRefusal("the servers would have no majority without this member. First start \(silent)")
                 }
                 plan.tell(
-                    "store", "leave \(servers.map(\.title).joined(separator: ", ")), and set this host's data aside")
+                    "store", "leave \(servers.map(\.title).joined(separator: ", ")), and move this host's data aside")
                 if servers.count == 2 { plan.tell("", "Two servers without a third vote stop when either fails.") }
                 let endpoints: [String] = up.compactMap { MemberURL.client(ofPeer: $0.peerURL) }
                 plan.steps = [.mark(.leaving), .removeMember(own.id, through: endpoints)]
             } else {
-                plan.tell("store", "no cluster responds to this member. Set its data aside")
+                plan.tell("store", "no cluster responds to this member. Move its data aside")
                 plan.tell(
                     "", "If a cluster still lists it, run this on a server: martletctl member remove \(own.title)")
             }

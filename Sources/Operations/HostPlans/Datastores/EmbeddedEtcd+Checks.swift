@@ -16,7 +16,8 @@ extension HostFacts {
         }
         if etcd.whereabouts == .elsewhere {
             throw PlanRefusal(
-                "this disk is a copy of another server of k3s' etcd: `martletctl leave` clears only the copy")
+                "this disk is a copy of another server of k3s' etcd: `martletctl leave` moves only the "
+                    + "copy's data aside")
         }
         // An interrupted import may keep k3s restarting. The step itself refuses several members.
         if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
@@ -51,8 +52,8 @@ extension HostFacts {
         guard !etcd.others.isEmpty else { return }
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")
         throw PlanRefusal(
-            "this server is in k3s' etcd beside \(names): run `martletctl leave` first. "
-                + "If that etcd is lost, stop k3s, and move \(layout.etcd) away")
+            "this server is in k3s' etcd together with \(names): run `martletctl leave` first. If that etcd is lost, "
+                + "stop k3s, and move \(layout.etcd) away")
     }
 
     static let refusalOfInterruptedLeave = PlanRefusal("`martletctl leave` was interrupted: repeat it first")
@@ -69,15 +70,15 @@ extension HostFacts {
     func obstacles(in etcd: EtcdFacts) -> [String] {
         if etcd.whereabouts == .unknown {
             return [
-                "etcd knows this server at \(etcd.ownAddress ?? ""), which is not this host's address. If this disk "
-                    + "is a copy, start the original. If this host has moved, take it out on another server: k3s "
-                    + "kubectl delete node \(nodeName)"
+                "etcd knows this server at \(etcd.ownAddress ?? ""), which is not this host's address. If this disk is "
+                    + "a copy, start the original. If this host has moved, remove it on another server: k3s kubectl "
+                    + "delete node \(nodeName)"
             ]
         }
         if !etcd.others.isEmpty, !etcd.hasQuorum { return [wayToMajority(without: etcd.others)] }
         var found = etcd.others.filter { $0.isLearner || etcd.silent.contains($0.id) }.map {
-            "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not answer in etcd"). "
-                + "Wait for its k3s, or take it out: k3s kubectl delete node \($0.nodeName)"
+            "\($0.nodeName) \($0.isLearner ? "does not vote in etcd yet" : "does not respond in etcd"). Wait for its "
+                + "k3s, or remove it: k3s kubectl delete node \($0.nodeName)"
         }
         // The members will have etcd's addresses and ports.
         found += etcd.others.filter { etcd.unreached.contains($0.id) && !etcd.silent.contains($0.id) }.map {
@@ -100,10 +101,10 @@ extension HostFacts {
         let server = k3s.handMade("server").map { ", remove `server` from \($0.origin)" } ?? ""
         return
             "k3s' etcd has no majority: start k3s on all servers. If "
-            + "\(others.map(\.nodeName).joined(separator: " or ")) is lost for good, make this server the only "
-            + "member. Stop k3s on all servers\(server), and run this here:\n"
-            + "    systemctl stop k3s; \(k3s.clusterReset); systemctl start k3s\n"
-            + "  Then repeat this command. Writes that this server has not received are lost"
+            + "\(others.map(\.nodeName).joined(separator: " or ")) is permanently lost, make this server the only "
+            + "member. Stop k3s on all servers\(server), and run this here:\n    systemctl stop k3s; "
+            + "\(k3s.clusterReset); systemctl start k3s\n  Then repeat this command. Writes that this server has "
+            + "not received are lost"
     }
 
     static func lackOfRoom(_ free: UInt64, _ needed: UInt64, on folder: String) -> [String] {
@@ -128,8 +129,8 @@ extension HostFacts {
 extension EtcdFacts {
     fileprivate var obstacleOfMount: String? {
         innerMount.map {
-            "a disk is mounted at \($0), so etcd's data cannot be set aside at once. Stop k3s, and move the data so "
-                + "that the disk is mounted at the directory `etcd` or above it"
+            "a disk is mounted at \($0), so etcd's data cannot be moved aside in one step. Stop k3s, and move the data "
+                + "so that the disk is mounted at the directory `etcd` or above it"
         }
     }
 }

@@ -11,10 +11,12 @@ extension SetupPlanner {
     mutating func importEtcd() -> [Step] {
         cluster = host.k3s.cluster
         let version = host.k3s.versionPrefix
-        plan.tell("k3s", "\(version)on embedded etcd: stop it, import its data, and set them aside. Pods keep running")
-        plan.tell("k3s", "its own snapshots end, also those to S3. Its settings for etcd may stay, and have no effect")
+        plan.tell(
+            "k3s", "\(version)on embedded etcd: stop it, import its data, and move that data aside. Pods keep running")
+        plan.tell(
+            "k3s", "its own snapshots stop, including those to S3. Its settings for etcd may stay, and have no effect")
         if host.k3s.etcd?.alarms.contains(EtcdFacts.fullAlarm) == true {
-            plan.tell("etcd", "is full. The store takes writes again if the data fits into its own quota")
+            plan.tell("etcd", "is full. The store accepts writes again if the data fits into its own quota")
         }
         var steps: [Step] = [.mark(.importingEtcd(isShared: goal.member.address != nil))]
         steps += stoppingK3s + goal.recoverySteps + host.disabling([.volatileStore, .martlet])
@@ -44,13 +46,13 @@ extension HostPlan {
             // With another ID, k3s was started after the removal, and has made an empty etcd.
             let isOut = etcd.isRemoved || etcd.others.isEmpty && leaving != nil && leaving != etcd.ownID
             if isOut {
-                plan.tell("etcd", "has removed this server. Stop and disable k3s, and set \(host.layout.etcd) aside")
-                plan.question = "Go on?"
+                plan.tell("etcd", "has removed this server. Stop and disable k3s, and move \(host.layout.etcd) aside")
+                plan.question = "Continue?"
                 plan.steps = [.mark(.leavingEtcd(member: leaving ?? etcd.ownID)), .retireK3s]
             } else if etcd.whereabouts == .elsewhere {
                 plan.tell("etcd", "this disk is a copy of the server at \(etcd.ownAddress ?? ""), which stays a member")
-                plan.tell("k3s", "stop and disable it, and set \(host.layout.etcd) aside")
-                plan.question = "Go on?"
+                plan.tell("k3s", "stop and disable it, and move \(host.layout.etcd) aside")
+                plan.question = "Continue?"
                 plan.steps = [.mark(.leavingEtcd(member: etcd.ownID)), .retireK3s]
             } else if etcd.others.isEmpty {
                 return stay(isResumed: leaving != nil, on: host)
@@ -63,7 +65,7 @@ extension HostPlan {
         }
         plan.steps += [.moveAsideEtcd, .blockSQLite] + (host.k3s.joinsEtcd ? [] : [.blockEtcd])
         let next =
-            "stopped and disabled. Go on with the commands that `martletctl setup` prints on the server that stays. "
+            "stopped and disabled. Continue with the commands that `martletctl setup` prints on the server that stays. "
             + "The last is `martletctl invite`, whose command you run here"
         plan.steps += [.remove(.k3sNoRestart), .mark(nil), .report(Line("k3s", next))]
         return plan
@@ -78,12 +80,12 @@ extension HostPlan {
         }
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")
         let saving = isResumed ? "" : "save a snapshot, "
-        tell("etcd", "\(saving)leave \(names), and set \(host.layout.etcd) aside")
+        tell("etcd", "\(saving)leave \(names), and move \(host.layout.etcd) aside")
         tell(
             "k3s", "stop and disable it. Its pods keep running, but are evicted unless it joins within about 5 minutes")
         tell("to undo", "before `martletctl setup` has run: " + host.wayIntoEtcd(through: etcd.others[0]))
         if etcd.others.count == 2 { tell("", "Two members stop when either fails. Let the next one leave soon.") }
-        question = "Go on?"
+        question = "Continue?"
         let endpoints = etcd.others.filter { !$0.isLearner }.map(\.clientURL)
         steps = isResumed ? [] : [.saveEtcd(through: endpoints)]
         // `join` must use the address at which the others reach this server, even if k3s' settings do not show it.
@@ -115,7 +117,7 @@ extension HostPlan {
             throw PlanRefusal("k3s' etcd needs a network address: connect this host, or give --to sqlite")
         }
         tell("k3s", "stop it, and give it \(host.titleOfStore) in its embedded etcd, at \(address). Pods keep running")
-        tell("backups", "Martlet's end, and k3s' own snapshots begin again")
+        tell("backups", "Martlet's backups stop, and k3s' own snapshots resume")
         let name = "\(host.nodeName)-\(host.freshToken.prefix(8))"
         steps += [.disable(.volatileStore), .disable(.martlet)]
         steps += [.exportEtcd(name: name, peerURL: MemberURL.make(address, port: 2380))]

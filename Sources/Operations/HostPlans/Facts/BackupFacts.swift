@@ -38,7 +38,11 @@ package struct BackupFacts: Sendable {
     package var outlook: [Line] {
         guard hasK3sData else { return [] }
         guard let server else {
-            return [Line("server", "the backup has no record of it: a new machine would lack k3s' settings and files")]
+            return [
+                Line(
+                    "server",
+                    "the backup contains no saved server settings: a new machine would lack k3s' settings and files")
+            ]
         }
         let files = server.files.count { $0.role != .machine }
         let own = server.machineSettings.keys.sorted() + server.files.filter { $0.role == .machine }.map(\.path)
@@ -55,8 +59,8 @@ package struct BackupFacts: Sendable {
         var lines = [Line("backup", "\(moment), in \(location)"), Line("content", contents)]
         lines.append(Line("members", members.map(\.title).joined(separator: ", ")))
         if hasK3sData {
-            let lack = "no known token opens its data: give the newest recovery file with --key"
-            lines.append(Line("k3s", k3sToken == nil ? lack : "the token opens its data"))
+            let lack = "no known token decrypts its data: give the newest recovery file with --key"
+            lines.append(Line("k3s", k3sToken == nil ? lack : "the token decrypts its data"))
         }
         if let text = secrets.text { lines.append(Line("Secrets", text)) }
         return lines + warnings.map { Line("warning", $0) }

@@ -41,7 +41,8 @@ package struct Invitation: Equatable, Sendable {
         let code = code.filter { !$0.isWhitespace }
         let parts = code.dropLast(code.hasSuffix(Self.suffix) ? Self.suffix.count : 0).split(separator: ".")
         guard parts.count == 3, let bytes = Base64.url.decode(parts[2].utf8), bytes.count > 8 else {
-            throw PlanRefusal("this is not a code of `martletctl invite`, or only a part of one: copy the whole line")
+            throw PlanRefusal(
+                "this is not a join code from `martletctl invite`, or only a part of one: copy the whole line")
         }
         token = "\(parts[0]).\(parts[1])"
         let text = String(decoding: bytes.dropLast(8), as: UTF8.self)
@@ -49,7 +50,7 @@ package struct Invitation: Equatable, Sendable {
         guard bytes.suffix(8).elementsEqual(Self.checksum(token + text).utf8), let id = fields["i"],
             let secret = Base64.url.decode((fields["s"] ?? "").utf8), secret.count == (fields["o"] == nil ? 32 : 0),
             let expiry = fields["e"].flatMap({ Int64($0) })
-        else { throw PlanRefusal("the code is cut off or mistyped: copy the whole line") }
+        else { throw PlanRefusal("the join code is cut off or mistyped: copy the whole line") }
         self.id = id
         self.secret = secret
         self.expiry = expiry

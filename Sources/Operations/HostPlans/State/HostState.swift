@@ -128,14 +128,15 @@ extension HostState.Progress {
     package var unfinishedWork: (title: String, command: String)? {
         switch self {
         case .idle: nil
-        case .untried: ("The trial of this host's backups", "martletctl setup")
+        case .untried: ("The trial restore of this host's backups", "martletctl setup")
         case .changing: ("A change of this host's settings", "martletctl setup")
         case .adopting, .emptying, .bootstrapping, .importing, .importAbandoned, .importedEtcd:
             ("The setup of this host", "martletctl setup")
         case .joining, .joined: ("The join of this host", "martletctl setup")
         case .restoring(let command): ("A restore on this host", command)
         case .restored: ("A restore on this host", "martletctl setup")
-        case .leavingEtcd, .leaving, .returnedToEtcd, .left: ("The leave of this host", "martletctl leave")
+        case .leavingEtcd, .leaving, .returnedToEtcd, .left:
+            ("The removal of this host from its cluster", "martletctl leave")
         }
     }
 

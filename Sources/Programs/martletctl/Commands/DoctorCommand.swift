@@ -62,7 +62,7 @@ struct DoctorCommand: AsyncParsableCommand {
 
     private func examineDirectory() throws {
         guard !calls.request.isGiven else {
-            throw CommandError.badArguments("messages are for a running cluster: drop --data-dir")
+            throw CommandError.badArguments("notifications are for a running cluster: omit --data-dir")
         }
         let visit = try failingCommand {
             try DirectoryCheck(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
@@ -84,24 +84,27 @@ struct DoctorCommand: AsyncParsableCommand {
 
 /// The flags with which `doctor` tells somebody of its findings.
 struct NotificationOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("POST a text to this URL when a finding begins, and when it ends.", valueName: "url"))
+    @Option(
+        help: ArgumentHelp("URL to notify by POST when a problem is found, and when it is resolved.", valueName: "url"))
     var notify: String?
 
-    @Option(help: ArgumentHelp("Fetch this URL if all is well, for a monitor that notices silence.", valueName: "url"))
+    @Option(
+        help: ArgumentHelp(
+            "URL to fetch if there is no problem, for a monitor that detects missed heartbeats.", valueName: "url"))
     var heartbeat: String?
 
-    @Option(help: "A finding begins or ends when a run confirms that after this time.")
+    @Option(help: "How long a problem must last, or stay resolved, before a run sends a notification.")
     var notifyAfter = GoDuration.seconds(180)
 
     @Option(
-        help: "The folder that remembers the messages; martlet-doctor in /run and /var/lib unless given.",
+        help: "The directory for the notification state. Defaults to martlet-doctor in /run and /var/lib.",
         completion: .directory)
     var stateDir: String?
 
-    @Flag(help: "Run as martlet-doctor.timer does: use this host's URLs, and print only the messages.")
+    @Flag(help: "Run as martlet-doctor.timer does: use this host's URLs, and print only the notifications.")
     var timer = false
 
-    @Flag(help: "Only send a test message and a heartbeat, to this host's URLs unless others are given.")
+    @Flag(help: "Only send a test notification and a heartbeat, to this host's URLs unless others are given.")
     var testMessage = false
 
     var request: NotificationRequest {

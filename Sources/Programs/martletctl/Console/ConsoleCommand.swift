@@ -7,9 +7,9 @@ import NIOCore
 
 struct ConsoleCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "console", abstract: "Print a link at which a browser reaches the member's console",
+        commandName: "console", abstract: "Print a link that opens the member's console in a browser",
         discussion: """
-            The link works on this machine only, until you end the command. Whoever has it can read all that your \
+            The link works on this machine only, until you stop the command. Whoever has it can read all that your \
             certificate or user can read.
             """)
 

@@ -32,7 +32,7 @@ final class ConsoleRelay: HTTPResponder {
         }
         // The member cannot judge the origin, because the request reaches it from this program.
         guard !(path.hasPrefix("/console/api/") && request.isCrossOrigin) else {
-            return reply.send(HTTPResponse(status: 403, text: "the console does not answer other web sites\n"))
+            return reply.send(HTTPResponse(status: 403, text: "the console does not respond to other web sites\n"))
         }
         var passed = Self.request(request.method, path + (request.query.isEmpty ? "" : "?" + request.query))
         if request.method == "POST" { passed.body = Array(request.body.readableBytesView) }
@@ -63,6 +63,6 @@ final class ConsoleRelay: HTTPResponder {
             return HTTPResponse(
                 status: answer.status, headers: answer.headers.filter { !connectionHeaders.contains($0.name) },
                 body: ByteBuffer(bytes: answer.body))
-        } catch { return HTTPResponse(status: 502, text: "The member does not answer: \(error)\n") }
+        } catch { return HTTPResponse(status: 502, text: "The member does not respond: \(error)\n") }
     }
 }

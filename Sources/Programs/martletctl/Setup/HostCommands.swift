@@ -7,7 +7,7 @@ import MartletToolSupport
 
 /// The flags of all commands that change the host.
 struct ConsentOptions: ParsableArguments {
-    @Flag(name: [.customShort("y"), .long], help: "Agree to the plan without a question.")
+    @Flag(name: [.customShort("y"), .long], help: "Accept the plan without a prompt.")
     var yes = false
 
     @Flag(help: "Print the plan and its steps, and change nothing.")
@@ -24,7 +24,7 @@ struct ConsentOptions: ParsableArguments {
 struct AddressOption: ParsableArguments {
     @Option(
         help:
-            "This host's name or address for the other members; the address that k3s uses, unless given."
+            "This host's name or address for the other members. Defaults to the address that k3s uses."
     )
     var address: String?
 }
@@ -32,7 +32,7 @@ struct AddressOption: ParsableArguments {
 /// The flag for a host whose k3s differs from the cluster's servers.
 struct K3sSettingsOption: ParsableArguments {
     @Flag(
-        name: .customLong("keep-k3s-settings"), help: "Keep this host's settings of k3s where the cluster has others.")
+        name: .customLong("keep-k3s-settings"), help: "Keep this host's k3s settings even if the cluster's differ.")
     var keeps = false
 }
 
@@ -40,8 +40,9 @@ struct K3sSettingsOption: ParsableArguments {
 struct ElectionOption: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "For k3s on several servers: patient outlasts a stalled disk, and fails over in about a minute; kubernetes "
-                + "fails over in 15 s. A single server that grows gets patient unless given.", valueName: "timers"),
+            "For k3s on several servers: patient survives a stalled disk, and fails over in about a minute; "
+                + "kubernetes fails over in 15 s. A single server that grows gets patient by default.",
+            valueName: "timers"),
         completion: .list(Elections.Choice.allCases.map(\.rawValue)))
     var electionTimers: String?
 }
@@ -51,7 +52,7 @@ private func backupLocation(_ text: String) throws(CommandError) -> String {
     guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
     if text.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://") { return text }
     guard !text.drop(while: { $0 != "/" && $0 != ":" }).hasPrefix(":/") else {
-        throw .badArguments("\(text) is a share: mount it, and name a folder below its mount point")
+        throw .badArguments("\(text) is a share: mount it, and name a directory below its mount point")
     }
     let path = text.hasPrefix("/") ? text : FileManager.default.currentDirectoryPath + "/" + text
     var parts: [Substring] = []
@@ -63,28 +64,30 @@ private func backupLocation(_ text: String) throws(CommandError) -> String {
 
 struct SetupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "setup", abstract: "Set up this host: the store, its backups, its messages, and k3s on it",
+        commandName: "setup", abstract: "Set up the store, backups and notifications on this host, and connect k3s",
         discussion: """
-            It works before k3s is installed, after it, and without it, and imports k3s' SQLite or embedded etcd. Run \
-            again, it changes only what is asked for or has changed, such as the host's address, and it finishes an \
-            interrupted `join` or `restore`. `--address localhost` makes the last \
-            member of a cluster a single server again.
+            The command works before or after k3s is installed, and without k3s. It imports k3s' SQLite or embedded \
+            etcd. If you run it again, it changes only what you ask for or what has changed, such as the host's \
+            address, and it finishes an interrupted `join` or `restore`. `--address localhost` makes the last member \
+            of a cluster a single server again.
             """)
 
     @Option(
         help: ArgumentHelp(
-            "A folder on another disk, or s3://BUCKET/PREFIX; a folder on this disk unless given.",
+            "A directory on another disk, or s3://BUCKET/PREFIX. Defaults to a directory on this disk.",
             valueName: "location"),
         completion: .directory)
     var backupTo: String?
 
-    @Option(help: ArgumentHelp("Post a message there when trouble begins or ends; \"\" for none.", valueName: "url"))
+    @Option(
+        help: ArgumentHelp(
+            "URL to notify when the doctor finds a problem, and when it is resolved; \"\" for none.", valueName: "url"))
     var notify: String?
 
-    @Option(help: ArgumentHelp("Fetch this while all is well; \"\" for none.", valueName: "url"))
+    @Option(help: ArgumentHelp("URL to fetch regularly while there is no problem; \"\" for none.", valueName: "url"))
     var heartbeat: String?
 
-    @Option(help: "The member's name; the host's unless given.")
+    @Option(help: "The member's name. Defaults to the hostname.")
     var name: String?
 
     @OptionGroup var network: AddressOption
@@ -95,14 +98,16 @@ struct SetupCommand: AsyncParsableCommand {
     var moved: String?
 
     @Option(
-        help: ArgumentHelp("A recovery file, or the private key of the present backups.", valueName: "file"),
+        help: ArgumentHelp("A recovery file, or the private key of the existing backups.", valueName: "file"),
         completion: .file())
     var key: String?
 
     @Flag(
         inversion: .prefixedNo,
-        help:
-            "If k3s and the store have different data: set the store's aside, or keep them and set those of k3s aside.")
+        help: """
+            If k3s and the store have different data, use k3s' cluster (--afresh) or the store's (--no-afresh). The \
+            other is moved aside.
+            """)
     var afresh: Bool?
 
     @OptionGroup var elections: ElectionOption
@@ -130,7 +135,7 @@ struct SetupCommand: AsyncParsableCommand {
 
 struct InviteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "invite", abstract: "Print the command with which one more host joins",
+        commandName: "invite", abstract: "Print the command that adds another host to the cluster",
         discussion: """
             A single server is first made ready for others: its member listens on the network, and k3s restarts with \
             its Leases on disk and its elections on. Two servers survive a failure only with a third vote: \
@@ -139,14 +144,15 @@ struct InviteCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The member whose place the new host takes. Without a majority, all lost ones: pi2,pi3.", valueName: "name")
+            "The member that the new host replaces. Without a majority, list all lost members: pi2,pi3.",
+            valueName: "name")
     )
     var replace: String?
 
-    @Option(help: "The time for which the code is valid.")
+    @Option(help: "How long the join code is valid.")
     var ttl = GoDuration.seconds(3600)
 
-    @Flag(help: "Invite a member that votes and keeps the data, but runs no k3s. It replaces the present one.")
+    @Flag(help: "Invite a member that votes and keeps the data, but runs no k3s. It replaces the current one.")
     var storeOnly: Bool = false
 
     @OptionGroup var elections: ElectionOption
@@ -166,16 +172,16 @@ struct InviteCommand: AsyncParsableCommand {
 
 struct JoinCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "join", abstract: "Make this host a member, with the code of `invite`",
+        commandName: "join", abstract: "Make this host a member, with the join code from `invite`",
         discussion: """
-            The host gets the cluster's data, k3s' token and shared settings, and the settings for backups and messages. Data that it had \
-            are set aside. The command returns when the member votes.
+            The host gets the cluster's data, k3s' token and shared settings, and the settings for backups and \
+            notifications. Its existing data is moved aside. The command returns when the member votes.
             """)
 
-    @Argument(help: "What `martletctl invite` has printed.")
+    @Argument(help: "The join code that `martletctl invite` printed.")
     var code: String
 
-    @Option(help: "The member's name; the host's unless given.")
+    @Option(help: "The member's name. Defaults to the hostname.")
     var name: String?
 
     @OptionGroup var k3s: K3sSettingsOption
@@ -193,20 +199,23 @@ struct JoinCommand: AsyncParsableCommand {
 
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Bring this host's store and its k3s back to a backup",
+        commandName: "restore", abstract: "Restore this host's store and its k3s from a backup",
         discussion: """
-            The command shows the moment and what is given up, and asks. On a new machine, give the location and the \
-            recovery file. `snapshot restore` restores into any folder, and touches no service.
+            The command shows the point in time that it restores and what will be lost, and asks for confirmation. On \
+            a new machine, give the backup location and the recovery file. `snapshot restore` restores into any \
+            directory, and does not touch any service.
             """)
 
     @Argument(
-        help: "A folder, or s3://BUCKET/PREFIX; that of this host's backups unless given.", completion: .directory)
+        help: "A directory, or s3://BUCKET/PREFIX. Defaults to this host's backup location.", completion: .directory)
     var location: String?
 
     @Option(help: ArgumentHelp("The recovery file.", valueName: "file"), completion: .file())
     var key: String?
 
-    @Option(help: ArgumentHelp("Restore this moment: RFC 3339, or such as \"10m ago\".", valueName: "time"))
+    @Option(
+        help: ArgumentHelp("Restore to this time: RFC 3339, or a relative time such as \"10m ago\".", valueName: "time")
+    )
     var toTime: String?
 
     @Option(help: ArgumentHelp("Restore the state right after this revision.", valueName: "revision"))
@@ -218,10 +227,10 @@ struct RestoreCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Use only the chain with this number, which `backup list` shows.", valueName: "number"))
     var chain: String?
 
-    @Flag(help: "Restore into a scratch folder, report what is there, and change nothing.")
+    @Flag(help: "Restore into a temporary directory, report its contents, and change nothing.")
     var rehearse = false
 
-    @Flag(help: "Go on although something listens at the address of another member.")
+    @Flag(help: "Continue even if a process listens at the address of another member.")
     var ignoreMembers = false
 
     @Flag(help: "On a new machine: the old cluster will not run again, so its backups age out like this one's.")
@@ -255,10 +264,11 @@ struct RestoreCommand: AsyncParsableCommand {
 
 struct LeaveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "leave", abstract: "Take this host out of its cluster; the last one gives k3s its data back",
+        commandName: "leave", abstract: "Remove this host from its cluster; the last member returns the data to k3s",
         discussion: """
-            The datastore from which k3s came, SQLite or embedded etcd, gets all writes. The store's data are set aside, \
-            and the backups and their key stay. On a server of k3s' embedded etcd, it takes the server out of that etcd.
+            All data is exported to the datastore that k3s used before, SQLite or embedded etcd. The store's data is \
+            moved aside, and the backups and their key stay. On a server of k3s' embedded etcd, the command removes \
+            the server from that etcd.
             """)
 
     @Option(
@@ -277,10 +287,10 @@ struct LeaveCommand: AsyncParsableCommand {
 
 struct RecordServerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "record-server", abstract: "Bring the backups' record of this k3s server up to date",
+        commandName: "record-server", abstract: "Update this k3s server's saved settings, which the backups contain",
         discussion: """
-            The timer and k3s' unit run it, so you need not. It also keeps k3s from starting on SQLite if it loses \
-            Martlet's settings. It writes only what has changed.
+            The doctor's timer and k3s' unit run this command, so you do not need to. It also prevents k3s from \
+            starting on SQLite if k3s loses Martlet's settings. It writes only what has changed.
             """)
 
     func run() async throws {

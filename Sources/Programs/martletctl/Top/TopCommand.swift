@@ -15,13 +15,13 @@ struct TopCommand: AsyncParsableCommand {
         discussion: """
             LAG is the number of log entries that the member has not applied. FSYNC P99 covers the last ten intervals, \
             or with --once the time since the member started. It needs /console or /metrics on the client URL. \
-            Press Ctrl-C to end.
+            Press Ctrl-C to exit.
             """)
 
     @Option(help: "Time between two updates.")
     var interval = GoDuration.seconds(1)
 
-    @Flag(help: "Print one table, with rates over one interval, and end.")
+    @Flag(help: "Print one table, with rates over one interval, and exit.")
     var once = false
 
     @Flag(help: "Show keys, bytes and writes by resource instead of members.")
@@ -40,7 +40,7 @@ struct TopCommand: AsyncParsableCommand {
             return try await UsageTable.follow(global, resources, usage, iterations: once ? 1 : 0)
         }
         guard interval.nanoseconds >= 10_000_000 else {
-            throw CommandError.badArguments("--interval must be 10ms at least")
+            throw CommandError.badArguments("--interval must be at least 10ms")
         }
         let sampler = try ClusterSampler(global)
         do {

@@ -48,7 +48,7 @@ package struct TopView: Sendable {
         let voters = now.members.filter { !$0.member.isLearner }
         let votersUp = voters.count { $0.status != nil }
         let cluster = answering.first.map { ($0.status?.header.clusterID ?? 0).hex() } ?? "unknown"
-        var parts = ["cluster \(cluster)", Self.count(now.members.count, "member") + ", \(answering.count) answering"]
+        var parts = ["cluster \(cluster)", Self.count(now.members.count, "member") + ", \(answering.count) responding"]
         if let leader = now.leader {
             parts.append("leader \(Self.name(leader.member)), term \(leader.status?.raftTerm ?? 0)")
         } else {

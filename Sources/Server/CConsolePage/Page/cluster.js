@@ -49,7 +49,7 @@ function findings(cluster) {
 }
 
 function role(member, own) {
-    if (!member.answers) return badge("critical", member.name ? "no answer" : "unstarted");
+    if (!member.answers) return badge("critical", member.name ? "no response" : "unstarted");
     if (member.id === own.leader) return badge("accent", "leader");
     return badge("muted", member.isLearner ? "learner" : "follower");
 }
@@ -71,5 +71,5 @@ function members(cluster, own) {
     });
     return element("section", {class: "card", id: "members", "aria-label": "Members"}, table(
         ["Member", "Role", "Alarms", "Version", "Uptime", "Lag", "Store file", "Disk free", "Fsync p99", "Commit p99",
-            "Certificate ends", "Last backup"], rows));
+            "Certificate expires", "Last backup"], rows));
 }

@@ -54,9 +54,9 @@ async function refresh() {
         cluster = await read("cluster", {}, AbortSignal.timeout(4000));
     } catch (error) {
         if (error.status === 401) return askForUser();
-        update(find("#offline"), new Text(`This member does not answer, so the figures are old. ${error.message}`));
-        update(find("#health"), badge("critical", "No answer"));
-        document.title = "Martlet: No answer";
+        update(find("#offline"), new Text(`This member does not respond, so the figures are old. ${error.message}`));
+        update(find("#health"), badge("critical", "No response"));
+        document.title = "Martlet: No response";
         find("#offline").hidden = false;
         return;
     }

@@ -34,7 +34,7 @@ package struct EndpointView: Sendable {
                     "The endpoints \(one.endpoint) and \(other.endpoint) belong to different clusters: \(evidence).",
                     why: "A client that has both writes to either, and each cluster lacks the writes of the other.",
                     remedy: "Decide which cluster has the data that you want. Stop the members of the other, and let "
-                        + "their hosts join anew. This shows the revisions, with your endpoints as LIST:",
+                        + "their hosts join again. This shows the revisions, with your endpoints as LIST:",
                     command: "martletctl endpoint status -w table --endpoints LIST")
             }
         }

@@ -32,18 +32,18 @@ extension Examination {
         let left = Double(client.endTime) - now
         let end = left > 0 ? "expires in \(Wording.duration(left))" : "expired \(Wording.duration(-left)) ago"
         var remedy =
-            "Renew it with kubeadm certs renew, or as below, where CA_FOLDER holds the CA, FOLDER holds the "
-            + "certificates, and HOST stands for all names and addresses of their host. The client must then connect "
-            + "again:"
+            "Renew it with kubeadm certs renew, or as below, where CA_FOLDER contains the CA, FOLDER contains the "
+            + "certificates, and HOST stands for all names and addresses of their host. The client must "
+            + "then connect again:"
         var command = "martlet-certificates --ca CA_FOLDER FOLDER HOST"
         if hasOwnAuthority, client.name == "root" {
             remedy =
                 "A voter renews the administrator's certificate, but not your copy of it. Copy the files again from a "
-                + "voter's host (VOTER) into the folder of your copy:"
+                + "voter's host (VOTER) into the directory of your copy:"
             command = "scp 'VOTER:/var/lib/martlet/pki/*' \(Self.word(folder, otherwise: "FOLDER"))"
         } else if hasOwnAuthority {
             remedy =
-                "Run this on the client's host, with the administrator's certificate. --out-dir is the folder with "
+                "Run this on the client's host, with the administrator's certificate. --out-dir is the directory with "
                 + "the client's certificate. The client must then connect again:"
             command =
                 "martletctl certificate issue \(Self.word(client.name, otherwise: "NAME")) "
@@ -61,8 +61,8 @@ extension Examination {
         add(
             .warning, .renewalFails, "\(member.title) cannot renew its certificates: \(report.access.renewalFault).",
             why: "Its certificates will expire, and it may not start again.",
-            remedy: "If a file is damaged, put back a copy of it. If its folder cannot be written, make it writable. "
-                + "The member's log has the details:",
+            remedy: "If a file is damaged, put back a copy of it. If its directory cannot be written, make it "
+                + "writable. The member's log has the details:",
             command: "journalctl -u \(service) -n 100")
     }
 
@@ -119,8 +119,8 @@ extension Examination {
         let unknown = Set(dialled.filter { $0.contains(":") }).subtracting(known)
         guard silent.count == 1, unknown.count == 1, let url = unknown.first else { return }
         add(
-            .warning, .peerURLDead, "\(silent[0].title) does not answer, but another member is connected to \(url).",
-            why: "That URL is not recorded, so only a member with --moved-members dials it.",
+            .warning, .peerURLDead, "\(silent[0].title) does not respond, but another member is connected to \(url).",
+            why: "That URL is not recorded, so only a member with --moved-members connects to it.",
             remedy: "If it is the new URL of \(silent[0].title), record it:",
             command: "martletctl member update \(silent[0].id) --peer-urls=\(Self.word(url, otherwise: "URL"))")
     }
@@ -177,7 +177,7 @@ extension Examination {
             let advice = isForeign(url, to: member) ? newAddress(of: member) : restart
             add(
                 reachesClients ? .warning : .note, .clientURLDead,
-                "The recorded client URL of \(member.title), \(url), takes no connection from this host: \(reason).",
+                "The recorded client URL of \(member.title), \(url), accepts no connection from this host: \(reason).",
                 why: "Commands with --cluster, and clients that follow the list of members, fail there.",
                 remedy: advice.remedy, command: advice.command)
         }
@@ -186,7 +186,7 @@ extension Examination {
         for url in member.peerURLs where !isDialled(url, of: member) {
             guard let reason = failures[url] else { continue }
             if hasMoved(member) || isForeign(url, to: member) && cluster.members.count > 1 {
-                addDeadPeerURL(url, of: member, "It takes no connection from this host: \(reason)")
+                addDeadPeerURL(url, of: member, "It accepts no connection from this host: \(reason)")
             } else if cluster.members.count > 1 || member.report?.access.givenPeerURLs.isEmpty == false {
                 let update = (
                     remedy: "Unless a firewall is the cause, record a peer URL that works, in place of URL:",
@@ -194,8 +194,8 @@ extension Examination {
                 )
                 let advice = isForeign(url, to: member) ? newAddress(of: member) : update
                 add(
-                    .note, .peerURLDead, problem + "\(url), takes no connection from this host: \(reason).",
-                    why: "Other members may be unable to dial it there.", remedy: advice.remedy,
+                    .note, .peerURLDead, problem + "\(url), accepts no connection from this host: \(reason).",
+                    why: "Other members may be unable to connect to it there.", remedy: advice.remedy,
                     command: advice.command)
             }
         }
@@ -209,7 +209,7 @@ extension Examination {
         if report.leader.isEmpty || report.appliedIndex == 0 && newest.appliedIndex > 0 {
             let state = report.appliedIndex == 0 ? "has no data yet" : "follows no leader"
             add(
-                .warning, .memberApart, "\(member.title) answers, but \(state).",
+                .warning, .memberApart, "\(member.title) responds, but \(state).",
                 why: "It gets no new writes, and its clients wait.",
                 remedy: "Unless it has just started, read the reason on its host:",
                 command: "journalctl -u \(service) -n 100")
@@ -217,7 +217,8 @@ extension Examination {
             add(
                 .warning, .learnerWaits, "\(member.title) has joined, but does not vote yet.",
                 why: "It does not count for the quorum, and further members cannot join until it votes.",
-                remedy: "It votes when it has caught up and the others have dialled it. Its log says what is missing:",
+                remedy:
+                    "It votes when it has caught up and the others have connected to it. Its log says what is missing:",
                 command: "journalctl -u \(service) -n 100")
         }
     }

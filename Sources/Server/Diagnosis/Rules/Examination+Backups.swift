@@ -11,7 +11,7 @@ extension Examination {
             add(
                 .critical, .backupWithheld,
                 "\(member.title) writes no backups: it lacks the --backup-recipient of \(backups.withheldFor).",
-                why: "Its backups would have the cluster's Secrets in clear text.",
+                why: "Its backups would contain the cluster's Secrets in clear text.",
                 remedy: "Give it the same --backup-recipient as the other members, and run on its host:",
                 command: "systemctl restart \(service)")
         }
@@ -20,7 +20,7 @@ extension Examination {
                 .critical, .backupWithheld,
                 "\(member.title) writes no backups: its file member/backup-peers cannot be read, and "
                     + "\(backups.unknownRecipients) may have a --backup-recipient.",
-                why: "Its backups could have the cluster's Secrets in clear text.",
+                why: "Its backups could contain the cluster's Secrets in clear text.",
                 remedy: "Start that member. If no member encrypts, you can instead delete that file in the data "
                     + "directory, and run on its host:",
                 command: "systemctl restart \(service)")
@@ -31,8 +31,8 @@ extension Examination {
             let others = backups.otherHistories.isEmpty ? "" : " remove another history with `backup remove`,"
             add(
                 .warning, .backupPlaceFull, "The backup location of \(member.title) is full.",
-                why: "No new backup is saved. The location needs room for one more snapshot than it keeps.",
-                remedy: "Give the location more room,\(others) or lower \(flags) and run on the member's host:",
+                why: "No new backup is saved. The location needs space for one more snapshot than it keeps.",
+                remedy: "Give the location more space,\(others) or lower \(flags) and run on the member's host:",
                 command: "systemctl restart \(service)")
         }
         if !backups.otherBranch.isEmpty, cluster.members.count == 1 {
@@ -43,10 +43,10 @@ extension Examination {
                 "The backup location of \(member.title) has backups with changes that the member lacks: "
                     + "\(backups.otherBranch).",
                 why: "A clone of the member uses the same location, or the member has started from an old copy of its "
-                    + "disk. A restore may take the data of either.",
+                    + "disk. A restore may use the data of either.",
                 remedy: "If a clone runs, stop it or give it another --backup-to. Restore those backups if you want "
-                    + "their data. Otherwise move them away: their names have that file's chain number or term (-t). "
-                    + "This lists the backups\(location.hint):",
+                    + "their data. Otherwise move them away: their names contain that file's chain number or term "
+                    + "(-t). This lists the backups\(location.hint):",
                 command: "martletctl backup list\(location.word)")
         }
         if !backups.otherHistories.isEmpty { checkOtherHistories(member, backups) }
@@ -61,13 +61,13 @@ extension Examination {
             "The backup location of \(member.title) has backups with changes that the member lacks: "
                 + "\(backups.otherBranch).",
             why:
-                "Its history has gone on elsewhere. The member has started from an old copy of its disk, or a clone "
-                + "of it runs. It may serve as a second cluster beside the real one, and a restore may take the "
-                + "data of either.",
+                "Its history has continued elsewhere. The member has started from an old copy of its disk, or a clone "
+                + "of it runs. It may serve as a second cluster alongside the real one, and a restore may use "
+                + "the data of either.",
             remedy: "If the cluster has grown since that copy, those backups are the real ones. Stop this host, run "
-                + "\(replacing) on another, and move away the chain that this host has begun since its start. "
-                + "If a clone runs, stop it or give it another --backup-to. In the other cases, restore those backups "
-                + "if you want their data, or else move them away: their names have that file's chain number or term "
+                + "\(replacing) on another, and move away the chain that this host has begun since its start. If a "
+                + "clone runs, stop it or give it another --backup-to. In the other cases, restore those backups if "
+                + "you want their data, or else move them away: their names contain that file's chain number or term "
                 + "(-t). This lists the backups\(location.hint):",
             command: "martletctl backup list\(location.word)")
     }
@@ -81,7 +81,7 @@ extension Examination {
                 why:
                     "They stay until you remove them, and a restore may need --history to choose between the histories.",
                 remedy: "If they belong to a cluster that still runs, leave them. Otherwise this shows what a removal "
-                    + "would take\(location.hint):",
+                    + "would delete\(location.hint):",
                 command: "martletctl backup remove\(location.word) --history \(id)")
             return
         }
@@ -89,8 +89,9 @@ extension Examination {
             .warning, .backupOtherHistory, text,
             why: "The member may have started empty after it lost its data, or its disk is not mounted.",
             remedy:
-                "If those are the data that you want, restore them with \(isSetUp ? "restore" : "snapshot restore") --history. "
-                + "If nobody needs them, backup remove --history removes them. This lists the backups\(location.hint):",
+                "If those backups contain the data that you want, restore them with "
+                + "\(isSetUp ? "restore" : "snapshot restore") --history. If nobody needs them, backup remove "
+                + "--history removes them. This lists the backups\(location.hint):",
             command: "martletctl backup list\(location.word)")
     }
 }

@@ -8,7 +8,7 @@ extension Examination {
         let problem =
             silent.map { silent.count == 1 ? $0.titleWithRole : $0.title }.joined(separator: ", ")
             + (silent.count == 1 ? " does" : " do")
-            + " not answer; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
+            + " not respond; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
         let links = silent.compactMap { member in brokenLinks.first { $0.to.id == member.id } }
         let reasons =
             links.map { " " + $0.text }.joined()
@@ -20,10 +20,10 @@ extension Examination {
             // Going on alone beside a majority that is only cut off would lose the writes that it takes.
             let advice: String =
                 silent.count(where: { !$0.isLearner }) >= needed
-                ? "This member may only be cut off, while the others take writes. Check its network, and run martletctl "
-                    + "doctor on their hosts. Only if you have seen that they are lost, follow \"A majority is lost\" in "
-                    + "the manual."
-                : "Check the network first: the members that do not answer may run. If their data is lost, "
+                ? "This member may only be cut off, while the others accept writes. Check its network, and run "
+                    + "martletctl doctor on their hosts. Only if you have seen that they are lost, follow \"A majority "
+                    + "is lost\" in the manual."
+                : "Check the network first: the members that do not respond may run. If their data is lost, "
                     + "\(wayAlone(without: silent))."
             return add(
                 .critical, .quorumLost, problem,
@@ -43,7 +43,7 @@ extension Examination {
                 .warning, .repairing,
                 "\(silent[0].title) repairs its store, and has received \(Wording.bytes(repair.receivedBytes)).",
                 why: "It neither votes nor serves until it has another member's store.",
-                remedy: "It serves again by itself. Look for errors of the disk on its host:",
+                remedy: "It serves again by itself. Look for disk errors on its host:",
                 command: "journalctl -k -n 100")
         } else if let first = silent.first {
             let isAtRisk = answering == needed && answering < voters
@@ -155,7 +155,7 @@ extension Examination {
             add(
                 .warning, .flagsDiffer, "--\(flag.name) differs: \(values).",
                 why: flag.name.hasPrefix("backup-keep")
-                    ? "With continuous backups the highest number counts, so a lower one frees no room."
+                    ? "With continuous backups the highest number counts, so a lower one frees no space."
                     : "The cluster's behaviour depends on which member leads or gets a request.",
                 remedy: "Set the same value everywhere, and restart the changed members one at a time:",
                 command: "systemctl restart \(service)")

@@ -41,8 +41,8 @@ extension Examination {
         if disk.busySeconds > Limits.stallSeconds {
             add(
                 .critical, .diskStalled,
-                "The disk of \(member.title) has not answered for \(Wording.duration(disk.busySeconds)).",
-                why: "The member cannot acknowledge writes.", remedy: "Look for errors of the disk on its host:",
+                "The disk of \(member.title) has not responded for \(Wording.duration(disk.busySeconds)).",
+                why: "The member cannot acknowledge writes.", remedy: "Look for disk errors on its host:",
                 command: "journalctl -k -n 100")
         } else if disk.isSlow {
             add(
@@ -65,7 +65,7 @@ extension Examination {
             guard left < Limits.certificateWarningSeconds else { continue }
             let end = left > 0 ? "expires in \(Wording.duration(left))" : "expired \(Wording.duration(-left)) ago"
             var remedy =
-                "Renew it with kubeadm certs renew, or as below, where CA_FOLDER holds the CA, FOLDER holds the "
+                "Renew it with kubeadm certs renew, or as below, where CA_FOLDER contains the CA, FOLDER contains the "
                 + "certificates, and HOST stands for all names and addresses of their host. Members load new files "
                 + "without a restart:"
             var command = "martlet-certificates --ca CA_FOLDER FOLDER HOST"
@@ -74,13 +74,14 @@ extension Examination {
                 command = "journalctl -u \(service) -n 100"
             } else if certificate.flag.hasSuffix("ca-file") {
                 remedy =
-                    "Make a new CA in NEW_CA_FOLDER, and certificates in NEW_FOLDER for the names and addresses of a "
-                    + "host (HOST). Append the new ca.crt to this flag's file on all hosts, and only then install the "
-                    + "certificates:"
+                    "Create a new CA in NEW_CA_FOLDER, and certificates in NEW_FOLDER for the names and addresses of a "
+                    + "host (HOST). Append the new ca.crt to this flag's file on all hosts, and only then install "
+                    + "the certificates:"
                 command = "martlet-certificates --ca NEW_CA_FOLDER NEW_FOLDER HOST"
             } else if certificate.flag.hasSuffix("auto-tls") {
                 remedy =
-                    "Let the member make a new certificate. Run this on its host, with its data directory as DATA_DIR:"
+                    "Let the member create a new certificate. Run this on its host, with its data "
+                    + "directory as DATA_DIR:"
                 command = "rm -r DATA_DIR/fixtures && systemctl restart \(service)"
             }
             add(
@@ -101,9 +102,9 @@ extension Examination {
             hasLeader ? .warning : .critical, .recovering, "\(member.title) has lost its log, and \(state).",
             why: "It does not vote until a majority of other members has brought it up to date.",
             remedy: hasLeader
-                ? "It recovers by itself. Look for errors of the disk on its host:"
-                : "Start the other members. If they are lost for good, run this on the recovering member's host, "
-                    + "with its data directory (/var/lib/martlet with the package) as DATA_DIR. That gives up the "
+                ? "It recovers by itself. Look for disk errors on its host:"
+                : "Start the other members. If they are permanently lost, run this on the recovering member's host, "
+                    + "with its data directory (/var/lib/martlet with the package) as DATA_DIR. That discards the "
                     + "writes that only the others had:",
             command: hasLeader ? "journalctl -k -n 100" : "martletctl member accept-data-loss --data-dir DATA_DIR")
     }

@@ -5,14 +5,14 @@ extension Examination {
             add(
                 .warning, .forceIgnored,
                 "\(member.title) has ignored --force-new-cluster, because \(report.start.ignoredForce).",
-                why: "The flag is meant for one start, and counts again only after a start without it.",
+                why: "The flag is meant for one start, and takes effect again only after a start without it.",
                 remedy: "Remove the flag from the member's settings, and restart the member:",
                 command: "systemctl restart \(service)")
         }
         if report.start.wasEmpty, report.isRecovering, report.leader.isEmpty {
             add(
                 .warning, .emptyDisk, "The data directory of \(member.title) was empty at its start.",
-                why: "If its disk is only not mounted, that disk may have writes that no other member has.",
+                why: "If its disk is merely unmounted, that disk may have writes that no other member has.",
                 remedy: "Before you accept a loss, look for the disk on its host. Mount it, and restart the member:",
                 command: "lsblk --fs")
         }
@@ -22,12 +22,13 @@ extension Examination {
         for stranger in report.start.strangers {
             if stranger.split(separator: " ").contains(where: { peerURLs.contains(String($0)) }) { continue }
             add(
-                .warning, .strangerDials, "\(member.title) is dialled by \(stranger).",
-                why: "That cluster takes this address for one of its members. Its calls are refused.",
+                .warning, .strangerDials, "\(member.title) receives connections from \(stranger).",
+                why: "That cluster mistakes this address for one of its members. Its requests are refused.",
                 remedy:
                     "If this member belongs to that cluster, its disk is probably not mounted. Otherwise remove this "
-                    + "address from that cluster, or stop the caller. A store-only member from before a restore needs a "
-                    + "new code (martletctl invite --store-only). On a host with the package, this stops the caller:",
+                    + "address from that cluster, or stop the connecting member. A store-only member from before "
+                    + "a restore needs a new join code (martletctl invite --store-only). On a host with the "
+                    + "package, this stops that member:",
                 command: "systemctl disable --now \(service)")
         }
     }
@@ -35,19 +36,20 @@ extension Examination {
     private mutating func addSplit(between member: ObservedMember, and rival: SplitClusterMember) {
         let descent: String =
             switch rival.kinship {
-            case "descendant": "That one was restored, forced or grown from this one's data."
-            case "ancestor": "This one was restored, forced or grown from that one's data."
+            case "descendant": "That cluster was restored, forced or grown from this cluster's data."
+            case "ancestor": "This cluster was restored, forced or grown from that cluster's data."
             default: "Both were restored, forced or copied from the same data."
             }
         let adding: String = isSetUp ? "with martletctl invite" : "as new members, with empty data directories"
         add(
             .critical, .clusterSplit,
             "\(member.title) and \(rival.name) at \(rival.place) serve as two different clusters.",
-            why: "\(descent) Each takes writes that the other never gets.",
+            why: "\(descent) Each accepts writes that the other never gets.",
             remedy:
-                "If both are meant to run, remove the file member/wal/former-peers where the restore or the force was "
-                + "made, and give each its own addresses. Otherwise choose the cluster to keep, and save a snapshot of "
-                + "the other. Then run this on the other's hosts, and add them to the kept cluster \(adding):",
+                "If both are meant to run, remove the file member/wal/former-peers on the host that was restored or "
+                + "forced, and give each cluster its own addresses. Otherwise choose the cluster to keep, and "
+                + "save a snapshot of the other. Then run this on the other's hosts, and add them to the kept "
+                + "cluster \(adding):",
             command: "systemctl disable --now \(service)")
     }
 }

@@ -1,6 +1,6 @@
 /// The rules for the contents of the store, which all members share.
 extension Examination {
-    static let compaction = "This command removes the history for good, and clients that lag must list again:"
+    static let compaction = "This command removes the history permanently, and clients that lag must list again:"
 
     mutating func checkCorruption(_ newest: MemberReport) {
         let named = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)
@@ -24,14 +24,15 @@ extension Examination {
                 command = "martletctl member remove \(id)"
             } else if member != nil {
                 remedy =
-                    "Keep its data directory, because no majority of members without this alarm answers. If there is "
-                    + "no such majority, restore a snapshot or a backup location (BACKUP) into an empty folder (NEW):"
+                    "Keep its data directory, because no majority of members without this alarm responds. If there is "
+                    + "no such majority, restore a snapshot or a backup location (BACKUP) into an empty "
+                    + "directory (NEW):"
                 command = "martletctl snapshot restore BACKUP --data-dir NEW"
             }
             about(member) {
                 $0.add(
                     .critical, .corrupt, "The alarm CORRUPT names \(member?.title ?? "no current member").",
-                    why: "A member with this alarm may have other data than the majority, and refuses its clients.",
+                    why: "A member with this alarm may have different data than the majority, and refuses its clients.",
                     remedy: remedy, command: command)
             }
         }
@@ -47,7 +48,7 @@ extension Examination {
             newest.alarms.contains { $0.kind == "NOSPACE" }
             && !cluster.members.contains { $0.report?.disk.isFull == true }
         guard isRefusing || store.share >= Limits.quotaWarningShare else { return }
-        var remedy = "Raise --quota-backend-bytes, or delete keys and compact. This shows what takes the space:"
+        var remedy = "Raise --quota-backend-bytes, or delete keys and compact. This shows what uses the space:"
         var command = "martletctl du"
         if isEtcd {
             remedy = "Delete unneeded keys or raise --quota-backend-bytes. History takes space too. " + Self.compaction
@@ -55,9 +56,9 @@ extension Examination {
                 "martletctl compaction \(store.revision) && martletctl defrag --cluster && martletctl alarm disarm"
         } else if let (member, readers) = historyHolder {
             remedy =
-                "The history is compacted, but \(member.title) keeps it for an answer that \(readers) does not read. "
-                + "The member ends that call after a few minutes. To free the space at once, restart that client. On "
-                + "the member's host, this lists the connections:"
+                "The history is compacted, but \(member.title) keeps it for a response that \(readers) does not read. "
+                + "The member cancels that request after a few minutes. To free the space at once, restart that "
+                + "client. On the member's host, this lists the connections:"
             command = "ss -tnxp | grep -w \(service)"
         } else if store.historyBytes > store.usedBytes / 4 {
             remedy = "The history takes \(Wording.bytes(store.historyBytes)). " + Self.compaction
@@ -69,7 +70,7 @@ extension Examination {
             : Wording.bytes(store.usedBytes)
         add(
             isRefusing || store.share >= Limits.quotaCriticalShare ? .critical : .warning, .quota,
-            "The store takes \(size)\(causes).",
+            "The store uses \(size)\(causes).",
             why: isRefusing
                 ? "The alarm NOSPACE is on: writes that grow the store fail."
                 : "Writes that grow the store fail when the quota is reached.",

@@ -97,31 +97,31 @@ package enum Rule: String, CaseIterable, Sendable {
     package var summary: String {
         switch self {
         case .entriesStall:
-            "A leader has committed nothing for 5 s although a majority answers it, as with [a wrong "
+            "A leader has committed nothing for 5 s although a majority responds to it, as with [a wrong "
                 + "MTU](../operating/sizing.md#a-wrong-mtu)."
         case .unreachable: "No endpoint responds, or this host has no store."
         case .quorumLost: "No majority of the voting members responds."
-        case .noLeader: "No member leads."
+        case .noLeader: "The cluster has no leader."
         case .quorumAtRisk: "One more failure would stop writes, as in every cluster of two voters."
         case .memberDown: "A member does not respond."
         case .peersApart: "Two members run, but one cannot connect to the other."
-        case .endpointUnreachable: "An endpoint of `--endpoints` takes no connection from this host."
+        case .endpointUnreachable: "An endpoint of `--endpoints` accepts no connection from this host."
         case .clustersDiffer:
-            "Two of the endpoints belong to different clusters, as after a restore beside the old members."
+            "Two of the endpoints belong to different clusters, as after a restore while the old members still run."
         case .corrupt: "The alarm CORRUPT is on."
         case .damagedStore: "A stopped member's store is damaged."
         case .damagedLog: "A stopped member's log cannot be used."
         case .memberRemoved: "A stopped member was removed from its cluster."
         case .displaced:
-            "A stopped member has founded a cluster beside one that knows it from before."
+            "A stopped member has bootstrapped a new cluster, although an existing cluster still lists it."
         case .superseded: "A stopped member's cluster was restored on another host."
-        case .outgrown: "A stopped member's files are an old image from when it was alone."
+        case .outgrown: "A stopped member's files are an old disk image from before it had peers."
         case .unusableCatalog:
             "The [catalog](../internals/storage.md#catalog) of a stopped member is damaged or stale. Its start "
                 + "reads all records."
         case .quota:
-            "The store takes 80 % of its quota; critical from 95 %, or when writes are refused. It names a "
-                + "reader that holds compacted history."
+            "The store uses 80 % of its quota; critical from 95 %, or when writes are refused. It names a reader that "
+                + "holds compacted history."
         case .diskSpace: "Less than 500 MB are free."
         case .diskStalled: "A disk operation has taken 5 s."
         case .slowDisk:
@@ -140,19 +140,18 @@ package enum Rule: String, CaseIterable, Sendable {
         case .versionsDiffer: "A note: the members run different versions."
         case .certificateEnds: "A certificate expires within 30 days; critical within 7."
         case .clientCertificateEnds:
-            "The same for the certificate that [a client has shown](../operating/cluster.md#renewal)."
+            "The same for the certificate that [a client has presented](../operating/cluster.md#renewal)."
         case .renewalFails:
             "A voter cannot renew its certificates, because [a "
                 + "file](../internals/storage.md#keys-and-certificates) is damaged or cannot be written."
         case .peerURLDead:
-            "A member's peer URL does not work, as after [a new "
-                + "address](../operating/cluster.md#a-new-address). It is a note if a firewall before this host could "
-                + "explain it."
+            "A member's peer URL does not work, as after [a new address](../operating/cluster.md#a-new-address). It is "
+                + "a note if a firewall in front of this host could explain it."
         case .clientURLDead: "The same for a member's client URL."
         case .memberApart: "A member responds, but has no data, or no leader while others have one."
         case .learnerWaits: "A member that joined with a token does not vote yet."
         case .peerPortOpen:
-            "A client can [pass for a member](../operating/security.md#the-peer-port), as the settings were at "
+            "A client can [impersonate a member](../operating/security.md#the-peer-port), as the settings were at "
                 + "the member's start."
         case .repairing:
             "A member [replaces its store](../operating/recovery.md#repair). Its own console then only says how "
@@ -166,7 +165,7 @@ package enum Rule: String, CaseIterable, Sendable {
             "Two members that descend from the same data serve as [two "
                 + "clusters](../operating/recovery.md#two-clusters-from-the-same-data)."
         case .strangerDials:
-            "A member of another cluster has dialled this one's peer URL in the last minute."
+            "A member of another cluster has connected to this member's peer URL in the last minute."
         case .forceIgnored:
             "`--force-new-cluster` was [left in the settings](../operating/recovery.md#force-a-new-cluster)."
         case .memberLags: "A member is 5,000 entries behind."
@@ -177,8 +176,7 @@ package enum Rule: String, CaseIterable, Sendable {
         case .backupWithheld:
             "A member writes no backups, because it lacks the `--backup-recipient` of another."
         case .backupPlaceFull:
-            "The backup location has no room, although the member has removed all backups that it need not "
-                + "keep."
+            "The backup location is out of space, although the member has removed all backups that it need not keep."
         case .backupForked:
             "The backup location has [backups of another branch](backup-histories.md#clones-and-old-images) of "
                 + "the member's history, with changes that the member lacks. It is critical for a member without "
@@ -197,10 +195,9 @@ package enum Rule: String, CaseIterable, Sendable {
         case .volatileMarkLeft:
             "A note: the store has the mark of a volatile store that is not in use, as after a restore."
         case .undecodableObject:
-            "An API server uses `/registry`, and a value there is no object, is damaged, or has a common field "
-                + "of the wrong type. The doctor reads up to 128 MiB of a running cluster, and cannot look into "
-                + "encrypted values. It lists values in a format that it does not know, such as compressed ones, as "
-                + "not checked."
+            "An API server uses `/registry`, and a value there is not an object, is damaged, or has a common field of "
+                + "the wrong type. The doctor reads up to 128 MiB of a running cluster, and cannot inspect encrypted "
+                + "values. It lists values in a format that it does not know, such as compressed ones, as not checked."
         case .noBackup: "No member has `--backup-to`, and `martlet-backup.timer` is off."
         case .openPort: "A TCP port gives access to the keys without a certificate or a password."
         case .notEnabled:
@@ -208,20 +205,20 @@ package enum Rule: String, CaseIterable, Sendable {
         case .k3sElsewhere:
             "The settings or the unit of this host's k3s name another datastore, or none."
         case .backupEdited:
-            "The backups' location or key was changed by hand, so the recovery file does not lead to them."
+            "The backup location or key was changed by hand, so the recovery file does not lead to them."
         case .backupOnCard:
             "The disk of the backups is not mounted, or a restore has sent them to the host's own disk."
         case .backupSplit:
             "The members share no backup location, so each host has only a part of the backups."
-        case .unfinished: "A command has not ended. The finding names the command that finishes it."
+        case .unfinished: "A command has not finished. The finding names the command that finishes it."
         case .addressLost:
             "This host does not have the address in its member's settings. It has "
-                + "[moved](../operating/cluster.md#a-new-address), or its card is a copy."
+                + "[moved](../operating/cluster.md#a-new-address), or its disk is a copy."
         case .k3sDown:
-            "k3s is enabled, but is stopped, has been starting for five minutes, or keeps ending."
+            "k3s is enabled, but is stopped, has been starting for five minutes, or keeps exiting."
         case .restoreBlocked: "A setting would make `martletctl restore` refuse."
         case .recoveryFileStale:
-            "Neither a server's record nor the recovery file has the token of k3s' data."
+            "Neither the saved server settings nor the recovery file contain the token of k3s' data."
         case .electionTimers:
             "A note: several servers have Kubernetes' own [election timers](../operating/k3s-settings.md#election-timers), "
                 + "and nobody has chosen them. It is a warning if a change of the timers is unfinished, or if two "
@@ -229,7 +226,7 @@ package enum Rule: String, CaseIterable, Sendable {
         case .k3sSettingsDiffer:
             "[A setting that all servers share](../operating/k3s-settings.md#what-the-backups-have) differs "
                 + "between them."
-        case .serverRecordIncomplete: "A note: a file of k3s is too large for the backups, or is a program."
+        case .serverRecordIncomplete: "A note: a file of k3s is too large for the backups, or is a binary."
         case .metricsPort:
             "k3s has `etcd-expose-metrics`, but port 2381 could not be opened, or its address is outdated."
         }

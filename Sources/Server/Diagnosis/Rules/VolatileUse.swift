@@ -39,7 +39,7 @@ package struct VolatileUse: Equatable, Sendable {
         // A volatile store refuses to start beside a cluster.
         if memberCount > 1 { return sharing }
         return Finding(
-            .critical, .volatileStoreDown, "The volatile store of the Leases does not answer: \(failure).",
+            .critical, .volatileStoreDown, "The volatile store of the Leases does not respond: \(failure).",
             why: "An API server that keeps its Leases there cannot start, and its controllers stop.",
             remedy: "Start it. If that fails, journalctl -u martlet-volatile has the reason:",
             command: "systemctl enable --now martlet-volatile")
@@ -62,7 +62,7 @@ package struct VolatileUse: Equatable, Sendable {
     /// No command stops the volatile store while k3s needs it.
     private var sharingAdvice: (remedy: String, command: String) {
         if isSetUp, memberCount > 1 || isNamedByK3s == false {
-            return ("This gives k3s and the stores settings that suit each other:", "martletctl setup")
+            return ("This gives k3s and the stores matching settings:", "martletctl setup")
         }
         if isSetUp {
             return (

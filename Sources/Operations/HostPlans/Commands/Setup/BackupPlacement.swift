@@ -16,13 +16,13 @@ extension HostFacts {
 extension HostPlan {
     /// Says why a cluster needs one location for all hosts.
     package static func textOfSplitBackups(in location: String) -> String {
-        "only the leader makes backups, and \(location) is on each host's own disk. So each has only the times in which "
-            + "it led"
+        "only the leader writes backups, and \(location) is on each host's own disk. So each host has backups only of "
+            + "the periods in which it was the leader"
     }
 
     mutating func tellOfSplitBackups(in location: String, on host: HostFacts) {
         guard location == HostPath.localBackups || host.folders[location]?.isOfThisHost == true else { return }
-        let remedy = "For a whole backup, run on every host: martletctl setup --backup-to SHARE"
+        let remedy = "For complete backups, run on every host: martletctl setup --backup-to SHARE"
         tell("backups", "\(Self.textOfSplitBackups(in: location)). \(remedy)")
     }
 
@@ -30,7 +30,7 @@ extension HostPlan {
     mutating func tellOfNextBackups(_ file: RecoveryFile, on host: HostFacts) {
         guard let location = file.settings[Settings.location] else { return }
         if location != host.record?.backupLocation {
-            let card = host.isOnCard(location) ? ", and die with this host's disk" : ""
+            let card = host.isOnCard(location) ? ", and are lost if this host's disk fails" : ""
             tell("backups", "go to \(location) from now on\(card)")
         }
         guard !file.meantLocation.isEmpty else { return }

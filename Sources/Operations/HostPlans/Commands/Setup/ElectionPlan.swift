@@ -108,9 +108,9 @@ package struct ElectionPlan {
         let text: String =
             switch stage {
             case .patient:
-                "patient: k3s outlasts a disk that stalls for half a minute, and writes less. In return, controllers "
-                    + "take about a minute to fail over, also when a server restarts. For 15 s, give --election-timers "
-                    + "kubernetes"
+                "patient: k3s survives a disk that stalls for half a minute, and writes less. In return, controllers "
+                    + "take about a minute to fail over, even when a server restarts. For 15 s, give "
+                    + "--election-timers kubernetes"
             case .kubernetes:
                 "Kubernetes' own: controllers fail over in 15 s, and k3s exits if its disk stalls for 10 s"
             default: "first of two steps, because k3s before 1.27 could otherwise have two leaders: a Lease of 60 s"

@@ -41,7 +41,7 @@ struct HostGoal {
         let hasOthers = situation.keepsStore && host.store?.others.isEmpty == false
         if hasOthers, host.store?.isEnrolled != true {
             throw PlanRefusal(
-                "this member is of a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
+                "this member belongs to a cluster without join tokens, which you manage by hand: \(HostPath.manual)")
         }
         // The servers that have left etcd are about to join, so the Leases stay on disk.
         let hasShrunk = situation == .onEtcd && host.k3s.cluster?.etcdOrigin == .shrunk || state.awaitsServers

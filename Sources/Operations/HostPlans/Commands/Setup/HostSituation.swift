@@ -26,7 +26,7 @@ enum HostSituation: Equatable {
         case .joining where request.startsAfresh == true: self = ofK3s
         case _ where request.startsAfresh == true && host.canStartAfresh:
             guard state.membership != .amongOthers else {
-                throw PlanRefusal("this member has others: run `martletctl leave` before --afresh")
+                throw PlanRefusal("this member has peers: run `martletctl leave` before --afresh")
             }
             self = state.progress == .importing(.sqlite) ? .onSQLite : ofK3s
         case .importing(let datastore): self = .importing(datastore)
@@ -36,7 +36,7 @@ enum HostSituation: Equatable {
         case .restored: self = .restored
         case .joining where request.key == nil || host.store?.contents == nil:
             throw PlanRefusal(
-                "a join was interrupted: repeat `martletctl join`, with a new code if need be, or give --afresh")
+                "a join was interrupted: repeat `martletctl join`, with a new join code if necessary, or give --afresh")
         case .joining: self = .interrupted
         case .left: throw HostFacts.refusalOfInterruptedLeave
         case .adopting where host.store != nil: self = host.hasK3sOwnData ? .reinstalled : .interrupted
@@ -102,50 +102,51 @@ extension HostFacts {
 
     fileprivate var refusalOfLostStore: PlanRefusal {
         PlanRefusal(
-            "\(HostPath.data) has lost its data. Mount its disk. If that is lost, run `martletctl invite --replace "
-                + "\(memberName)` on another member, or without one `martletctl restore`. "
-                + "`martletctl setup --afresh` begins an empty cluster")
+            "\(HostPath.data) has lost its data. Mount its disk. If that disk is lost, run `martletctl invite "
+                + "--replace \(memberName)` on another member, or `martletctl restore` if there is no other member. "
+                + "`martletctl setup --afresh` creates an empty cluster")
     }
 
     fileprivate var refusalOfRemovedK3s: PlanRefusal {
         let situation = "k3s was removed, and the store still has \(titleOfStore)"
         var refusal = PlanRefusal(
-            "\(situation). --afresh sets the store's data aside, and --no-afresh gives them to k3s")
+            "\(situation). --afresh moves the store's data aside, and --no-afresh gives it to k3s")
         refusal.offer = PlanRefusal.Offer(
-            question: "\(situation). Set that aside, and start afresh?", startsAfresh: true)
+            question: "\(situation). Move that aside, and start afresh?", startsAfresh: true)
         return refusal
     }
 
     /// Throws if k3s has a cluster that is not where its settings say.
     fileprivate func checkK3sDataAreFound() throws(PlanRefusal) {
-        let remedy = "Mount their disk, or name their folder with `data-dir` in \(k3s.settingsFile)"
+        let remedy = "Mount the disk with that data, or name its directory with `data-dir` in \(k3s.settingsFile)"
         if k3s.etcd != nil { return }
         if k3s.hasSQLite {
             guard let served = k3s.servedUID, let found = k3s.cluster, served != found.uid else { return }
             throw PlanRefusal(
-                "k3s serves the cluster \(served.prefix(8)), but \(layout.sqlite) has \(titleOfK3sData), so its data are "
-                    + "elsewhere. \(remedy)")
+                "k3s serves the cluster \(served.prefix(8)), but \(layout.sqlite) has \(titleOfK3sData), so its data "
+                    + "is elsewhere. \(remedy)")
         }
         guard installed.contains(.k3s), k3s.hasRun || k3s.token != nil else { return }
         throw PlanRefusal(
-            "k3s has run on this host, but its data are not in \(layout.sqlite). \(remedy). --afresh begins an empty "
-                + "cluster, which ends all pods")
+            "k3s has run on this host, but its data is not in \(layout.sqlite). \(remedy). --afresh creates an empty "
+                + "cluster, which stops all pods")
     }
 
     fileprivate func refusalOfTwoClusters(isAlone: Bool) -> PlanRefusal {
         let situation = "k3s has \(titleOfK3sData) in \(k3sDatastoreName), and the store has \(titleOfStore)"
-        let toStore = "--no-afresh gives k3s the store's data, and sets its own aside"
+        let toStore = "--no-afresh gives k3s the store's data, and moves k3s' own data aside"
         // The same UID means that SQLite is a copy of long ago.
         guard isAlone, k3s.cluster?.uid == nil || k3s.cluster?.uid != store?.cluster?.uid else {
             var refusal = PlanRefusal("\(situation). \(toStore)" + (isAlone ? ". --afresh does the opposite" : ""))
             refusal.offer = PlanRefusal.Offer(
-                question: "\(situation). Set k3s' \(k3sDatastoreName) aside, and give it the store's data?",
+                question: "\(situation). Move k3s' \(k3sDatastoreName) aside, and give it the store's data?",
                 startsAfresh: false)
             return refusal
         }
-        var refusal = PlanRefusal("\(situation). --afresh imports k3s' data, and sets the store's aside. \(toStore)")
+        var refusal = PlanRefusal(
+            "\(situation). --afresh imports k3s' data, and moves the store's data aside. \(toStore)")
         refusal.offer = PlanRefusal.Offer(
-            question: "\(situation). Set the store's data aside, and import those of k3s?", startsAfresh: true)
+            question: "\(situation). Move the store's data aside, and import k3s' data?", startsAfresh: true)
         return refusal
     }
 }

@@ -24,7 +24,7 @@ struct MemberSettings {
         storeTarget = host.disks.storeTarget
         name = request.name ?? host.settings[Settings.name] ?? host.hostName
         guard !name.isEmpty, name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) }) else {
-            throw PlanRefusal("a member's name has letters, digits, dots and dashes: give one with --name")
+            throw PlanRefusal("a member's name may contain only letters, digits, dots and dashes: give one with --name")
         }
         address = try Self.address(request.address, isShared: isShared, on: host)
         metrics = isStoreOnly ? nil : MetricsPort(on: host)
@@ -79,7 +79,7 @@ struct MemberSettings {
             plan.tell(
                 "store",
                 "keep its data on this disk, although k3s has \(k3sFolder) on another. To use that disk, first make "
-                    + "\(HostPath.data) a link to an empty folder there, outside of k3s' own")
+                    + "\(HostPath.data) a symlink to an empty directory there, outside of k3s' own")
             return []
         }
         storeTarget = folder
@@ -121,7 +121,8 @@ struct MemberSettings {
         if let given {
             if MemberURL.isLoopback(given) {
                 guard isShared else { return nil }
-                throw PlanRefusal("the other members cannot dial \(given): give --address an address of the network")
+                throw PlanRefusal(
+                    "the other members cannot connect to \(given): give --address an address that they can reach")
             }
             let isName = !given.isEmpty && given.allSatisfy { $0.isLetter || $0.isNumber || "-.:".contains($0) }
             guard isName, host.mayHave(given) else {

@@ -7,7 +7,7 @@ extension HostPlan {
             host.state.progress.leavesDataAlone, request.startsAfresh != true
         else {
             guard request.movedMembers.isEmpty else {
-                throw PlanRefusal("--moved is for a member of a cluster of several")
+                throw PlanRefusal("--moved is for a member of a cluster of several members")
             }
             return nil
         }
@@ -29,8 +29,8 @@ extension HostPlan {
         plan.tell("store", "start it as \(member.name) at \(address), and look for the other members")
         let all = store.others.map { "\($0.name.isEmpty ? "NAME" : $0.name)=ADDRESS" }.joined(separator: ",")
         var advice =
-            "This host is ready at \(address), and its member goes on looking. If the router has given the other hosts "
-            + "new addresses too, run `martletctl setup` on each of them. "
+            "This host is ready at \(address), and its member keeps looking for its peers. If the router has given the "
+            + "other hosts new addresses too, run `martletctl setup` on each of them. "
             + (moved.isEmpty
                 ? "One host must be told where the others are now: here that is `martletctl setup --moved \(all)`"
                 : "The cluster serves again as soon as most hosts have done so")
@@ -88,8 +88,9 @@ extension HostFacts {
     func checkNoCopy() throws(PlanRefusal) {
         guard store?.isCopy == true else { return }
         throw PlanRefusal(
-            "this host's card is a copy of \(store?.own?.title ?? "a member"), which runs elsewhere. To make it a further "
-                + "member, run `martletctl invite` on a member, and its command here. `martletctl leave` only clears it"
+            "this host's disk is a copy of \(store?.own?.title ?? "a member"), which runs elsewhere. To make it a "
+                + "further member, run `martletctl invite` on a member, and its command here. `martletctl leave` only "
+                + "moves the copy's data aside"
         )
     }
 }

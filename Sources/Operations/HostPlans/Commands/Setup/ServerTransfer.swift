@@ -18,7 +18,7 @@ struct ServerTransfer {
         problems += differing.filter { $0.role == .policy }.map { "\($0.path) differs from the cluster's" }
         guard !problems.isEmpty else { return }
         throw PlanRefusal(
-            "all servers must share these settings of k3s:" + problems.map { "\n  " + $0 }.joined()
+            "all servers must share these k3s settings:" + problems.map { "\n  " + $0 }.joined()
                 + "\nRemove them on this host, which then gets the cluster's. To keep them, give --keep-k3s-settings")
     }
 
@@ -31,9 +31,11 @@ struct ServerTransfer {
         for path in record.leftOut { plan.tell("warning", "the backups lack \(path)") }
         if !takesManifests, !ownManifests.isEmpty {
             let names = ownManifests.joined(separator: ", ")
-            plan.tell("k3s", "set its manifests aside, because it would apply them to the cluster: \(names)")
+            plan.tell("k3s", "move its manifests aside, because it would apply them to the cluster: \(names)")
         }
-        if !directoryFiles.isEmpty { plan.tell("file", "put what belongs to \(record.name) alone into \(folder)") }
+        if !directoryFiles.isEmpty {
+            plan.tell("file", "put the files that are specific to \(record.name) into \(folder)")
+        }
         if let versionAdvice { plan.tell("k3s", versionAdvice) }
     }
 
@@ -58,7 +60,7 @@ struct ServerTransfer {
             !["cluster-init", "server"].contains(name) && !name.hasPrefix("etcd-") && lacks(name, values)
         }
         let names = effective.keys.sorted().joined(separator: ", ")
-        let own = "has not got these settings of \(record.name): \(names). They are in \(folder)/config.yaml"
+        let own = "was not given these settings of \(record.name): \(names). They are in \(folder)/config.yaml"
         return (names.isEmpty ? [] : [Line("k3s", own)]) + (versionAdvice.map { [Line("k3s", $0)] } ?? [])
     }
 

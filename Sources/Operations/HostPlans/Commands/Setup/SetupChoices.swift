@@ -51,8 +51,8 @@ struct Secrets {
         if recipients.isEmpty { recipients = [file.keys[0].recipient] }
         guard file.keys.map(\.recipient).contains(where: recipients.contains) else {
             throw PlanRefusal(
-                "the backups are encrypted for a key that this host lacks, and that key stays. Give its file, or the "
-                    + "recovery file of another member, with --key FILE")
+                "the backups are encrypted for a key that this host lacks, and that key stays in use. Give its file, "
+                    + "or the recovery file of another member, with --key FILE")
         }
         let token = Self.token(inherited: inherited, situation: situation, on: host)
         try host.checkHandMadeToken(against: token)

@@ -1,8 +1,8 @@
 /// The checks at the end of `setup`, and what it tells the user.
 extension SetupPlanner {
     static let leaseAdvice =
-        "The Leases move to disk, and their revision falls. Afterwards restart the pods that watch Leases, or reboot "
-        + "every node: such pods hang without an error."
+        "The Leases move to disk, and their revision decreases. Afterwards restart the pods that watch Leases, or "
+        + "reboot every node: such pods hang without an error."
 
     func verification(hasChanges: Bool) -> [Step] {
         let isImport = goal.situation.isImport
@@ -64,9 +64,9 @@ extension SetupPlanner {
             return goal.request.isGrowing || host.files[.recovery] == nil
                 ? [] : ["Keep a copy of \(path) on another machine."]
         }
-        let content = goal.recovery.k3sToken.isEmpty ? "the backups' key" : "the backups' key and k3s' token"
+        let content = goal.recovery.k3sToken.isEmpty ? "the backup key" : "the backup key and k3s' token"
         let others = "On the other members, run `martletctl setup --key FILE` with that file."
-        return ["Copy \(path) to another machine. It has \(content)."] + (goal.makesKeyOfCluster ? [others] : [])
+        return ["Copy \(path) to another machine. It contains \(content)."] + (goal.makesKeyOfCluster ? [others] : [])
     }
 
     mutating func describeChanges() {
@@ -83,7 +83,7 @@ extension SetupPlanner {
         let saved = SetupRequest(savedOn: host)
         if !goal.situation.isInherited, goal.given.completed(by: saved) != goal.given {
             let flags = goal.request.flags(showsURLs: false).joined(separator: " ")
-            plan.tell("flags", "with those of the interrupted command: \(flags)")
+            plan.tell("flags", "including the flags of the interrupted command: \(flags)")
         }
         if let metrics = goal.member.metrics, host.files[.metricsSocket] != metrics.socketUnit {
             plan.summary.append(metrics.summary)
@@ -96,10 +96,10 @@ extension SetupPlanner {
         if goal.isNewLocation { plan.tell("backups", goal.textOfLocation) }
         if goal.leasesLeaveMemory { plan.tell("", Self.leaseAdvice) }
         if goal.keepsLeasesInMemory, host.files[.k3sVolatile] == nil, cluster?.uid != nil {
-            plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners make them again")
+            plan.tell("Leases", "are dropped, and kept in memory from now on. Their owners create them again")
         }
         let replacesData = k3sDirectory == .moveAside || !goal.situation.keepsStore && host.store != nil
         let closesPorts = host.record == nil && host.running.contains(.martlet)
-        if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and go on?" : "Go on?" }
+        if stopsK3s || replacesData || closesPorts { plan.question = stopsK3s ? "Stop k3s and continue?" : "Continue?" }
     }
 }

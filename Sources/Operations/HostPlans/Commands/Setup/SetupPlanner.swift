@@ -64,7 +64,7 @@ struct SetupPlanner {
     private mutating func beginEmpty() -> [Step] {
         if host.k3s.token != nil || host.k3s.hasSQLite { k3sDirectory = .moveAside }
         if k3sDirectory == .moveAside || host.k3s.hasRun {
-            plan.tell("k3s", "begin an empty cluster. All its pods end")
+            plan.tell("k3s", "create an empty cluster. All its pods will stop")
         }
         var steps: [Step] = [.mark(.emptying)] + stoppingK3s + goal.recoverySteps
         steps += clearingStore() + [succession]
@@ -109,10 +109,10 @@ struct SetupPlanner {
         cluster = host.store?.cluster
         let token = goal.recovery.k3sToken
         if host.hasK3sOwnData {
-            plan.tell("k3s", "set \(host.titleOfK3sData) aside. Pods that the store's data lack end")
+            plan.tell("k3s", "move \(host.titleOfK3sData) aside. Pods that are not in the store's data will stop")
             k3sDirectory = .moveAside
         } else if let own = host.k3s.token, !token.isEmpty, own != token {
-            plan.tell("k3s", "set its token and its keys aside, and give it those of the store's data")
+            plan.tell("k3s", "move its token and its keys aside, and give it the ones that belong to the store's data")
             k3sDirectory = .moveAside
         }
     }
@@ -167,7 +167,7 @@ struct SetupPlanner {
     var stoppingK3s: [Step] { restartsK3s && host.running.contains(.k3s) ? host.enabling(.k3s) + [.stop(.k3s)] : [] }
 
     mutating func clearingStore() -> [Step] {
-        if host.store != nil { plan.tell("store", "set \(host.titleOfStore) aside") }
+        if host.store != nil { plan.tell("store", "move \(host.titleOfStore) aside") }
         return host.stopping([.volatileStore, .martlet]) + [.moveAsideStore] + goal.member.placeNewStore(in: &plan)
     }
 
