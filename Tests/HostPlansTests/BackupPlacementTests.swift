@@ -19,12 +19,12 @@ import Testing
 
     @Test("the record keeps the mount point until the location changes")
     func mountPoint() {
-        var folder = DirectoryFacts()
-        folder.mountPoint = "/mnt/nas"
-        var host = ModelHost.single.changed { $0.found.folders[Self.nas] = folder }.after {
+        var directory = DirectoryFacts()
+        directory.mountPoint = "/mnt/nas"
+        var host = ModelHost.single.changed { $0.found.directories[Self.nas] = directory }.after {
             try setup(Self.nas, on: $0)
         }
-        host = host.changed { $0.found.folders = [:] }.after { try setup(nil, on: $0) }
+        host = host.changed { $0.found.directories = [:] }.after { try setup(nil, on: $0) }
         #expect(host.found.record?.backupMount == "/mnt/nas")
         #expect(host.after { try setup("s3://bucket", on: $0) }.found.record?.backupMount == "")
     }

@@ -174,9 +174,9 @@ struct ModelHost: Sendable {
         case .install(let path, let content):
             installed[path] = installed[path] ?? content
             found.note(file: path, installed[path])
-        case .placeStore(let folder):
+        case .placeStore(let directory):
             found.disks = DiskFacts()
-            found.disks.storeTarget = folder
+            found.disks.storeTarget = directory
         case .blockSQLite:
             aside += [sqlite.take()].compactMap { $0 }
             found.k3s.hasSQLite = false

@@ -116,7 +116,7 @@ import Testing
 
     @Test func theLogMayHaveItsOwnDisk() throws {
         let host = ModelHost.single.changed {
-            $0.found.handMade = [("/etc/default/martlet", Settings([Settings.logFolder: "/mnt/fast/wal"]))]
+            $0.found.handMade = [("/etc/default/martlet", Settings([Settings.logDirectory: "/mnt/fast/wal"]))]
             $0.found.extraArguments = ["--log-level=debug"]
         }
         let restored = host.after { try Situation("", host, .restore()).plan(on: $0) }
@@ -148,7 +148,7 @@ import Testing
     }
 
     @Test func theStoreFollowsK3sToItsDisk() throws {
-        var host = ModelHost.onSQLite.changed { $0.found.disks.k3sFolder = "/mnt/ssd/rancher/k3s/server/db" }
+        var host = ModelHost.onSQLite.changed { $0.found.disks.k3sDirectory = "/mnt/ssd/rancher/k3s/server/db" }
         #expect(words(try setup(host)).contains("first make /var/lib/martlet a link"))
         host.found.disks.directoryBesideK3s = "/mnt/ssd/martlet-store"
         let dropIn = host.after { try .setup(SetupRequest(), on: $0) }.found.files[.dropIn]

@@ -433,9 +433,9 @@ struct Situation: Sendable, CustomTestStringConvertible {
             Situation(
                 "the share is not mounted",
                 invited.changed {
-                    var folder = DirectoryFacts()
-                    folder.isOnStoreDisk = true
-                    $0.found.folders["/mnt/nas/martlet"] = folder
+                    var directory = DirectoryFacts()
+                    directory.isOnStoreDisk = true
+                    $0.found.directories["/mnt/nas/martlet"] = directory
                 }, .join), "not mounted"
         ),
         (Situation("restore beside members", .member(beside: [ModelHost.partner]), .restore()), "run this on pi2"),

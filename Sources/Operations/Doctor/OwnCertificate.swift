@@ -6,7 +6,7 @@ import MartletTransportSecurity
 /// The certificate with which `doctor` itself connects. It is checked even if no member answers.
 struct OwnCertificate {
     private let report: ClientCertificateReport
-    private let folder: String
+    private let directory: String
     private let hasOwnAuthority: Bool
 
     init?(_ global: any ClientOptions) {
@@ -14,13 +14,14 @@ struct OwnCertificate {
             let end = try? PeerCertificate.ends(inFile: global.cert).min()
         else { return nil }
         report = ClientCertificateReport(name: own.commonName, address: "", endTime: Int(end))
-        folder = parentDirectory(of: global.cert)
+        directory = parentDirectory(of: global.cert)
         hasOwnAuthority = (try? PeerCertificate(file: global.cacert))?.commonName == "Martlet CA"
     }
 
     func check(_ examination: inout Examination) {
         examination.checkClientCertificate(
-            report, of: "this client (--cert)", folder: folder, hasOwnAuthority: hasOwnAuthority, now: Double(time(nil))
+            report, of: "this client (--cert)", directory: directory, hasOwnAuthority: hasOwnAuthority,
+            now: Double(time(nil))
         )
     }
 

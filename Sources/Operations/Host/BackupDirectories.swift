@@ -22,30 +22,30 @@ package enum BackupDirectories {
     ]
 
     package static func findings(_ path: String) -> DirectoryFacts {
-        var folder = DirectoryFacts()
+        var directory = DirectoryFacts()
         let nearest = status(of: path) == nil ? parentDirectory(of: path) : path
-        folder.problem = problemOfMount(at: path)
-        guard folder.problem == nil else { return folder }
+        directory.problem = problemOfMount(at: path)
+        guard directory.problem == nil else { return directory }
         guard let about = status(of: nearest) else {
-            folder.problem = "\(nearest): \(errorText(errno).lowercased()). Mount the backups' disk there"
-            return folder
+            directory.problem = "\(nearest): \(errorText(errno).lowercased()). Mount the backups' disk there"
+            return directory
         }
-        folder.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == about.st_dev
+        directory.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == about.st_dev
         // The look has woken an automounter.
         let mount = MountTable().mount(of: HostFiles.resolved(nearest))
-        folder.isOnNetwork = mount?.isOnNetwork == true
-        folder.isOfThisHost = mount?.isOfThisHost == true
-        folder.mountPoint = mount?.point == "/" ? "" : mount?.point
+        directory.isOnNetwork = mount?.isOnNetwork == true
+        directory.isOfThisHost = mount?.isOfThisHost == true
+        directory.mountPoint = mount?.point == "/" ? "" : mount?.point
         var disk = statvfs()
         if about.st_mode & S_IFMT != S_IFDIR {
-            folder.problem = "\(nearest) is not a directory"
+            directory.problem = "\(nearest) is not a directory"
         } else if statvfs(nearest, &disk) == 0, disk.f_flag & UInt(ST_RDONLY) != 0 {
-            folder.problem = "\(nearest) is read-only: mount it with the option rw"
+            directory.problem = "\(nearest) is read-only: mount it with the option rw"
         } else if hasOtherUse(path), !names(in: path).contains(where: { BackupName($0) != nil }) {
-            folder.problem =
+            directory.problem =
                 "\(path) contains other files: give the backups a directory of their own, such as \(path)/martlet"
         }
-        return folder
+        return directory
     }
 
     /// Throws unless the service's user can write to the folder afterwards, and read what is there.
@@ -124,15 +124,15 @@ package enum BackupDirectories {
 
     /// Lets the service read the encrypted backups that other hosts have written. Those in clear text stay private.
     private static func shareFiles(in path: String) {
-        guard let folder = status(of: path) else { return }
+        guard let directory = status(of: path) else { return }
         for name in names(in: path) where name.hasPrefix("martlet-") {
             let file = "\(path)/\(name)"
-            guard let mode = SharedDirectory.mode(of: name, inDirectoryWith: folder.st_mode),
+            guard let mode = SharedDirectory.mode(of: name, inDirectoryWith: directory.st_mode),
                 let about = status(of: file),
-                about.st_mode & mode != mode || mode & S_IROTH == 0 && about.st_gid != folder.st_gid
+                about.st_mode & mode != mode || mode & S_IROTH == 0 && about.st_gid != directory.st_gid
             else { continue }
             change(plainFile: file) {
-                mode & S_IROTH != 0 || fchown($0, .max, folder.st_gid) == 0 ? fchmod($0, mode) : -1
+                mode & S_IROTH != 0 || fchown($0, .max, directory.st_gid) == 0 ? fchmod($0, mode) : -1
             }
         }
     }

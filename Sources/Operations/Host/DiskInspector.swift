@@ -21,11 +21,11 @@ enum DiskInspector {
             return disks
         }
         let system = device(of: parentDirectory(of: HostPath.data))
-        let k3sFolder = HostFiles.resolved(nearest(layout.k3sServer + "/db"))
-        guard device(of: nearest(HostPath.data)) == system, device(of: k3sFolder) != system, k3sFolder != "/",
-            let mount = mount(of: k3sFolder), mount.point != "/"
+        let k3sDirectory = HostFiles.resolved(nearest(layout.k3sServer + "/db"))
+        guard device(of: nearest(HostPath.data)) == system, device(of: k3sDirectory) != system, k3sDirectory != "/",
+            let mount = mount(of: k3sDirectory), mount.point != "/"
         else { return disks }
-        disks.k3sFolder = k3sFolder
+        disks.k3sDirectory = k3sDirectory
         let closed = unfitDirectories + [HostFiles.resolved(layout.k3sData)]
         guard !unfitSystems.contains(where: mount.system.hasPrefix), isOpenToAll(mount.point),
             !closed.contains(where: { (mount.point + "/").hasPrefix($0 + "/") }),
@@ -60,9 +60,9 @@ enum DiskInspector {
         return stat(path, &about) == 0 ? about.st_dev : nil
     }
 
-    private static func isOpenToAll(_ folder: String) -> Bool {
+    private static func isOpenToAll(_ directory: String) -> Bool {
         var about = stat()
-        guard stat(folder, &about) == 0, about.st_mode & S_IXOTH != 0 else { return false }
-        return folder == "/" || isOpenToAll(parentDirectory(of: folder))
+        guard stat(directory, &about) == 0, about.st_mode & S_IXOTH != 0 else { return false }
+        return directory == "/" || isOpenToAll(parentDirectory(of: directory))
     }
 }

@@ -11,21 +11,21 @@ package enum EtcdBlock {
 
         """
 
-    private static func folder(_ layout: HostLayout) -> String { layout.etcd + "/config" }
+    private static func directory(_ layout: HostLayout) -> String { layout.etcd + "/config" }
 
-    static func exists(on layout: HostLayout) -> Bool { HostFiles.exists(folder(layout) + "/README") }
+    static func exists(on layout: HostLayout) -> Bool { HostFiles.exists(directory(layout) + "/README") }
 
     /// Leaves an etcd with data alone.
     package static func place(on layout: HostLayout) throws {
         guard !exists(on: layout), !HostFiles.exists(layout.etcd + "/member/wal") else { return }
-        if !HostFiles.exists(folder(layout) + "/.") { try HostFiles.remove(folder(layout)) }
-        try Program.run(["mkdir", "-p", "-m", "0700", layout.etcd, folder(layout)])
-        try HostFiles.write(note, to: folder(layout) + "/README", isSecret: false)
+        if !HostFiles.exists(directory(layout) + "/.") { try HostFiles.remove(directory(layout)) }
+        try Program.run(["mkdir", "-p", "-m", "0700", layout.etcd, directory(layout)])
+        try HostFiles.write(note, to: directory(layout) + "/README", isSecret: false)
         try Program.run(["sync", "--file-system", layout.etcd])
     }
 
     package static func lift(on layout: HostLayout) throws {
-        guard HostFiles.exists(folder(layout) + "/.") else { return }
-        try Program.run(["rm", "-r", "--one-file-system", folder(layout)])
+        guard HostFiles.exists(directory(layout) + "/.") else { return }
+        try Program.run(["rm", "-r", "--one-file-system", directory(layout)])
     }
 }

@@ -20,10 +20,10 @@ package enum EtcdInspector {
         _ endpoints: [String], of layout: HostLayout, seconds: Int64 = 5, _ body: (EtcdClient) async throws -> Value
     ) async throws -> Value {
         var keys = HostRecord()
-        let folder = layout.k3sServer + "/tls/etcd/"
-        keys.caFile = folder + "server-ca.crt"
-        keys.certificateFile = folder + "client.crt"
-        keys.keyFile = folder + "client.key"
+        let directory = layout.k3sServer + "/tls/etcd/"
+        keys.caFile = directory + "server-ca.crt"
+        keys.certificateFile = directory + "client.crt"
+        keys.keyFile = directory + "client.key"
         return try await StoreConnector.withClient(endpoints, seconds: seconds, keys: keys, body)
     }
 

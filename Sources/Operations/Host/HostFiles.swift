@@ -39,7 +39,7 @@ package enum HostFiles {
     }
 
     /// The sorted names in a folder; none if it cannot be read.
-    package static func names(in folder: String) -> [String] { ((try? files.list(folder)) ?? []).sorted() }
+    package static func names(in directory: String) -> [String] { ((try? files.list(directory)) ?? []).sorted() }
 
     package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
@@ -55,13 +55,13 @@ package enum HostFiles {
     }
 
     package static func write(_ bytes: [UInt8], to path: String, isSecret: Bool) throws {
-        let folder = parentDirectory(of: path)
+        let directory = parentDirectory(of: path)
         // The service and k3s' tools must be able to enter the folders.
-        if !exists(folder) { try Program.run(["install", "-d", "-m", "0755", folder]) }
+        if !exists(directory) { try Program.run(["install", "-d", "-m", "0755", directory]) }
         try SecretFile.write(bytes, to: path, isSecret: isSecret)
         // The shell's umask must not close a file to k3s' kubectl.
         if !isSecret { chmod(path, 0o644) }
-        try files.syncDirectory(folder)
+        try files.syncDirectory(directory)
     }
 
     package static func remove(_ path: String) throws {

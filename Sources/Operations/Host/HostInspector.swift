@@ -17,12 +17,12 @@ package enum HostInspector {
     ///   - key: The recovery file that they bring.
     ///   - readsStoppedStore: False for a command that may meet a damaged store, and does not keep its data.
     package static func findings(
-        folders: [String?] = [], key: RecoveryFile? = nil, readsStoppedStore: Bool = false
+        directories: [String?] = [], key: RecoveryFile? = nil, readsStoppedStore: Bool = false
     ) async throws -> HostFacts {
         var host = try files()
         let saved = SetupRequest(savedOn: host)
         let key = key ?? saved.key
-        let folders = folders + [saved.backupLocation].filter { $0 != host.record?.backupLocation }
+        let directories = directories + [saved.backupLocation].filter { $0 != host.record?.backupLocation }
         var active: Set<Unit> = []
         for unit in host.installed {
             let state = try UnitState(unit)
@@ -52,17 +52,17 @@ package enum HostInspector {
         }
         // The host's present location is left alone, because it may hang.
         let present = host.record?.backupLocation
-        for case let path? in folders + [host.settings[Settings.location]].filter({ $0 != present })
+        for case let path? in directories + [host.settings[Settings.location]].filter({ $0 != present })
         where path.hasPrefix("/") {
-            host.folders[path] = BackupDirectories.findings(path)
+            host.directories[path] = BackupDirectories.findings(path)
         }
         if let path = host.recoveryFile(.inheritance)?.settings[Settings.location], path.hasPrefix("/"),
             path != present,
-            host.state.progress == .restored, host.folders[path] == nil
+            host.state.progress == .restored, host.directories[path] == nil
         {
-            host.folders[path] = BackupDirectories.findings(path)
+            host.directories[path] = BackupDirectories.findings(path)
             // Trouble with the next backups must not keep a restored cluster down.
-            host.folders[path]?.problem = nil
+            host.directories[path]?.problem = nil
         }
         host.hasSQLiteLibrary = dlopen("libsqlite3.so.0", RTLD_LAZY) != nil
         host.hasCurlLibrary = dlopen("libcurl.so.4", RTLD_LAZY) != nil

@@ -39,7 +39,7 @@ package enum K3sInspector {
             $0.hasPrefix("CATTLE_ELECTION_") || $0 == "CATTLE_DEV_MODE"
         }
         var layout = HostLayout()
-        layout.k3sData = root + k3s.dataFolder
+        layout.k3sData = root + k3s.dataDirectory
         let token = try HostFiles.read(layout.k3sServer + "/token").map(HostRecord.secret(ofK3sToken:))
         k3s.token = token?.isEmpty == false ? token : nil
         k3s.isSQLiteBlocked = KineBlock.isBlock(layout.sqlite)
@@ -146,10 +146,10 @@ package enum K3sInspector {
         -> (status: Int32, output: String)
     {
         // The server writes this file at each start, wherever `write-kubeconfig` points.
-        let kubeconfig = k3s.dataFolder + "/server/cred/admin.kubeconfig"
+        let kubeconfig = k3s.dataDirectory + "/server/cred/admin.kubeconfig"
         let variables = [
             "KUBECONFIG": HostFiles.exists(kubeconfig) ? kubeconfig : "", "K3S_CONFIG_FILE": k3s.settingsFile,
-            "K3S_DATA_DIR": k3s.dataFolder,
+            "K3S_DATA_DIR": k3s.dataDirectory,
         ]
         let usual = ["", HostPath.k3sSettings, HostPath.k3sData]
         return try Program.attempt(

@@ -74,8 +74,8 @@ package struct MountTable {
         }
     }
 
-    private static func isInside(_ path: String, _ folder: String) -> Bool {
-        path.split(separator: "/").starts(with: folder.split(separator: "/"))
+    private static func isInside(_ path: String, _ directory: String) -> Bool {
+        path.split(separator: "/").starts(with: directory.split(separator: "/"))
     }
 
     /// Both tables write a blank as `\040`.

@@ -95,19 +95,19 @@ package struct OwnHost {
     private static func access(to url: ServerURL, _ service: ServiceSettings) -> Access {
         guard !service.setting("cert-file").isEmpty else {
             let data = service.setting("data-dir")
-            let folder = (data.isEmpty ? "/var/lib/martlet" : data) + "/pki/"
+            let directory = (data.isEmpty ? "/var/lib/martlet" : data) + "/pki/"
             return Access(
-                endpoint: url.dialled, caFile: folder + "ca.crt", certificateFile: folder + "client.crt",
-                keyFile: folder + "client.key")
+                endpoint: url.dialled, caFile: directory + "ca.crt", certificateFile: directory + "client.crt",
+                keyFile: directory + "client.key")
         }
         // Such a certificate may name only the advertised host.
         let advertised = service.urls("advertise-client-urls").first { $0.scheme == .https } ?? url
         let authority = service.setting("trusted-ca-file")
         guard !authority.isEmpty else { return Access(endpoint: advertised.dialled) }
-        let folder = parentDirectory(of: authority)
+        let directory = parentDirectory(of: authority)
         return Access(
-            endpoint: advertised.dialled, caFile: authority, certificateFile: folder + "/client.crt",
-            keyFile: folder + "/client.key")
+            endpoint: advertised.dialled, caFile: authority, certificateFile: directory + "/client.crt",
+            keyFile: directory + "/client.key")
     }
 }
 

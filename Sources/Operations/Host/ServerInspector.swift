@@ -46,16 +46,17 @@ package enum ServerInspector {
     }
 
     /// The user's own files in a folder of manifests, by their paths from there.
-    static func manifests(in folder: String, below prefix: String = "") -> [String] {
-        HostFiles.names(in: folder + "/" + prefix).flatMap { name -> [String] in
+    static func manifests(in directory: String, below prefix: String = "") -> [String] {
+        HostFiles.names(in: directory + "/" + prefix).flatMap { name -> [String] in
             var about = stat()
             let path = prefix + name
-            guard !packagedManifests.contains(path), !name.hasPrefix("."), stat("\(folder)/\(path)", &about) == 0 else {
+            guard !packagedManifests.contains(path), !name.hasPrefix("."), stat("\(directory)/\(path)", &about) == 0
+            else {
                 return []
             }
             guard about.st_mode & S_IFMT == S_IFDIR else { return [path] }
             // Links may form a circle.
-            return path.split(separator: "/").count < 8 ? manifests(in: folder, below: path + "/") : []
+            return path.split(separator: "/").count < 8 ? manifests(in: directory, below: path + "/") : []
         }
     }
 

@@ -64,20 +64,20 @@ package struct ServiceSettings {
 
     /// True if a target or another unit pulls the unit in at boot.
     package static func isEnabled(_ unit: String, root: String) -> Bool {
-        let folder = root + unitDirectories[0]
-        return HostFiles.names(in: folder).contains { name in
+        let directory = root + unitDirectories[0]
+        return HostFiles.names(in: directory).contains { name in
             var status = stat()
             return (name.hasSuffix(".wants") || name.hasSuffix(".requires"))
-                && lstat("\(folder)/\(name)/\(unit)", &status) == 0
+                && lstat("\(directory)/\(name)/\(unit)", &status) == 0
         }
     }
 
     /// Drop-ins apply in the order of their names. One hides those of its name in the later folders.
     private static func dropIns(of unit: String, root: String) -> [String] {
         var paths: [String: String] = [:]
-        for folder in unitDirectories.reversed().map({ "\(root)\($0)/\(unit).d" }) {
-            for name in HostFiles.names(in: folder) where name.hasSuffix(".conf") {
-                paths[name] = "\(folder)/\(name)"
+        for directory in unitDirectories.reversed().map({ "\(root)\($0)/\(unit).d" }) {
+            for name in HostFiles.names(in: directory) where name.hasSuffix(".conf") {
+                paths[name] = "\(directory)/\(name)"
             }
         }
         return paths.sorted { $0.key < $1.key }.map(\.value)

@@ -116,7 +116,7 @@ extension Step {
         case .findMembers: "reach the other members"
         case .startVolatileStore: "start the volatile store for the Leases"
         case .moveAsideStore: "move \(HostPath.data) aside"
-        case .placeStore(let folder): "make \(HostPath.data) a symlink to \(folder)"
+        case .placeStore(let directory): "make \(HostPath.data) a symlink to \(directory)"
         case .moveAsideK3s(let kept):
             "move db, cred, tls and the tokens in \(layout.k3sServer) aside" + Self.except(kept)
         case .blockSQLite: "prevent k3s from starting on \(layout.sqlite)"

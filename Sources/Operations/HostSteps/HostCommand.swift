@@ -44,7 +44,7 @@ package struct HostCommand {
     package func setup(_ request: SetupRequest) async throws {
         try lock()
         let host = try await HostInspector.findings(
-            folders: [request.backupLocation, request.key?.settings[Settings.location]],
+            directories: [request.backupLocation, request.key?.settings[Settings.location]],
             key: request.key, readsStoppedStore: true)
         if let join = PendingJoin(on: host), request == SetupRequest() {
             return try await self.join(try Invitation(code: join.code), join.request)
@@ -81,7 +81,7 @@ package struct HostCommand {
     }
 
     private func join(_ invitation: Invitation, _ request: SetupRequest) async throws {
-        var host = try await HostInspector.findings(folders: [invitation.settings[Settings.location]])
+        var host = try await HostInspector.findings(directories: [invitation.settings[Settings.location]])
         host.answering = HostNetwork.answering(invitation.peerURLs)
         try HostInspector.addFiles(of: invitation.server, to: &host)
         try await execute(try HostPlan.join(invitation, request, on: host), on: host)
@@ -89,7 +89,7 @@ package struct HostCommand {
 
     package func restore(_ request: RestoreRequest) async throws {
         try lock()
-        var host = try await HostInspector.findings(folders: [request.location])
+        var host = try await HostInspector.findings(directories: [request.location])
         try host.checkNotStoreOnly()
         let backup = try BackupInspector.findings(request, on: host)
         try Self.addFindings(for: backup, to: &host)
@@ -105,7 +105,7 @@ package struct HostCommand {
     private static func addFindings(for backup: BackupFacts, to host: inout HostFacts) throws {
         try HostInspector.addFiles(of: backup.server, to: &host)
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
-            host.folders[path] = BackupDirectories.findings(path)
+            host.directories[path] = BackupDirectories.findings(path)
         }
     }
 

@@ -11,13 +11,15 @@ import MartletToolSupport
 /// The steps that move data.
 extension StepRunner {
     func moveAsideStore() throws {
-        for folder in [HostPath.data, layout.log] where !folder.isEmpty { try moveAside(folder, topic: "store") }
+        for directory in [HostPath.data, layout.log] where !directory.isEmpty {
+            try moveAside(directory, topic: "store")
+        }
         // Its Leases are those of the old data.
         SystemFileSystem().removeTree("/run/martlet-volatile")
     }
 
-    func moveAside(_ folder: String, names: [String]? = nil, topic: String) throws {
-        note(try MovedFiles(folder, names: names), topic: topic)
+    func moveAside(_ directory: String, names: [String]? = nil, topic: String) throws {
+        note(try MovedFiles(directory, names: names), topic: topic)
     }
 
     /// - Parameters:
@@ -39,13 +41,13 @@ extension StepRunner {
         Line(topic, "the old data is in \(aside.targets.joined(separator: " and "))").print()
     }
 
-    func placeStore(in folder: String) throws {
+    func placeStore(in directory: String) throws {
         let user = HostFiles.serviceUser
-        try Program.run(["install", "-d", "-m", "0700", "-o", user, "-g", user, folder])
+        try Program.run(["install", "-d", "-m", "0700", "-o", user, "-g", user, directory])
         rmdir(HostPath.data)
-        try Program.run(["ln", "--symbolic", "--no-target-directory", folder, HostPath.data])
-        onFailure { try Program.run(["rm", "-rf", "--one-file-system", HostPath.data, folder]) }
-        try Program.run(["sync", "--file-system", folder, parentDirectory(of: HostPath.data)])
+        try Program.run(["ln", "--symbolic", "--no-target-directory", directory, HostPath.data])
+        onFailure { try Program.run(["rm", "-rf", "--one-file-system", HostPath.data, directory]) }
+        try Program.run(["sync", "--file-system", directory, parentDirectory(of: HostPath.data)])
     }
 
     func importSQLite() throws {

@@ -59,25 +59,25 @@ extension StepRunner {
         }
         try Program.run(["mkdir", "-p", "-m", "0700", layout.k3sServer, layout.k3sServer + "/db", layout.etcd])
         // k3s takes its etcd as soon as that has a log, so the folder `member` comes last, and whole.
-        let (folder, part) = (layout.etcd, layout.etcd + "/martlet.part")
+        let (directory, part) = (layout.etcd, layout.etcd + "/martlet.part")
         try Program.run(["rm", "-rf", "--one-file-system", part])
         defer { _ = try? Program.run(["rm", "-rf", "--one-file-system", part]) }
         var plan = try KineImport.plan(dataDirectory: part, name: name, peerURLs: peerURL)
         // Clients have seen the higher revisions of the Leases in memory.
-        let volatile = try saved.withStore(in: folder, KineExport.volatileRevision)
+        let volatile = try saved.withStore(in: directory, KineExport.volatileRevision)
         plan.revisionBump = max(0, volatile - saved.image.currentRevision)
         plan.marksCompacted = plan.revisionBump > 0
         let result = try saved.restore(plan)
         _ = try EtcdExport.run(directory: part, logDirectory: "")
-        try HostFiles.write(name, to: folder + "/name", isSecret: true)
-        try HostFiles.remove(folder + "/tombstone")
+        try HostFiles.write(name, to: directory + "/name", isSecret: true)
+        try HostFiles.remove(directory + "/tombstone")
         try EtcdBlock.lift(on: layout)
         onFailure { [layout] in try EtcdBlock.place(on: layout) }
         try moveAsideOfK3s(["member"], in: "db/etcd", topic: "k3s")
         try Program.run(["sync", "--file-system", part])
-        try files.rename(part + "/member", to: folder + "/member")
-        try files.syncDirectory(folder)
-        Line("k3s", "\(folder) contains the store's data, at revision \(result.currentRevision).").print()
+        try files.rename(part + "/member", to: directory + "/member")
+        try files.syncDirectory(directory)
+        Line("k3s", "\(directory) contains the store's data, at revision \(result.currentRevision).").print()
     }
 
     func saveEtcd(through endpoints: [String]) async throws {

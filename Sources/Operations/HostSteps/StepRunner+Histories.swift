@@ -31,13 +31,13 @@ extension StepRunner {
 
     /// The newest first. A store that has moved to another disk has left older ones beside its link.
     private static func setAsideStores() -> [String] {
-        var found: [(time: Substring, folder: String)] = []
+        var found: [(time: Substring, directory: String)] = []
         for data in Set([HostPath.data, HostFiles.resolved(HostPath.data)]) {
             let (parent, prefix): (String, String) = (parentDirectory(of: data), data + ".before.")
-            for folder in HostFiles.names(in: parent).map({ "\(parent)/\($0)" }) where folder.hasPrefix(prefix) {
-                found.append((folder.dropFirst(prefix.count), folder))
+            for directory in HostFiles.names(in: parent).map({ "\(parent)/\($0)" }) where directory.hasPrefix(prefix) {
+                found.append((directory.dropFirst(prefix.count), directory))
             }
         }
-        return found.sorted(by: >).map(\.folder)
+        return found.sorted(by: >).map(\.directory)
     }
 }

@@ -27,11 +27,11 @@ extension StepRunner {
         var invitation = Invitation()
         invitation.secret = AgeIdentity.randomBytes()
         invitation.elections = host.elections
-        if let folder = settings[Settings.location], !settings.hasBucket {
+        if let directory = settings[Settings.location], !settings.hasBucket {
             invitation.settings = Settings(
                 settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
             // Beside a store on an SSD, the system's disk is still none that the new host would have to mount.
-            let found: DirectoryFacts = BackupDirectories.findings(folder)
+            let found: DirectoryFacts = BackupDirectories.findings(directory)
             invitation.hasBackupsElsewhere = !found.isOnStoreDisk && found.mountPoint != ""
         }
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))

@@ -35,7 +35,7 @@ final class StepRunner {
 
     init(on host: HostFacts) {
         layout = host.layout
-        backupDirectories = host.folders.keys.sorted() + [host.backupLocation].compactMap { $0 }
+        backupDirectories = host.directories.keys.sorted() + [host.backupLocation].compactMap { $0 }
         rollback = Rollback(host)
     }
 
@@ -113,7 +113,7 @@ final class StepRunner {
             try Program.run(["systemctl", "stop", Unit.volatileStore.rawValue])
             try await startAndWait(.volatileStore, seconds: Self.startSeconds)
         case .moveAsideStore: try moveAsideStore()
-        case .placeStore(let folder): try placeStore(in: folder)
+        case .placeStore(let directory): try placeStore(in: directory)
         case .moveAsideK3s(let kept):
             try moveAsideOfK3s(K3sServerFiles.ofCluster + K3sServerFiles.tokens, keeping: kept, topic: "k3s")
         case .moveAsideK3sKeys(let kept): try moveAsideOfK3s(K3sServerFiles.ofCluster, keeping: kept, topic: nil)
@@ -185,10 +185,10 @@ final class StepRunner {
         try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
         try Program.run(["systemctl", "daemon-reload"])
         // systemd gives the service its state directory, but not the target of a link, nor the log's own folder.
-        let folders = [HostFiles.resolved(HostPath.data), layout.log].filter { !$0.isEmpty && $0 != HostPath.data }
-        for folder in folders where flag != nil || HostFiles.exists(folder) {
-            try Program.run(["mkdir", "-p", folder])
-            try Program.run(["chown", "-R", HostFiles.serviceUser + ":", folder])
+        let directories = [HostFiles.resolved(HostPath.data), layout.log].filter { !$0.isEmpty && $0 != HostPath.data }
+        for directory in directories where flag != nil || HostFiles.exists(directory) {
+            try Program.run(["mkdir", "-p", directory])
+            try Program.run(["chown", "-R", HostFiles.serviceUser + ":", directory])
         }
         var settings = Settings()
         var seconds = Self.startSeconds

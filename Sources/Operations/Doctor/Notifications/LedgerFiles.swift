@@ -27,16 +27,16 @@ package final class LedgerFiles {
     /// - Parameters:
     ///   - folder: takes the place of both default folders.
     ///   - subject: the receiver and the endpoints. Each subject has a ledger of its own.
-    init(folder: String?, subject: String) throws(CommandError) {
+    init(directory: String?, subject: String) throws(CommandError) {
         let name = Array(Array(subject.utf8).withUnsafeBytes(Digest.sha256).prefix(8)).hex() + ".json"
-        let working = folder ?? Self.memoryDirectory
+        let working = directory ?? Self.memoryDirectory
         mkdir(working, 0o700)
         let descriptor = open(working + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0, lockf(descriptor, F_LOCK, 0) == 0 else {
             let problem = "cannot keep the state of the notifications in \(working): \(errorText(errno))"
             throw CommandError(.io, problem + ". Run the command as root, or give --state-dir")
         }
-        let paths = (working: "\(working)/\(name)", copy: folder == nil ? "\(Self.diskDirectory)/\(name)" : nil)
+        let paths = (working: "\(working)/\(name)", copy: directory == nil ? "\(Self.diskDirectory)/\(name)" : nil)
         lock = descriptor
         path = paths.working
         copyPath = paths.copy

@@ -56,7 +56,7 @@ package struct Notifier {
     package func openLedger(endpoints: [String]) throws(CommandError) -> LedgerFiles? {
         guard notify != nil || options.timer else { return nil }
         return try LedgerFiles(
-            folder: options.stateDir, subject: ([notify?.url ?? ""] + endpoints).joined(separator: " "))
+            directory: options.stateDir, subject: ([notify?.url ?? ""] + endpoints).joined(separator: " "))
     }
 
     /// A receiver that fails does not keep the other from being called.

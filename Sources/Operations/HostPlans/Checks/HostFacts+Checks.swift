@@ -11,10 +11,10 @@ extension HostFacts {
         if let top = hidden.first(where: { parts.starts(with: $0.split(separator: "/")) }) {
             throw PlanRefusal("the service keeps no backups below /\(top): choose a directory below /mnt or /srv")
         }
-        if parts.starts(with: k3s.dataFolder.split(separator: "/")) {
-            throw PlanRefusal("k3s' uninstaller erases \(k3s.dataFolder): choose a directory outside of it")
+        if parts.starts(with: k3s.dataDirectory.split(separator: "/")) {
+            throw PlanRefusal("k3s' uninstaller erases \(k3s.dataDirectory): choose a directory outside of it")
         }
-        if let problem = folders[location]?.problem { throw PlanRefusal(problem) }
+        if let problem = directories[location]?.problem { throw PlanRefusal(problem) }
     }
 
     func checkPorts() throws(PlanRefusal) {

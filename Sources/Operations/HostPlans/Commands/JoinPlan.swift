@@ -49,13 +49,14 @@ extension HostPlan {
         }
         member.forgetBackups()
         member.claim(invitation.settings)
-        if let folder = invitation.settings[Settings.location] {
-            try host.checkLocation(folder)
-            if invitation.hasBackupsElsewhere, host.folders[folder]?.isOnStoreDisk == true {
-                throw PlanRefusal("the cluster's backups go to \(folder), which is not mounted on this host: mount it")
+        if let directory = invitation.settings[Settings.location] {
+            try host.checkLocation(directory)
+            if invitation.hasBackupsElsewhere, host.directories[directory]?.isOnStoreDisk == true {
+                throw PlanRefusal(
+                    "the cluster's backups go to \(directory), which is not mounted on this host: mount it")
             }
-            plan.steps.append(.prepareDirectory(folder))
-            plan.tellOfSplitBackups(in: folder, on: host)
+            plan.steps.append(.prepareDirectory(directory))
+            plan.tellOfSplitBackups(in: directory, on: host)
         } else {
             try host.checkCurlLibrary()
         }

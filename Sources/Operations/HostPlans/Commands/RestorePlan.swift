@@ -131,7 +131,7 @@ extension HostPlan {
         restored.cluster = backup.cluster
         var after = host
         // Trouble with the next backups must not keep a restored cluster down.
-        for path in after.folders.keys { after.folders[path]?.problem = nil }
+        for path in after.directories.keys { after.directories[path]?.problem = nil }
         try plan.goOnAsSetup(rest, with: restored, secrets: inheritance, on: after)
         plan.steps += adviceOnNodes(of: backup, isNewServer: isNewServer, on: host).map { .report(Line("next", $0)) }
         if let third = others.first(where: \.isStoreOnly) {
@@ -187,7 +187,7 @@ extension HostPlan {
                 tell("file", "\(file.path) has changed since")
             }
             for file in transfer.missing { tell("file", "\(file.path(on: host.layout)) was removed since") }
-            if !transfer.differing.isEmpty { tell("file", "put the files of that moment into \(transfer.folder)") }
+            if !transfer.differing.isEmpty { tell("file", "put the files of that moment into \(transfer.directory)") }
         }
         guard !transfer.changedManifests.isEmpty else { return }
         tell(
@@ -268,7 +268,7 @@ extension HostPlan {
         var isDoubtful = backup.hasSeveralHistories
         let isNewest = backup.revision >= backup.newestRevision
         let isSilent = host.now - backup.newestSeconds > Self.staleSeconds
-        let mayBeOwnDirectory = host.folders[backup.location]?.isOnNetwork == false
+        let mayBeOwnDirectory = host.directories[backup.location]?.isOnNetwork == false
         let hadOthers = backup.members.count > 1 || host.store?.others.isEmpty == false
         if isNewest, isSilent, hadOthers, revision.map({ $0 > backup.newestRevision }) ?? mayBeOwnDirectory {
             tell(

@@ -107,8 +107,9 @@ extension HostFacts {
             + "not received are lost"
     }
 
-    static func lackOfRoom(_ free: UInt64, _ needed: UInt64, on folder: String) -> [String] {
-        free < needed ? ["the disk of \(folder) has \(free >> 20) MiB free, and needs \((needed >> 20) + 1) MiB"] : []
+    static func lackOfRoom(_ free: UInt64, _ needed: UInt64, on directory: String) -> [String] {
+        free < needed
+            ? ["the disk of \(directory) has \(free >> 20) MiB free, and needs \((needed >> 20) + 1) MiB"] : []
     }
 
     static func check(_ obstacles: [String]) throws(PlanRefusal) {

@@ -33,7 +33,7 @@ package struct HostFacts: Sendable {
     var checksums: [String: String] = [:]
     package var disks = DiskFacts()
     /// The backup folders that the command may choose, by their paths.
-    package var folders: [String: DirectoryFacts] = [:]
+    package var directories: [String: DirectoryFacts] = [:]
     /// The peer URLs of other members at which something listens.
     package var answering: Set<String> = []
     /// Those of Martlet's ports that another program holds.
@@ -64,8 +64,8 @@ package struct HostFacts: Sendable {
     package var layout: HostLayout {
         var layout = HostLayout()
         layout.k3sSettings = k3s.settingsFile
-        layout.k3sData = k3s.dataFolder
-        layout.log = logArgument ?? settings[Settings.logFolder] ?? unitSettings[Settings.logFolder] ?? ""
+        layout.k3sData = k3s.dataDirectory
+        layout.log = logArgument ?? settings[Settings.logDirectory] ?? unitSettings[Settings.logDirectory] ?? ""
         return layout
     }
 
@@ -242,7 +242,7 @@ package struct DiskFacts: Sendable {
     package var storeTarget: String?
     package var isStoreTargetMissing = false
     /// k3s' folder, if that is on another disk than the system and the store.
-    package var k3sFolder: String?
+    package var k3sDirectory: String?
     /// An unused folder on that disk, outside of k3s' own, that the service can use.
     package var directoryBesideK3s: String?
 

@@ -111,7 +111,7 @@ package struct K3sFacts: Sendable {
     /// The settings by which a server runs only etcd, or only the rest.
     package var partialRoles: [Setting] { ["disable-etcd", "disable-apiserver"].compactMap(setting).filter(\.isOn) }
 
-    package var dataFolder: String {
+    package var dataDirectory: String {
         guard let path = setting("data-dir")?.value, !path.isEmpty else { return HostPath.k3sData }
         // A service runs in the root folder.
         return "/" + path.split(separator: "/").joined(separator: "/")

@@ -4,7 +4,7 @@ import MartletPrimitives
 package struct Settings: Equatable, Sendable {
     package static let location = "ETCD_BACKUP_TO"
     package static let recipients = "ETCD_BACKUP_RECIPIENT"
-    package static let logFolder = "ETCD_WAL_DIR"
+    package static let logDirectory = "ETCD_WAL_DIR"
     static let name = "ETCD_NAME"
     static let peerURL = "ETCD_INITIAL_ADVERTISE_PEER_URLS"
     static let storeOnly: String = "ETCD_STORE_ONLY"

@@ -26,7 +26,8 @@ extension Examination {
 
     /// - Parameter folder: the place of the client's files, if the caller knows it.
     package mutating func checkClientCertificate(
-        _ client: ClientCertificateReport, of owner: String, folder: String? = nil, hasOwnAuthority: Bool, now: Double
+        _ client: ClientCertificateReport, of owner: String, directory: String? = nil, hasOwnAuthority: Bool,
+        now: Double
     ) {
         guard client.endsSoon(now: now) else { return }
         let left = Double(client.endTime) - now
@@ -40,18 +41,18 @@ extension Examination {
             remedy =
                 "A voter renews the administrator's certificate, but not your copy of it. Copy the files again from a "
                 + "voter's host (VOTER) into the directory of your copy:"
-            command = "scp 'VOTER:/var/lib/martlet/pki/*' \(Self.word(folder, otherwise: "FOLDER"))"
+            command = "scp 'VOTER:/var/lib/martlet/pki/*' \(Self.word(directory, otherwise: "FOLDER"))"
         } else if hasOwnAuthority {
             remedy =
                 "Run this on the client's host, with the administrator's certificate. --out-dir is the directory with "
                 + "the client's certificate. The client must then connect again:"
             command =
                 "martletctl certificate issue \(Self.word(client.name, otherwise: "NAME")) "
-                + "--out-dir \(Self.word(folder, otherwise: "FOLDER")) --renew"
+                + "--out-dir \(Self.word(directory, otherwise: "FOLDER")) --renew"
         }
         add(
             left < Limits.certificateCriticalSeconds ? .critical : .warning,
-            folder == nil ? .clientCertificateEnds : .certificateEnds, "The certificate of \(owner) \(end).",
+            directory == nil ? .clientCertificateEnds : .certificateEnds, "The certificate of \(owner) \(end).",
             why: "A client with an expired certificate cannot connect. A wrong clock has the same effect.",
             remedy: remedy, command: command)
     }

@@ -2,7 +2,7 @@
 extension HostFacts {
     /// True if backups there die with the store's disk.
     func isOnCard(_ location: String) -> Bool {
-        location == HostPath.localBackups || folders[location]?.isOnStoreDisk == true
+        location == HostPath.localBackups || directories[location]?.isOnStoreDisk == true
     }
 
     /// The location for which the backups were meant, if a restore has to put them on the card instead.
@@ -21,7 +21,7 @@ extension HostPlan {
     }
 
     mutating func tellOfSplitBackups(in location: String, on host: HostFacts) {
-        guard location == HostPath.localBackups || host.folders[location]?.isOfThisHost == true else { return }
+        guard location == HostPath.localBackups || host.directories[location]?.isOfThisHost == true else { return }
         let remedy = "For complete backups, run on every host: martletctl setup --backup-to SHARE"
         tell("backups", "\(Self.textOfSplitBackups(in: location)). \(remedy)")
     }
@@ -44,7 +44,7 @@ extension HostGoal {
     func noteBackups(in record: inout HostRecord) {
         let before = host.record?.backupLocation == location ? host.record : nil
         record.backupLocation = location
-        record.backupMount = host.folders[location].flatMap(\.mountPoint) ?? before?.backupMount ?? ""
+        record.backupMount = host.directories[location].flatMap(\.mountPoint) ?? before?.backupMount ?? ""
         guard request.backupLocation == nil else { return }
         let inherited = situation.isInherited ? host.recoveryFile(.inheritance)?.meantLocation : nil
         record.meantLocation = inherited ?? before?.meantLocation ?? ""

@@ -74,24 +74,24 @@ struct MemberSettings {
 
     /// Returns the steps that put a new store on the disk of k3s' data, and says so in the plan.
     mutating func placeNewStore(in plan: inout HostPlan) -> [Step] {
-        guard let k3sFolder = host.disks.k3sFolder else { return [] }
-        guard let folder = host.disks.directoryBesideK3s else {
+        guard let k3sDirectory = host.disks.k3sDirectory else { return [] }
+        guard let directory = host.disks.directoryBesideK3s else {
             plan.tell(
                 "store",
-                "keep its data on this disk, although k3s has \(k3sFolder) on another. To use that disk, first make "
+                "keep its data on this disk, although k3s has \(k3sDirectory) on another. To use that disk, first make "
                     + "\(HostPath.data) a symlink to an empty directory there, outside of k3s' own")
             return []
         }
-        storeTarget = folder
-        plan.tell("store", "keep its data in \(folder), on the disk of k3s' data")
-        return [.placeStore(folder)]
+        storeTarget = directory
+        plan.tell("store", "keep its data in \(directory), on the disk of k3s' data")
+        return [.placeStore(directory)]
     }
 
     private var dropIn: String {
-        let folders = [storeTarget, host.layout.log].compactMap { $0 }.filter { !$0.isEmpty }
+        let directories = [storeTarget, host.layout.log].compactMap { $0 }.filter { !$0.isEmpty }
         // systemd refuses a link as a state directory.
         let link = storeTarget == nil ? "" : "StateDirectory=\n"
-        let mounts = folders.map { "RequiresMountsFor=\(Settings.quoted($0))\n" }.joined()
+        let mounts = directories.map { "RequiresMountsFor=\(Settings.quoted($0))\n" }.joined()
         let needs = mounts + (metrics == nil ? "" : "Wants=\(Unit.metricsSocket.rawValue)\n")
         return HostFile.dropIn.fixedText + link + (needs.isEmpty ? "" : "[Unit]\n" + needs)
     }

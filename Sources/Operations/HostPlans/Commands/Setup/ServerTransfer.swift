@@ -1,6 +1,6 @@
 /// Gives this host what another server's record has. It overwrites no file, and installs no program.
 struct ServerTransfer {
-    private static let folders = "/etc/martlet/servers/"
+    private static let directories = "/etc/martlet/servers/"
 
     let record: ServerRecord
     let host: HostFacts
@@ -34,7 +34,7 @@ struct ServerTransfer {
             plan.tell("k3s", "move its manifests aside, because it would apply them to the cluster: \(names)")
         }
         if !directoryFiles.isEmpty {
-            plan.tell("file", "put the files that are specific to \(record.name) into \(folder)")
+            plan.tell("file", "put the files that are specific to \(record.name) into \(directory)")
         }
         if let versionAdvice { plan.tell("k3s", versionAdvice) }
     }
@@ -51,7 +51,7 @@ struct ServerTransfer {
         return steps + directorySteps + (record.shared.auditDirectory.map { [.makeDirectory($0)] } ?? [])
     }
 
-    var directorySteps: [Step] { directoryFiles.map { .install(path: folder + "/" + $0.path, $0.content) } }
+    var directorySteps: [Step] { directoryFiles.map { .install(path: directory + "/" + $0.path, $0.content) } }
 
     /// What the user must know afterwards.
     var advice: [Line] {
@@ -60,7 +60,7 @@ struct ServerTransfer {
             !["cluster-init", "server"].contains(name) && !name.hasPrefix("etcd-") && lacks(name, values)
         }
         let names = effective.keys.sorted().joined(separator: ", ")
-        let own = "was not given these settings of \(record.name): \(names). They are in \(folder)/config.yaml"
+        let own = "was not given these settings of \(record.name): \(names). They are in \(directory)/config.yaml"
         return (names.isEmpty ? [] : [Line("k3s", own)]) + (versionAdvice.map { [Line("k3s", $0)] } ?? [])
     }
 
@@ -73,8 +73,8 @@ struct ServerTransfer {
     }
 
     /// The name tells the records of one server apart, so no folder is written twice.
-    var folder: String {
-        Self.folders + record.name.filter { $0 != "/" } + "-" + ServerRecord.File.checksum(Array(record.text.utf8))
+    var directory: String {
+        Self.directories + record.name.filter { $0 != "/" } + "-" + ServerRecord.File.checksum(Array(record.text.utf8))
     }
 
     /// The manifests that k3s would apply otherwise than at the time of the record.
