@@ -17,7 +17,7 @@ struct AccessRuleTests {
             report.access.hasOwnAuthority = true
             report.access.givenPeerURLs = member.peerURLs
             report.access.dialledURLs = urls.filter { !member.peerURLs.contains($0) }
-            member.answers = true
+            member.responds = true
             member.report = report
             return member
         }
@@ -81,7 +81,7 @@ struct AccessRuleTests {
 
     @Test func silentMemberThatOnlyAHintReachesHasMoved() {
         var cluster = cluster
-        cluster.members[1].answers = false
+        cluster.members[1].responds = false
         cluster.members[1].report = nil
         func commands() -> [String] {
             var examination = Examination(cluster)

@@ -12,7 +12,7 @@ struct ExaminationTests {
                 ObservedMember(id: "\(number)", name: "m\(number)", isLearner: false), MemberReport()
             )
             (report.leader, report.commitIndex, report.appliedIndex, report.store.quotaBytes) = ("1", 9000, 9000, 100)
-            (member.answers, member.report, member.clockOffsetSeconds) = (true, report, 0)
+            (member.responds, member.report, member.clockOffsetSeconds) = (true, report, 0)
             return member
         }
         change(&cluster.members[0])
@@ -36,16 +36,16 @@ struct ExaminationTests {
         #expect(rules(size: 1) { _ in } == [])
         #expect(rules(size: 1) { $0.report?.leader = "" } == ["no-leader"])
         #expect(rules(size: 2) { _ in } == ["quorum-at-risk"])
-        #expect(rules(size: 2) { $0.answers = false } == ["quorum-lost"])
-        #expect(rules(size: 2) { ($0.answers, $0.isLearner) = (false, true) } == ["member-down"])
+        #expect(rules(size: 2) { $0.responds = false } == ["quorum-lost"])
+        #expect(rules(size: 2) { ($0.responds, $0.isLearner) = (false, true) } == ["member-down"])
         #expect(findings { $0.isLearner = true }.map(\.command) == ["martletctl member promote 1"])
-        #expect(rules(size: 5) { $0.answers = false } == ["member-down"])
-        #expect(findings { ($0.answers, $0.name) = (false, "") }.first?.command == "martletctl member remove 1")
+        #expect(rules(size: 5) { $0.responds = false } == ["member-down"])
+        #expect(findings { ($0.responds, $0.name) = (false, "") }.first?.command == "martletctl member remove 1")
     }
 
     @Test(arguments: [false, true])
     func remediesSuitTheHost(isSetUp: Bool) {
-        let lost = findings(size: 2, isSetUp: isSetUp) { $0.answers = false }
+        let lost = findings(size: 2, isSetUp: isSetUp) { $0.responds = false }
         #expect(lost.first?.remedy.contains(isSetUp ? "invite --replace m1 " : "--force-new-cluster") == true)
         let old = findings(isSetUp: isSetUp) {
             $0.report?.backups.otherHistories = "one"
@@ -62,7 +62,7 @@ struct ExaminationTests {
             }
         }
         #expect(found { _ in }.isEmpty)
-        let down = found { $0.answers = false }
+        let down = found { $0.responds = false }
         #expect(down.map(\.command) == ["docker restart martlet"] && down[0].remedy.contains("invite --store-only"))
         #expect(down[0].problem.hasPrefix("The store-only member m1 does not"))
         let slow = found { ($0.report!.disk.recentSyncs, $0.report!.disk.syncP99Seconds) = (100, 0.2) }
@@ -104,7 +104,7 @@ struct ExaminationTests {
         cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
         var report = MemberReport()
         (report.leader, report.peerRepairs) = ("1", [PeerRepair(member: "3", receivedBytes: 0)])
-        for place in 0..<2 { (cluster.members[place].answers, cluster.members[place].report) = (true, report) }
+        for place in 0..<2 { (cluster.members[place].responds, cluster.members[place].report) = (true, report) }
         var examination = Examination(cluster)
         examination.checkCluster()
         #expect(examination.findings.map(\.rule) == ["repairing"])
@@ -129,8 +129,8 @@ struct ExaminationTests {
     }
 
     @Test func slowAnswerIsNoClockDifference() {
-        #expect(rules { $0.compareClock(110, asked: 100, answered: 110) } == [])
-        #expect(rules { $0.compareClock(112, asked: 100, answered: 110) } == ["clocks-apart"])
+        #expect(rules { $0.compareClock(110, asked: 100, responded: 110) } == [])
+        #expect(rules { $0.compareClock(112, asked: 100, responded: 110) } == ["clocks-apart"])
     }
 
     @Test func slowLeaderHandsOver() {

@@ -4,13 +4,13 @@ import Testing
 /// Tests the advice for members that cannot connect to each other.
 struct PeerRuleTests {
     /// The first finding for three members, of which m1 cannot connect to m2.
-    private func finding(_ reason: String, answers: Bool) -> Finding? {
+    private func finding(_ reason: String, responds: Bool) -> Finding? {
         var cluster = ClusterReport()
         cluster.members = (1...3).map { ObservedMember(id: "\($0)", name: "m\($0)", isLearner: false) }
         var report = MemberReport()
         (report.leader, report.peerFailures) = ("1", [PeerFailure(member: "2", reason: reason)])
-        (cluster.members[0].answers, cluster.members[0].report) = (true, report)
-        (cluster.members[1].answers, cluster.members[2].answers) = (answers, true)
+        (cluster.members[0].responds, cluster.members[0].report) = (true, report)
+        (cluster.members[1].responds, cluster.members[2].responds) = (responds, true)
         var examination = Examination(cluster)
         examination.checkCluster()
         return examination.findings.first
@@ -24,14 +24,14 @@ struct PeerRuleTests {
             ("cluster ID mismatch: the caller's is 1", "--initial-cluster-token"),
         ])
     func silentMember(reason: String, remedy: String) throws {
-        let found = try #require(finding(reason, answers: false))
+        let found = try #require(finding(reason, responds: false))
         #expect(found.consequence.hasSuffix(" m1 cannot connect to m2: \(reason)."))
         #expect(found.remedy.contains(remedy))
         #expect(found.command.hasPrefix("systemctl") == (remedy == "disk is lost"))
     }
 
     @Test func twoRunningMembers() throws {
-        let found = try #require(finding("connection error: timed out", answers: true))
+        let found = try #require(finding("connection error: timed out", responds: true))
         #expect(found.rule == "peers-apart" && found.remedy.contains("firewall"))
     }
 }

@@ -2,26 +2,26 @@ import MartletDiagnosis
 import Testing
 
 @Suite struct VolatileUseTests {
-    private func rule(answers: Bool, _ change: (inout VolatileUse) -> Void = { _ in }) -> String? {
+    private func rule(responds: Bool, _ change: (inout VolatileUse) -> Void = { _ in }) -> String? {
         var use = VolatileUse()
-        use.failure = answers ? nil : "connection refused"
+        use.failure = responds ? nil : "connection refused"
         change(&use)
         return use.finding?.rule
     }
 
     @Test func aStoreThatAnswers() {
-        #expect(rule(answers: true) == nil)
-        #expect(rule(answers: true) { $0.durableAPIServerCount = 1 } == "volatile-store-shared")
-        #expect(rule(answers: true) { $0.errors = ["alarm:NOSPACE"] } == "volatile-store-fails")
+        #expect(rule(responds: true) == nil)
+        #expect(rule(responds: true) { $0.durableAPIServerCount = 1 } == "volatile-store-shared")
+        #expect(rule(responds: true) { $0.errors = ["alarm:NOSPACE"] } == "volatile-store-fails")
     }
 
     @Test("a silent store is down only if something on the host expects it")
     func silent() {
-        #expect(rule(answers: false) == "volatile-mark-left")
-        #expect(rule(answers: false) { $0.memberCount = 3 } == "volatile-mark-left")
-        #expect(rule(answers: false) { $0.hasTraces = true } == "volatile-store-down")
-        #expect(rule(answers: false) { $0.isNamedByK3s = true } == "volatile-store-down")
-        #expect(rule(answers: false) { ($0.hasTraces, $0.isNamedByK3s) = (true, false) } == "volatile-mark-left")
-        #expect(rule(answers: false) { ($0.hasTraces, $0.durableAPIServerCount) = (true, 1) } == "volatile-mark-left")
+        #expect(rule(responds: false) == "volatile-mark-left")
+        #expect(rule(responds: false) { $0.memberCount = 3 } == "volatile-mark-left")
+        #expect(rule(responds: false) { $0.hasTraces = true } == "volatile-store-down")
+        #expect(rule(responds: false) { $0.isNamedByK3s = true } == "volatile-store-down")
+        #expect(rule(responds: false) { ($0.hasTraces, $0.isNamedByK3s) = (true, false) } == "volatile-mark-left")
+        #expect(rule(responds: false) { ($0.hasTraces, $0.durableAPIServerCount) = (true, 1) } == "volatile-mark-left")
     }
 }

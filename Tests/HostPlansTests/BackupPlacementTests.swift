@@ -45,7 +45,7 @@ import Testing
     func split(location: String) throws {
         var invitation = ModelHost.invitation
         invitation.settings[Settings.location] = location
-        let host = ModelHost.bare.changed { $0.found.answering = [ModelHost.partner.peerURL] }
+        let host = ModelHost.bare.changed { $0.found.responding = [ModelHost.partner.peerURL] }
         let plan = try HostPlan.join(invitation, SetupRequest(), on: host.found)
         #expect(words(plan).contains("only of the periods") == (location != Self.nas))
     }

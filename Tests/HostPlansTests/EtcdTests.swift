@@ -33,7 +33,7 @@ import Testing
     }
 
     private static func invited(_ host: ModelHost) -> ModelHost {
-        host.changed { $0.found.answering = [ModelHost.partner.peerURL] }
+        host.changed { $0.found.responding = [ModelHost.partner.peerURL] }
     }
 
     static let table: [(Situation, End)] = [
@@ -66,7 +66,7 @@ import Testing
                 "the founder of an etcd leaves other members",
                 moved.changed {
                     $0.found.store?.others = [ModelHost.partner]
-                    $0.found.answering = [ModelHost.partner.peerURL]
+                    $0.found.responding = [ModelHost.partner.peerURL]
                 }, .leave), without(nil)
         ),
     ]

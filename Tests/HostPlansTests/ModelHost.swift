@@ -45,7 +45,7 @@ struct ModelHost: Sendable {
     static func member(beside others: [StoreFacts.Member]) -> ModelHost {
         single.after { try HostPlan.invite(replacing: nil, address: nil, seconds: 60, on: $0) }.changed {
             $0.found.store?.others = others
-            $0.found.answering = Set(others.map(\.peerURL))
+            $0.found.responding = Set(others.map(\.peerURL))
         }
     }
 

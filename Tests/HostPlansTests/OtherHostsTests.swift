@@ -47,7 +47,7 @@ import Testing
         invitation.names = ["pi1"]
         let copy = ModelHost.single.changed {
             ($0.found.hostName, $0.found.addresses) = ("pi9", ["10.0.0.9"])
-            $0.found.answering = [ModelHost.partner.peerURL]
+            $0.found.responding = [ModelHost.partner.peerURL]
         }
         let plan = try HostPlan.join(invitation, SetupRequest(), on: copy.found)
         #expect(plan.steps.first == .tryJoin(token: invitation.token, name: "pi9", peerURL: "https://10.0.0.9:2380"))
@@ -58,19 +58,19 @@ import Testing
             try HostPlan.invite(replacing: "pi2", address: nil, seconds: 60, on: host.found).question
         }
         #expect(try question(Self.member) == "Replace pi2 anyway?")
-        #expect(try question(Self.member.changed { $0.found.answering = [ModelHost.third.peerURL] }) == nil)
+        #expect(try question(Self.member.changed { $0.found.responding = [ModelHost.third.peerURL] }) == nil)
     }
 
     @Test func restoreShowsItsPlanAndTheSilentMembersFirst() throws {
         var backup = BackupFacts()
         backup.location = HostPath.localBackups
-        let one = Self.member.changed { $0.found.answering = [ModelHost.partner.peerURL] }
+        let one = Self.member.changed { $0.found.responding = [ModelHost.partner.peerURL] }
         let refusal = #expect(throws: PlanRefusal.self) {
             try HostPlan.restore(RestoreRequest(), from: backup, on: one.found)
         }
         #expect(words(refusal?.summary).contains("given up") && words(refusal?.summary).contains("silent   pi3."))
 
-        let none = Self.member.changed { $0.found.answering = [] }
+        let none = Self.member.changed { $0.found.responding = [] }
         let plan = try HostPlan.restore(RestoreRequest(), from: backup, on: none.found)
         #expect(words(plan.summary).contains("until they reach this host"))
         let claim = Step.claimRestore(against: [ModelHost.partner.peerURL, ModelHost.third.peerURL])

@@ -76,10 +76,10 @@ struct Situation: Sendable, CustomTestStringConvertible {
     static let oneOfTwo = ModelHost.member(beside: [ModelHost.partner]).changed {
         $0.found.store?.hasQuorum = false
         $0.found.store?.contents = nil
-        $0.found.answering = []
+        $0.found.responding = []
     }
     static let oneOfThree = oneOfTwo.changed { $0.found.store?.others.append(ModelHost.third) }
-    static let invited = ModelHost.bare.changed { $0.found.answering = [ModelHost.partner.peerURL] }
+    static let invited = ModelHost.bare.changed { $0.found.responding = [ModelHost.partner.peerURL] }
     static let joined = End(
         served: "cluster theirs", token: "theirs", k3sFiles: [.k3sTLS, .k3sToken], peerURL: shared,
         recipients: "age1theirs")
@@ -157,7 +157,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         ),
         (Situation("join with a k3s", invited.changed { $0.installK3s(token: "own") }, .join), joined),
         (
-            Situation("join with old data", .single.changed { $0.found.answering = invited.found.answering }, .join),
+            Situation("join with old data", .single.changed { $0.found.responding = invited.found.responding }, .join),
             joined
         ),
         (
@@ -306,7 +306,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
     }
 
     @Test func aJoinAsksTheMembersBeforeItChangesAnything() throws {
-        let host = ModelHost.single.changed { $0.found.answering = Self.invited.found.answering }
+        let host = ModelHost.single.changed { $0.found.responding = Self.invited.found.responding }
         let first = try Situation("", host, .join).plan(on: host.found).steps.first
         #expect(first == .tryJoin(token: "martlet1.token", name: "pi1", peerURL: "https://10.0.0.1:2380"))
     }
@@ -414,7 +414,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
         (Situation("invite without a majority", oneOfTwo, .invite()), "no majority"),
         (
             Situation(
-                "the other of two runs", oneOfTwo.changed { $0.found.answering = invited.found.answering },
+                "the other of two runs", oneOfTwo.changed { $0.found.responding = invited.found.responding },
                 .invite(replacing: "pi2")),
             "no majority"
         ),
@@ -443,7 +443,7 @@ struct Situation: Sendable, CustomTestStringConvertible {
             Situation(
                 "leave beside a dead member",
                 .member(beside: [ModelHost.partner, ModelHost.third]).changed {
-                    $0.found.answering = invited.found.answering
+                    $0.found.responding = invited.found.responding
                 }, .leave), "pi3 cannot vote"
         ),
     ]

@@ -66,7 +66,7 @@ import Testing
     @Test func savedFlagsServeNoOtherCommand() throws {
         let situation = Situation("", .onSQLite, .setup { $0.backupLocation = "/mnt/first" })
         var host = try #require(try interruptions(of: situation).first)
-        host.found.answering = [ModelHost.partner.peerURL]
+        host.found.responding = [ModelHost.partner.peerURL]
         let joined = host.after { try .join(ModelHost.invitation, SetupRequest(), on: $0) }
         #expect(joined.found.record?.backupLocation == "/mnt/nas/martlet")
         #expect(host.after { try .leave(on: $0) }.found.files[.request] == nil)
@@ -117,7 +117,7 @@ import Testing
         let grown = EtcdTests.moved.after { try .invite(replacing: nil, address: nil, seconds: 60, on: $0) }
         let member = grown.changed {
             $0.found.store?.others = [ModelHost.partner]
-            $0.found.answering = [ModelHost.partner.peerURL]
+            $0.found.responding = [ModelHost.partner.peerURL]
         }
         let end = try words(Situation("", member, .leave)).end
         #expect(end.contains("enable --now k3s") && end.contains("Only if this host leaves permanently"))

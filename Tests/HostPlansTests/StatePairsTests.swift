@@ -45,7 +45,7 @@ import Testing
     func pair(_ index: Int) {
         let (name, command) = Self.commands[index]
         for var start in Self.hosts {
-            if name == "join" { start.found.answering.insert(ModelHost.partner.peerURL) }
+            if name == "join" { start.found.responding.insert(ModelHost.partner.peerURL) }
             let note: Comment = "\(name) in \(start.found.state)"
             let plan: HostPlan
             do { plan = try Situation("", start, command).plan(on: start.found) } catch {
@@ -87,7 +87,7 @@ import Testing
 
     @Test func theDoctorsCheckIsThatOfARestore() throws {
         for host in [ModelHost.single, EtcdTests.moved, .member(beside: [ModelHost.partner])] {
-            try host.changed { $0.found.answering = [] }.found.checkRestore()
+            try host.changed { $0.found.responding = [] }.found.checkRestore()
         }
         let renamed = ModelHost.single.changed {
             $0.found.handMade = [("/etc/default/martlet", Settings([Settings.name: "my pi"]))]

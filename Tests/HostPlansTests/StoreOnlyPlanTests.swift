@@ -58,7 +58,7 @@ import Testing
         _ = try HostPlan.join(
             Self.invitation, SetupRequest(),
             on: PlanTableTests.invited.changed { $0.found.installed.insert(.k3sAgent) }.found)
-        let server = ModelHost.single.changed { $0.found.answering = [Self.server.peerURL] }
+        let server = ModelHost.single.changed { $0.found.responding = [Self.server.peerURL] }
         #expect(throws: PlanRefusal.self) { try HostPlan.join(Self.invitation, SetupRequest(), on: server.found) }
         var backups = SetupRequest()
         backups.backupLocation = "/mnt/nas"
@@ -102,7 +102,7 @@ import Testing
         #expect(steps.contains(.removeMember(1, through: ["https://10.0.0.2:2379"])))
         // The other server and the store-only member are no cluster to leave behind.
         #expect(throws: PlanRefusal.self) {
-            try HostPlan.leave(on: host.changed { $0.found.answering = [Self.nas.peerURL] }.found)
+            try HostPlan.leave(on: host.changed { $0.found.responding = [Self.nas.peerURL] }.found)
         }
         let third = try HostPlan.leave(on: ModelHost.member(beside: [Self.server, ModelHost.third, Self.nas]).found)
         #expect(!third.steps.contains { if case .removeStoreOnly = $0 { true } else { false } })

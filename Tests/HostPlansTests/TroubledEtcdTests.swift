@@ -48,7 +48,7 @@ import Testing
                 $0.found.addresses.append("100.64.0.1")
                 $0.found.k3s.etcd?.ownAddress = "100.64.0.1"
                 $0.found.k3s.interfaceAddress = isInSettings ? "100.64.0.1" : nil
-                $0.found.answering = [ModelHost.partner.peerURL]
+                $0.found.responding = [ModelHost.partner.peerURL]
             }
         }
         let first = overVPN(EtcdTests.shrunk).after { try .setup(SetupRequest(), on: $0) }

@@ -83,7 +83,7 @@ package struct ClusterCheck {
             return examination.findings
         }
         var verdict = Verdict(
-            subject: "Cluster \(cluster.id): \(cluster.answering) of \(cluster.members.count) members answer.",
+            subject: "Cluster \(cluster.id): \(cluster.responding) of \(cluster.members.count) members answer.",
             findings: findings(nil), notChecked: sight.notChecked)
         // Reading all keys is worth its cost only to explain a full store.
         if verdict.findings.contains(where: { $0.isOf(.quota) }) {
@@ -93,14 +93,14 @@ package struct ClusterCheck {
         }
         // Without a leader, reads would only wait for their timeout.
         verdict.coverage.isWhole = !verdict.findings.contains { $0.isOf(.quorumLost) || $0.isOf(.noLeader) }
-        verdict.coverage.silentNames = cluster.members.filter { !$0.answers }.map(\.title)
+        verdict.coverage.silentNames = cluster.members.filter { !$0.responds }.map(\.title)
         if verdict.coverage.isWhole {
             do { try await checkKubernetes(sight, &verdict) } catch {
                 let rules = [ObjectCheck.rule] + VolatileCheck.rules + HostChecks.rules
                 verdict.skip(rules, "whether an API server can decode its objects (\(error))")
             }
         }
-        for member in cluster.members where member.answers && member.report == nil {
+        for member in cluster.members where member.responds && member.report == nil {
             verdict.notChecked.append("\(member.name), which has no console")
         }
         return verdict
@@ -108,7 +108,7 @@ package struct ClusterCheck {
 
     /// The IDs of the silent members whose host takes connections at k3s' port, and none at the peer port.
     private func respondingServers(ofSilentMembersIn cluster: ClusterReport) async -> [String] {
-        let silent = cluster.members.filter { !$0.answers && !$0.isStoreOnly }
+        let silent = cluster.members.filter { !$0.responds && !$0.isStoreOnly }
         guard !silent.isEmpty, host?.record != nil, let k3s = host?.k3s else { return [] }
         let port = k3s.setting("https-listen-port").flatMap { Int($0.value) } ?? 6443
         var found: [String] = []
@@ -157,10 +157,10 @@ package struct ClusterCheck {
                 if error.message.hasPrefix(PeerRepair.answer) { repairs.append(repairing(error.message)) }
             }
             guard let cluster = report else { continue }
-            if cluster.answering > best?.cluster.answering ?? 0 {
+            if cluster.responding > best?.cluster.responding ?? 0 {
                 best = Sight(cluster: cluster, client: client, isFromConsole: true)
             }
-            if cluster.answering > cluster.members.count / 2 { break }
+            if cluster.responding > cluster.members.count / 2 { break }
         }
         return best
     }
@@ -175,7 +175,7 @@ package struct ClusterCheck {
     private func askMembers(_ sampler: ClusterSampler) async throws(CommandError) -> Sight {
         let asked = Date().timeIntervalSince1970
         let samples = try await sampler.sample().members
-        let answered = Date().timeIntervalSince1970
+        let responded = Date().timeIntervalSince1970
         guard let status = samples.compactMap(\.status).first else {
             throw .failure("no member responds on its advertised client URL: \(samples.first?.error ?? "")")
         }
@@ -192,16 +192,16 @@ package struct ClusterCheck {
             if let role = listed.first(where: { $0.id == sample.member.id }) {
                 (member.isStoreOnly, member.isContainer) = (role.isStoreOnly, role.isContainer)
             }
-            (member.answers, member.report) = (sample.report != nil, sample.report)
+            (member.responds, member.report) = (sample.report != nil, sample.report)
             if sample.syncs != nil {
                 member.report?.store.leases = leases ?? 0
-            } else if member.answers {
+            } else if member.responds {
                 sight.notChecked.append("disk, watches, leases and compactions of \(name) (no /metrics)")
             }
             if let time = sample.report?.time, time > 0 {
                 // An HTTP date is rounded down to a second.
-                member.compareClock(time, asked: asked - 1, answered: answered)
-            } else if member.answers {
+                member.compareClock(time, asked: asked - 1, responded: responded)
+            } else if member.responds {
                 sight.notChecked.append("the clock of \(name)")
             }
             sight.cluster.members.append(member)
@@ -238,5 +238,5 @@ package struct ClusterCheck {
 }
 
 extension ClusterReport {
-    fileprivate var answering: Int { members.count(where: \.answers) }
+    fileprivate var responding: Int { members.count(where: \.responds) }
 }

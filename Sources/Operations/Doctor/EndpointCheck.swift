@@ -78,8 +78,8 @@ enum EndpointCheck {
         } catch {
             if error.isLasting || error.message.hasSuffix(": timed out") { return error.message }
             // A metrics URL serves only HTTP/1.1.
-            let answer = try? await HTTPClient.send(.init("/version"), to: endpoint, tls: tls, timeout: timeout)
-            return answer == nil ? error.message : nil
+            let response = try? await HTTPClient.send(.init("/version"), to: endpoint, tls: tls, timeout: timeout)
+            return response == nil ? error.message : nil
         }
     }
 }

@@ -14,12 +14,12 @@ extension EtcdClient {
     ) async throws(ClientError) -> Response? {
         var request = HTTPClient.Request("/console/api/" + target)
         request.headers = [("Sec-Martlet-Tool", "martletctl")]
-        let answer = try await send(request, timeout: timeout ?? configuration.requestTimeout)
-        if answer.status == 404 { return nil }
-        guard answer.status == 200 else {
-            throw ClientError(.unavailable, String(answer.text.prefix(200).prefix { !$0.isNewline }))
+        let response = try await send(request, timeout: timeout ?? configuration.requestTimeout)
+        if response.status == 404 { return nil }
+        guard response.status == 200 else {
+            throw ClientError(.unavailable, String(response.text.prefix(200).prefix { !$0.isNewline }))
         }
-        do { return try Response(json: answer.body) } catch {
+        do { return try Response(json: response.body) } catch {
             throw ClientError(.internal, "the console's response cannot be read: \(error)")
         }
     }

@@ -29,15 +29,15 @@ extension MemberReport {
     }
 
     /// Adds the figures of `/metrics`. Its percentiles cover the time since the member's start.
-    mutating func add(metrics answer: HTTPClient.Response) {
-        let page = answer.text
+    mutating func add(metrics response: HTTPClient.Response) {
+        let page = response.text
         let lines = page.split(separator: "\n")
         func value(_ name: String) -> Int? {
             let line = lines.first { $0.hasPrefix(name + " ") }
             return line.flatMap { Double($0.dropFirst(name.count + 1)) }.flatMap { Int(exactly: abs($0).rounded()) }
         }
         startTime = Double(value("process_start_time_seconds") ?? 0)
-        time = Self.date(of: answer) ?? 0
+        time = Self.date(of: response) ?? 0
         store.keys = value("etcd_debugging_mvcc_keys_total") ?? 0
         store.compactRevision = value("etcd_debugging_mvcc_compact_revision") ?? store.revision
         store.compactionTime = value("etcd_debugging_mvcc_db_compaction_last").map(Double.init) ?? time
@@ -57,8 +57,8 @@ extension MemberReport {
     }
 
     /// The time of a header such as `Date: Sun, 06 Nov 1994 08:49:37 GMT`.
-    private static func date(of answer: HTTPClient.Response) -> Double? {
-        let words = answer.headers.first { $0.name == "date" }?.value.split { $0 == " " || $0 == ":" } ?? []
+    private static func date(of response: HTTPClient.Response) -> Double? {
+        let words = response.headers.first { $0.name == "date" }?.value.split { $0 == " " || $0 == ":" } ?? []
         let numbers = words.compactMap { UInt16($0).map(Int32.init) }
         let months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(separator: " ")
         guard numbers.count == 5, let month = months.firstIndex(of: words[2]) else { return nil }

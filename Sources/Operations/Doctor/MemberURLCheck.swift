@@ -17,7 +17,7 @@ struct MemberURLCheck {
         // A loopback URL means the member's machine, which is this one only if the endpoints say so.
         let isLocal = global.namesThisMachine
         var dials: [(url: String, failure: Task<String?, Never>)] = []
-        for text in cluster.members.filter(\.answers).flatMap({ $0.clientURLs + $0.peerURLs }) {
+        for text in cluster.members.filter(\.responds).flatMap({ $0.clientURLs + $0.peerURLs }) {
             guard let url = try? ServerURL(text), url.host != nil, isLocal || !url.isLoopback else { continue }
             let loop = global.eventLoops.next()
             dials.append((text, Task { await Self.failure(of: url, on: loop, timeout: timeout) }))

@@ -7,18 +7,18 @@ extension EtcdClient {
     /// Asks the cluster's CA for a token or a certificate.
     package func issue(_ what: String, for ttl: GoDuration, _ query: String = "") async throws -> String {
         let target = "/martlet/\(what)?seconds=\(ttl.nanoseconds / 1_000_000_000)\(query)"
-        let answer = try await send(
+        let response = try await send(
             HTTPClient.Request(method: "POST", target, body: []), timeout: configuration.requestTimeout)
         // A port with TLS answers plain HTTP with this text. A gRPC call fails there with the address and advice.
-        if answer.status == 400, answer.text.hasPrefix("Client sent an HTTP request") { _ = try await status() }
-        if answer.status == 404 {
+        if response.status == 400, response.text.hasPrefix("Client sent an HTTP request") { _ = try await status() }
+        if response.status == 404 {
             throw CommandError.failure(
                 "the cluster has no join tokens: it was not started with --cluster-init. In such a cluster, add "
                     + "members with `martletctl member add`, and issue certificates yourself")
         }
-        guard answer.status == 200 else {
-            throw CommandError.failure(String(answer.text.prefix(300).prefix { !$0.isNewline }))
+        guard response.status == 200 else {
+            throw CommandError.failure(String(response.text.prefix(300).prefix { !$0.isNewline }))
         }
-        return answer.text
+        return response.text
     }
 }

@@ -41,7 +41,7 @@ package enum EtcdInspector {
         }
         let endpoints = (host.running.contains(.k3s) ? [ownEndpoint] : []) + etcd.others.map(\.clientURL)
         var served: [String] = []
-        for endpoint in endpoints where HostNetwork.answering([endpoint]).contains(endpoint) {
+        for endpoint in endpoints where HostNetwork.responding([endpoint]).contains(endpoint) {
             // This read needs a majority.
             let count = try? await withClient([endpoint], of: layout) { try await $0.count(prefix: nodes) }
             if count != nil { served.append(endpoint) }
@@ -54,7 +54,7 @@ package enum EtcdInspector {
             } catch { etcd.problem = "\(error)" }
         }
         etcd.silent = etcd.others.filter { !served.contains($0.clientURL) }.map(\.id)
-        let reached = HostNetwork.answering(etcd.others.filter { !etcd.silent.contains($0.id) }.map(\.peerURL))
+        let reached = HostNetwork.responding(etcd.others.filter { !etcd.silent.contains($0.id) }.map(\.peerURL))
         etcd.unreached = etcd.others.filter { !reached.contains($0.peerURL) }.map(\.id)
         etcd.whereabouts = await whereabouts(of: etcd, layout)
         let member = HostFiles.resolved(layout.etcd) + "/member"

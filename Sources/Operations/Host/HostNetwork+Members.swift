@@ -10,7 +10,7 @@ extension HostNetwork {
     package static func respondingMembers(
         _ urls: [String], rootFile: String = StoreConnector.keyDirectory + "peer-ca.crt"
     ) async -> Set<String> {
-        var found: Set<String> = answering(urls)
+        var found: Set<String> = responding(urls)
         for url in found where await showsOtherCA(at: url, rootFile: rootFile) { found.remove(url) }
         return found
     }

@@ -44,7 +44,7 @@ package enum HostNetwork {
     }
 
     /// The URLs at which something takes a connection.
-    package static func answering(_ urls: [String]) -> Set<String> {
+    package static func responding(_ urls: [String]) -> Set<String> {
         Set(urls).filter { url in
             guard let host = MemberURL.host(of: url), let port = url.split(separator: ":").last.flatMap({ Int($0) })
             else { return false }

@@ -46,7 +46,7 @@ package enum StoreInspector {
         for url in peers where !members.contains(where: { $0.peerURL == url }) {
             store.others.append(StoreFacts.Member(id: 0, name: "", peerURL: url))
         }
-        let endpoints = HostNetwork.answering(store.others.map(\.peerURL)).compactMap(MemberURL.client)
+        let endpoints = HostNetwork.responding(store.others.map(\.peerURL)).compactMap(MemberURL.client)
         if !endpoints.isEmpty, ownID != 0,
             let list = try? await StoreConnector.withClient(endpoints, { try await $0.memberList() })
         {
@@ -59,7 +59,7 @@ package enum StoreInspector {
     /// Asks the other servers that respond for their versions.
     package static func addReleases(to host: inout HostFacts) async {
         for (index, other) in (host.store?.others ?? []).enumerated()
-        where !other.isStoreOnly && host.answering.contains(other.peerURL) {
+        where !other.isStoreOnly && host.responding.contains(other.peerURL) {
             let endpoints: [String] = [MemberURL.client(ofPeer: other.peerURL)].compactMap { $0 }
             let text: String? = try? await StoreConnector.withClient(endpoints) {
                 try await $0.send(HTTPClient.Request("/version"), timeout: .seconds(10)).text

@@ -66,7 +66,7 @@ package struct HostCommand {
     ) async throws {
         try lock()
         var host = try await HostInspector.findings()
-        host.answering = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
+        host.responding = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         if isStoreOnly || name != nil { await StoreInspector.addReleases(to: &host) }
         let plan = try HostPlan.invite(
             replacing: name, address: address, seconds: seconds, electionTimers: electionTimers,
@@ -82,7 +82,7 @@ package struct HostCommand {
 
     private func join(_ invitation: Invitation, _ request: SetupRequest) async throws {
         var host = try await HostInspector.findings(directories: [invitation.settings[Settings.location]])
-        host.answering = HostNetwork.answering(invitation.peerURLs)
+        host.responding = HostNetwork.responding(invitation.peerURLs)
         try HostInspector.addFiles(of: invitation.server, to: &host)
         try await execute(try HostPlan.join(invitation, request, on: host), on: host)
     }
@@ -93,7 +93,7 @@ package struct HostCommand {
         try host.checkNotStoreOnly()
         let backup = try BackupInspector.findings(request, on: host)
         try Self.addFindings(for: backup, to: &host)
-        host.answering = HostNetwork.answering(host.otherMembers(besides: backup).map(\.peerURL))
+        host.responding = HostNetwork.responding(host.otherMembers(besides: backup).map(\.peerURL))
         let plan: HostPlan
         do throws(PlanRefusal) { plan = try HostPlan.restore(request, from: backup, on: host) } catch {
             Self.show(error.summary)
@@ -134,7 +134,7 @@ package struct HostCommand {
     package func leave(to datastore: K3sDatastore?) async throws {
         try lock()
         var host = try await HostInspector.findings(readsStoppedStore: true)
-        host.answering = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
+        host.responding = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         try await execute(try HostPlan.leave(to: datastore, on: host), on: host)
     }
 
@@ -156,11 +156,11 @@ package struct HostCommand {
             return
         }
         if let question = plan.question, !isAgreed || plan.needsPerson {
-            guard let answer = isAgreed ? nil : Self.ask(question) else {
+            guard let isConfirmed = isAgreed ? nil : Self.ask(question) else {
                 let remedy = plan.needsPerson ? "give --yes and --history" : "give --yes"
                 throw CommandError.failure("nothing was changed: confirm the plan on a terminal, or \(remedy)")
             }
-            guard answer else { throw CommandError.failure("nothing was changed") }
+            guard isConfirmed else { throw CommandError.failure("nothing was changed") }
         }
         if !plan.summary.isEmpty { Line("", "").print() }
         // A terminal that goes away, as when the network changes, must not leave k3s stopped.

@@ -20,9 +20,9 @@ extension StepRunner {
         anonymous.insecureSkipVerify = true
         for (url, tls) in [("http://localhost:2379", nil), ("https://localhost:2379", anonymous)] {
             guard let endpoint = Endpoint(url),
-                let answer = try? await HTTPClient.send(
+                let response = try? await HTTPClient.send(
                     HTTPClient.Request("/version"), to: endpoint, tls: tls, timeout: .seconds(10)),
-                answer.status == 200
+                response.status == 200
             else { continue }
             throw CommandError.failure("\(url) responds to clients without a certificate: see `systemctl cat martlet`")
         }

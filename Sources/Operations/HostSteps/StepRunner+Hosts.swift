@@ -28,11 +28,11 @@ extension StepRunner {
         heldPorts += HostNetwork.listen(port: Self.peerPort)
         onFailure { [self] in releasePorts() }
         // The backup may list this host under a name that only the resolver knows.
-        let hosts = HostNetwork.answering(peerURLs).compactMap(MemberURL.host)
-        let answering = hosts.filter { !HostNetwork.leadsHere($0) }.sorted()
-        guard !answering.isEmpty else { return }
+        let hosts = HostNetwork.responding(peerURLs).compactMap(MemberURL.host)
+        let responding = hosts.filter { !HostNetwork.leadsHere($0) }.sorted()
+        guard !responding.isEmpty else { return }
         throw CommandError.failure(
-            "\(answering.joined(separator: " and ")) is being restored too, or has started its member. Restore only one "
+            "\(responding.joined(separator: " and ")) is being restored too, or has started its member. Restore only one "
                 + "host, and add the others with `martletctl invite`")
     }
 

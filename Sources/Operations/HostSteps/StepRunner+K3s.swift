@@ -38,7 +38,7 @@ extension StepRunner {
     private func awaitK3s(_ k3s: K3sFacts) async throws -> String {
         var problem = "it has not started"
         let restartsBefore = try UnitState(.k3s).restartCount
-        let answer: String?? = try await poll(forSeconds: Self.k3sSeconds) {
+        let response: String?? = try await poll(forSeconds: Self.k3sSeconds) {
             let state = try UnitState(.k3s)
             if state.restartCount >= restartsBefore + Self.k3sRestartsMax || state.hasEnded && !state.isRunning {
                 problem = "it does not stay up"
@@ -51,7 +51,7 @@ extension StepRunner {
             }
             return nil
         }
-        if let uid = answer ?? nil { return uid }
+        if let uid = response ?? nil { return uid }
         let log = try UnitState.reason(of: .k3s, since: beginning)
         throw CommandError.failure("\(problem). `journalctl -u k3s` ends with:\n\(log)")
     }

@@ -100,8 +100,8 @@ package final class Monitor: Sendable {
         loop.flatSubmit { [self] in
             if let running = state.value.cluster { return running }
             let cluster = source.membership()
-            let answers = cluster.members.map { observe($0, isOwn: $0.id == cluster.observer) }
-            let result = EventLoopFuture.whenAllSucceed(answers, on: loop).map { members in
+            let observations = cluster.members.map { observe($0, isOwn: $0.id == cluster.observer) }
+            let result = EventLoopFuture.whenAllSucceed(observations, on: loop).map { members in
                 var cluster = cluster
                 cluster.members = members.sorted { $0.name < $1.name }
                 return cluster
@@ -114,12 +114,12 @@ package final class Monitor: Sendable {
 
     private func observe(_ member: ObservedMember, isOwn: Bool) -> EventLoopFuture<ObservedMember> {
         let asked = source.wallTime
-        let answer = isOwn ? self.member().map { Bytes($0.json) } : source.ask(member.id, on: loop)
-        return answer.map { [source] bytes in
+        let response = isOwn ? self.member().map { Bytes($0.json) } : source.ask(member.id, on: loop)
+        return response.map { [source] bytes in
             var member = member
-            member.answers = bytes != nil
+            member.responds = bytes != nil
             member.report = bytes.flatMap { try? MemberReport(json: $0.array) }
-            if let time = member.report?.time { member.compareClock(time, asked: asked, answered: source.wallTime) }
+            if let time = member.report?.time { member.compareClock(time, asked: asked, responded: source.wallTime) }
             return member
         }
     }

@@ -59,16 +59,16 @@ package struct Receiver {
     }
 
     private func send(_ request: HTTPClient.Request) async throws(CommandError) {
-        let answer: HTTPClient.Response
+        let response: HTTPClient.Response
         do throws(ClientError) {
-            answer = try await HTTPClient.send(request, to: endpoint, timeout: Self.timeout)
+            response = try await HTTPClient.send(request, to: endpoint, timeout: Self.timeout)
         } catch { throw CommandError(.badConnection, "\(flag): cannot reach \(endpoint): \(error)") }
         // Healthchecks answers so for a check that does not exist.
-        if answer.text.trimmed == "OK (not found)" {
+        if response.text.trimmed == "OK (not found)" {
             throw CommandError(
                 .badConnection, "\(flag): \(endpoint) responds \"OK (not found)\": it does not know this URL")
         }
-        let status = answer.status
+        let status = response.status
         guard (200..<300).contains(status) else {
             let hint = (300..<400).contains(status) ? ": give the URL to which it redirects" : ""
             throw CommandError(.badConnection, "\(flag): \(endpoint) responds with the status \(status)\(hint)")

@@ -35,7 +35,7 @@ extension HostPlan {
         var after = host
         var forcing: [Step] = []
         if !store.hasQuorum, !store.others.isEmpty {
-            if let old = lost.first(where: { host.answering.contains($0.peerURL) }) {
+            if let old = lost.first(where: { host.responding.contains($0.peerURL) }) {
                 throw PlanRefusal(
                     "the cluster has no majority, although \(old.title) responds: `martletctl doctor` shows the cause"
                 )
@@ -72,7 +72,7 @@ extension HostPlan {
                     "if only this host is cut off, \(names) still accept writes, and all those writes are lost")
             }
             plan.question = "Continue?"
-        } else if let old = lost.first, host.answering.contains(old.peerURL) {
+        } else if let old = lost.first, host.responding.contains(old.peerURL) {
             plan.tell("store", "\(old.title) responds. It is removed, and stops, when its replacement has joined")
             plan.question = "Replace \(old.title) anyway?"
         }

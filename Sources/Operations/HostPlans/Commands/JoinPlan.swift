@@ -119,7 +119,7 @@ extension HostPlan {
                 "the cluster has a member named \(member.name). Give this one another --name, or use the join code "
                     + "from `martletctl invite --replace \(member.name)`")
         }
-        guard invitation.peerURLs.contains(where: host.answering.contains) else {
+        guard invitation.peerURLs.contains(where: host.responding.contains) else {
             let urls = invitation.peerURLs.joined(separator: ", ")
             throw PlanRefusal("no member responds at \(urls): open the ports 2379 and 2380 between the hosts")
         }

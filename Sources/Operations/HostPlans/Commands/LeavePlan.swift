@@ -90,7 +90,7 @@ extension HostPlan {
                     + "`martletctl setup` first")
         }
         let voters = store.others.filter { !$0.isLearner }
-        let up = voters.filter { host.answering.contains($0.peerURL) }
+        let up = voters.filter { host.responding.contains($0.peerURL) }
         guard store.hasQuorum, up.count > voters.count / 2 else {
             let silent = store.others.filter { !up.contains($0) }.map(\.title).joined(separator: ", ")
             throw PlanRefusal(

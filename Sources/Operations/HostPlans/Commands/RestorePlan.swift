@@ -146,7 +146,7 @@ extension HostPlan {
     private mutating func describe(_ others: [StoreFacts.Member], _ request: RestoreRequest, on host: HostFacts)
         throws(PlanRefusal)
     {
-        let running = others.filter { host.answering.contains($0.peerURL) }.map(\.title).distinct
+        let running = others.filter { host.responding.contains($0.peerURL) }.map(\.title).distinct
         let silent = others.map(\.title).distinct.filter { !running.contains($0) }.joined(separator: " and ")
         // Only this member's old key proves the restore to the others.
         let stopsThem = !request.ignoresMembers && host.store?.isEnrolled == true && host.hasOwnSettings

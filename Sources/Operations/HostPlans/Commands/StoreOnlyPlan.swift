@@ -158,7 +158,7 @@ extension HostPlan {
         try host.checkHandMadeSettings()
         var plan = HostPlan()
         let servers: [StoreFacts.Member] = host.store?.others.filter { !$0.isLearner } ?? []
-        let up: [StoreFacts.Member] = servers.filter { host.answering.contains($0.peerURL) }
+        let up: [StoreFacts.Member] = servers.filter { host.responding.contains($0.peerURL) }
         if host.state.progress != .left, let store = host.store, let own = store.own, !store.isCopy {
             plan.question = "Continue?"
             if store.hasQuorum {

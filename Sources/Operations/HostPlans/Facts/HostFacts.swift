@@ -35,7 +35,7 @@ package struct HostFacts: Sendable {
     /// The backup folders that the command may choose, by their paths.
     package var directories: [String: DirectoryFacts] = [:]
     /// The peer URLs of other members at which something listens.
-    package var answering: Set<String> = []
+    package var responding: Set<String> = []
     /// Those of Martlet's ports that another program holds.
     package var takenPorts: [Int] = []
     package var hasSQLiteLibrary = true

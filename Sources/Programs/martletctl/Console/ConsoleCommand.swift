@@ -43,14 +43,14 @@ struct ConsoleCommand: AsyncParsableCommand {
     }
 
     private static func checkConsole(_ client: EtcdClient) async throws {
-        let answer = try await client.send(
+        let response = try await client.send(
             ConsoleRelay.request("GET", "/console/"), timeout: client.configuration.requestTimeout)
-        if answer.status == 200 { return }
+        if response.status == 200 { return }
         // A gRPC call fails with advice, if the port wants TLS.
-        if answer.status == 400 { _ = try await client.status() }
-        let reason = String(answer.text.prefix(200).prefix { !$0.isNewline })
+        if response.status == 400 { _ = try await client.status() }
+        let reason = String(response.text.prefix(200).prefix { !$0.isNewline })
         throw CommandError.failure(
-            answer.status == 404 ? "the endpoint has no console: it is etcd, or has --enable-console=false" : reason)
+            response.status == 404 ? "the endpoint has no console: it is etcd, or has --enable-console=false" : reason)
     }
 }
 

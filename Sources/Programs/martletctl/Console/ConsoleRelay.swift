@@ -59,10 +59,10 @@ final class ConsoleRelay: HTTPResponder {
 
     private static func respond(_ request: HTTPClient.Request, _ client: EtcdClient) async -> HTTPResponse {
         do throws(ClientError) {
-            let answer = try await client.send(request, timeout: timeout)
+            let response = try await client.send(request, timeout: timeout)
             return HTTPResponse(
-                status: answer.status, headers: answer.headers.filter { !connectionHeaders.contains($0.name) },
-                body: ByteBuffer(bytes: answer.body))
+                status: response.status, headers: response.headers.filter { !connectionHeaders.contains($0.name) },
+                body: ByteBuffer(bytes: response.body))
         } catch { return HTTPResponse(status: 502, text: "The member does not respond: \(error)\n") }
     }
 }

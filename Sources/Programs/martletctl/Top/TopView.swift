@@ -44,17 +44,19 @@ package struct TopView: Sendable {
     }
 
     private var summary: String {
-        let answering = now.members.filter { $0.status != nil }
+        let responding = now.members.filter { $0.status != nil }
         let voters = now.members.filter { !$0.member.isLearner }
         let votersUp = voters.count { $0.status != nil }
-        let cluster = answering.first.map { ($0.status?.header.clusterID ?? 0).hex() } ?? "unknown"
-        var parts = ["cluster \(cluster)", Self.count(now.members.count, "member") + ", \(answering.count) responding"]
+        let cluster = responding.first.map { ($0.status?.header.clusterID ?? 0).hex() } ?? "unknown"
+        var parts = [
+            "cluster \(cluster)", Self.count(now.members.count, "member") + ", \(responding.count) responding",
+        ]
         if let leader = now.leader {
             parts.append("leader \(Self.name(leader.member)), term \(leader.status?.raftTerm ?? 0)")
         } else {
             parts.append("no leader")
         }
-        if let revision = answering.compactMap({ $0.status?.header.revision }).max() {
+        if let revision = responding.compactMap({ $0.status?.header.revision }).max() {
             parts.append("revision \(revision)")
         }
         if votersUp < voters.count / 2 + 1 { parts.append("NO QUORUM ANSWERS") }

@@ -40,7 +40,7 @@ package struct ObservedMember: Report {
     /// The URLs that the cluster records.
     package var peerURLs: [String] = []
     package var clientURLs: [String] = []
-    package var answers = false
+    package var responds = false
     /// The member's clock minus the observer's.
     package var clockOffsetSeconds: Double?
     /// The largest possible error of the offset.
@@ -60,11 +60,11 @@ package struct ObservedMember: Report {
 
     package var title: String { name.isEmpty ? id : name }
 
-    /// Estimates the offset of the member's clock. `asked` and `answered` are the observer's times of request and
+    /// Estimates the offset of the member's clock. `asked` and `responded` are the observer's times of request and
     /// response.
-    package mutating func compareClock(_ time: Double, asked: Double, answered: Double) {
-        clockOffsetSeconds = time - (asked + answered) / 2
-        clockErrorSeconds = abs(answered - asked) / 2
+    package mutating func compareClock(_ time: Double, asked: Double, responded: Double) {
+        clockOffsetSeconds = time - (asked + responded) / 2
+        clockErrorSeconds = abs(responded - asked) / 2
     }
 
     package mutating func list(_ field: inout ReportFields) {
@@ -75,7 +75,7 @@ package struct ObservedMember: Report {
         field("isContainer", &isContainer)
         field("peerURLs", &peerURLs)
         field("clientURLs", &clientURLs)
-        field("answers", &answers)
+        field("answers", &responds)
         field("clockOffsetSeconds", &clockOffsetSeconds)
         field("clockErrorSeconds", &clockErrorSeconds)
         field("report", &report)

@@ -19,7 +19,7 @@ extension Examination {
                 if !$0.checkPeerURLs(member) { $0.checkPart(member, report) }
             }
         }
-        about(cluster.members.first { !$0.answers }) { $0.checkSilentMove() }
+        about(cluster.members.first { !$0.responds }) { $0.checkSilentMove() }
     }
 
     // MARK: Certificates
@@ -110,7 +110,7 @@ extension Examination {
 
     /// Finds a member that only the one with `--moved-members` reaches. Without a leader it cannot tell of its move.
     private mutating func checkSilentMove() {
-        let silent = cluster.members.filter { !$0.answers }
+        let silent = cluster.members.filter { !$0.responds }
         let known = cluster.members.flatMap { $0.peerURLs + ($0.report?.access.givenPeerURLs ?? []) }
         // A member that cannot connect to the silent one knows nothing of its address.
         let witnesses = cluster.members.compactMap(\.report).filter { report in
@@ -161,7 +161,7 @@ extension Examination {
     /// - Parameter failures: the reason for each such URL. `reached` has the URLs that took a connection.
     package mutating func checkRecordedURLs(failures: [String: String], reached: Set<String>) {
         let reachesClients = cluster.members.contains { $0.clientURLs.contains(where: reached.contains) }
-        for member in cluster.members where member.answers {
+        for member in cluster.members where member.responds {
             about(member) { $0.checkRecordedURLs(of: member, failures: failures, reachesClients: reachesClients) }
         }
     }

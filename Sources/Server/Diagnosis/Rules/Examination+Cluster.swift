@@ -2,19 +2,19 @@
 extension Examination {
     mutating func checkQuorum() {
         let voters = cluster.members.count { !$0.isLearner }
-        let answering = cluster.members.count { !$0.isLearner && $0.answers && $0.report?.isRecovering != true }
+        let responding = cluster.members.count { !$0.isLearner && $0.responds && $0.report?.isRecovering != true }
         let needed = voters / 2 + 1
         let silent = silentMembers
         let problem =
             silent.map { silent.count == 1 ? $0.titleWithRole : $0.title }.joined(separator: ", ")
             + (silent.count == 1 ? " does" : " do")
-            + " not respond; \(answering) of \(voters) voting members \(answering == 1 ? "is" : "are") left."
+            + " not respond; \(responding) of \(voters) voting members \(responding == 1 ? "is" : "are") left."
         let links = silent.compactMap { member in brokenLinks.first { $0.to.id == member.id } }
         let reasons =
             links.map { " " + $0.text }.joined()
             + silent.filter { silentBesideK3s.contains($0.id) }.map(Self.textOfFirstImage).joined()
         let refusal = links.first(where: \.isRefusal).map(advice)
-        guard answering >= needed else {
+        guard responding >= needed else {
             // If all members answer, the finding about their recovery says it all.
             if silent.isEmpty { return }
             // Going on alone beside a majority that is only cut off would lose the writes that it takes.
@@ -46,7 +46,7 @@ extension Examination {
                 remedy: "It serves again by itself. Look for disk errors on its host:",
                 command: "journalctl -k -n 100")
         } else if let first = silent.first {
-            let isAtRisk = answering == needed && answering < voters
+            let isAtRisk = responding == needed && responding < voters
             let isUnstarted = first.name.isEmpty
             let why = isAtRisk ? "One more failure stops all writes." : "The cluster has fewer copies of new writes."
             let remedy =

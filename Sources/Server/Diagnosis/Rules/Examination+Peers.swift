@@ -54,7 +54,7 @@ extension Examination {
 
     /// Finds two members that both answer the observer, but cannot connect to each other.
     mutating func checkLinks() {
-        guard let link = brokenLinks.first(where: { $0.to.answers }) else { return }
+        guard let link = brokenLinks.first(where: { $0.to.responds }) else { return }
         let (remedy, command) = advice(for: link)
         add(
             .warning, .peersApart, link.text, why: "If one of them leads, the other may get no writes.",

@@ -18,7 +18,7 @@ extension Examination {
         }
         for rival in report.start.rivals { addSplit(between: member, and: rival) }
         // A caller of the last minute may have joined this cluster since.
-        let peerURLs: [String] = cluster.members.filter(\.answers).flatMap(\.peerURLs)
+        let peerURLs: [String] = cluster.members.filter(\.responds).flatMap(\.peerURLs)
         for stranger in report.start.strangers {
             if stranger.split(separator: " ").contains(where: { peerURLs.contains(String($0)) }) { continue }
             add(

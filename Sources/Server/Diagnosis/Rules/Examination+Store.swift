@@ -5,7 +5,7 @@ extension Examination {
     mutating func checkCorruption(_ newest: MemberReport) {
         let named = newest.alarms.filter { $0.kind == "CORRUPT" }.map(\.member)
         let voters = cluster.members.filter { !$0.isLearner }
-        let hasSoundMajority = voters.count { $0.answers && !named.contains($0.id) } > voters.count / 2
+        let hasSoundMajority = voters.count { $0.responds && !named.contains($0.id) } > voters.count / 2
         for id in named {
             let member = cluster.members.first { $0.id == id }
             var remedy =

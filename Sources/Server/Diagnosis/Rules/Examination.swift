@@ -51,7 +51,7 @@ package struct Examination {
         }
         about(cluster.members.first { $0.report?.isCommitStalled == true }) { $0.checkReplication() }
         about(silentMembers.first) { $0.checkQuorum() }
-        about(brokenLinks.first { $0.to.answers }?.from) { $0.checkLinks() }
+        about(brokenLinks.first { $0.to.responds }?.from) { $0.checkLinks() }
         checkData()
         checkElections()
         checkClocks()
@@ -91,7 +91,7 @@ package struct Examination {
 
     /// The members that do not respond, servers first.
     var silentMembers: [ObservedMember] {
-        let silent: [ObservedMember] = cluster.members.filter { !$0.answers }
+        let silent: [ObservedMember] = cluster.members.filter { !$0.responds }
         return silent.filter { !$0.isStoreOnly } + silent.filter(\.isStoreOnly)
     }
 
