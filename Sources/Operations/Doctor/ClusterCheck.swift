@@ -184,7 +184,7 @@ package struct ClusterCheck {
         sight.notChecked = ["members' certificates, free disk space, backups, elections and most flags (no console)"]
         let leases = try? await sampler.seed.leaseLeases().leases.count
         if leases == nil { sight.notChecked.append("leases (no response)") }
-        let listed: [StoreFacts.Member] = (try? await sampler.seed.memberList(isLinearizable: false).findings) ?? []
+        let listed: [StoreFacts.Member] = (try? await sampler.seed.memberList(isLinearizable: false).facts) ?? []
         for sample in samples {
             let name = sample.member.name
             var member = ObservedMember(id: sample.member.id.hex(), name: name, isLearner: sample.member.isLearner)

@@ -21,7 +21,7 @@ package enum BackupDirectories {
         "Temporary Items", "aquota.",
     ]
 
-    package static func findings(_ path: String) -> DirectoryFacts {
+    package static func facts(_ path: String) -> DirectoryFacts {
         var directory = DirectoryFacts()
         let nearest = status(of: path) == nil ? parentDirectory(of: path) : path
         directory.problem = problemOfMount(at: path)

@@ -13,7 +13,7 @@ enum DiskInspector {
         "/home", "/root", "/usr", "/etc", "/boot", "/run", "/tmp", "/var/tmp", "/var/lib/rancher",
     ]
 
-    static func findings(_ layout: HostLayout) -> DiskFacts {
+    static func facts(_ layout: HostLayout) -> DiskFacts {
         var disks = DiskFacts()
         if let link = try? FileManager.default.destinationOfSymbolicLink(atPath: HostPath.data) {
             disks.isStoreTargetMissing = !HostFiles.exists(HostPath.data)

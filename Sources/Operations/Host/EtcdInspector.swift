@@ -10,7 +10,7 @@ import MartletSystemIO
 import MartletToolSupport
 import RemoteStore
 
-/// Collects the findings about k3s' embedded etcd: from its member, or else from its files and the other members.
+/// Collects the facts about k3s' embedded etcd: from its member, or else from its files and the other members.
 package enum EtcdInspector {
     package static let ownEndpoint = "https://127.0.0.1:2379"
     private static let nodes = "/registry/minions/"

@@ -10,13 +10,13 @@ import MartletKine
 import MartletPrimitives
 import MartletToolSupport
 
-/// Collects the findings about this host, and changes nothing.
+/// Collects the facts about this host, and changes nothing.
 package enum HostInspector {
     /// - Parameters:
     ///   - folders: The backup locations that the command's arguments name.
     ///   - key: The recovery file that they bring.
     ///   - readsStoppedStore: False for a command that may meet a damaged store, and does not keep its data.
-    package static func findings(
+    package static func facts(
         directories: [String?] = [], key: RecoveryFile? = nil, readsStoppedStore: Bool = false
     ) async throws -> HostFacts {
         var host = try files()
@@ -30,10 +30,10 @@ package enum HostInspector {
             if state.isActive { active.insert(unit) }
         }
         try addK3s(to: &host, serves: active.contains(.k3s))
-        host.disks = DiskInspector.findings(host.layout)
+        host.disks = DiskInspector.facts(host.layout)
         if host.k3s.etcd != nil { await EtcdInspector.add(to: &host) }
         if !host.disks.isStoreTargetMissing {
-            host.store = try await StoreInspector.findings(
+            host.store = try await StoreInspector.facts(
                 host.layout, isRunning: active.contains(.martlet), k3sTokens: host.k3sTokens + (key?.k3sTokens ?? []),
                 keys: host.allKeys + (key?.keys ?? []))
             if let store = host.store, await StoreInspector.isCopy(store) { host.store?.isCopy = true }
@@ -54,13 +54,13 @@ package enum HostInspector {
         let present = host.record?.backupLocation
         for case let path? in directories + [host.settings[Settings.location]].filter({ $0 != present })
         where path.hasPrefix("/") {
-            host.directories[path] = BackupDirectories.findings(path)
+            host.directories[path] = BackupDirectories.facts(path)
         }
         if let path = host.recoveryFile(.inheritance)?.settings[Settings.location], path.hasPrefix("/"),
             path != present,
             host.state.progress == .restored, host.directories[path] == nil
         {
-            host.directories[path] = BackupDirectories.findings(path)
+            host.directories[path] = BackupDirectories.facts(path)
             // Trouble with the next backups must not keep a restored cluster down.
             host.directories[path]?.problem = nil
         }
@@ -71,7 +71,7 @@ package enum HostInspector {
         return host
     }
 
-    /// The findings that need neither systemd nor the member.
+    /// The facts that need neither systemd nor the member.
     ///
     /// - Parameter root: stands before every path; empty except in tests.
     package static func files(root: String = "") throws -> HostFacts {
@@ -80,7 +80,7 @@ package enum HostInspector {
         host.hostName = HostNetwork.hostName
         host.addresses = HostNetwork.addresses
         host.now = Int64(UTCTime.now)
-        host.k3s = try K3sInspector.findings(root: root)
+        host.k3s = try K3sInspector.facts(root: root)
         host.k3s.interfaceAddress = host.k3s.setting("flannel-iface").flatMap {
             HostNetwork.addresses(of: $0.value).first
         }
@@ -98,17 +98,17 @@ package enum HostInspector {
         return host
     }
 
-    /// The findings on which a restore's refusals depend, as far as they need neither systemd nor the member.
+    /// The facts on which a restore's refusals depend, as far as they need neither systemd nor the member.
     package static func filesAndDisks(root: String = "") throws -> HostFacts {
         var host = try files(root: root)
-        if root.isEmpty { host.disks = DiskInspector.findings(host.layout) }
+        if root.isEmpty { host.disks = DiskInspector.facts(host.layout) }
         return host
     }
 
-    /// The findings that the state needs, as far as this user can read them. It starts no process.
+    /// The facts that the state needs, as far as this user can read them. It starts no process.
     static func outline(root: String) -> HostFacts {
         var host = HostFacts()
-        host.k3s = (try? K3sInspector.findings(root: root)) ?? K3sFacts()
+        host.k3s = (try? K3sInspector.facts(root: root)) ?? K3sFacts()
         for file in HostFile.allCases { host.files[file] = try? HostFiles.read(root + host.layout.path(file)) }
         // A directory that this user cannot enter counts as a store.
         if access(root + HostPath.data + "/member", F_OK) == 0 || errno != ENOENT { host.store = StoreFacts() }

@@ -16,10 +16,10 @@ package enum K3sInspector {
         "K3S_SYSTEM_DEFAULT_REGISTRY", "K3S_KUBECONFIG_MODE", "K3S_KUBECONFIG_OUTPUT",
     ]
 
-    /// The findings that need no process.
+    /// The facts that need no process.
     ///
     /// - Parameter root: stands before every path; empty for this host.
-    static func findings(root: String) throws -> K3sFacts {
+    static func facts(root: String) throws -> K3sFacts {
         let unit = ServiceSettings(Unit.k3s.rawValue, root: root)
         if let path = unit.unreadable { _ = try HostFiles.read(path) }
         var k3s = K3sFacts()

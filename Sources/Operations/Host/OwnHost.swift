@@ -28,7 +28,7 @@ package struct OwnHost {
     /// Nil on a host without a k3s server, if one of its files cannot be read, and beside a store-only member.
     package var k3s: K3sFacts? {
         guard record?.isStoreOnly != true else { return nil }
-        return (try? K3sInspector.findings(root: root)).flatMap { $0.program == nil ? nil : $0 }
+        return (try? K3sInspector.facts(root: root)).flatMap { $0.program == nil ? nil : $0 }
     }
 
     /// The state by which the commands decide. The member is not asked, so its membership is unknown.

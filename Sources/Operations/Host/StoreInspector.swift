@@ -14,10 +14,10 @@ import NIOPosix
 import RemoteStore
 import SwiftProtobuf
 
-/// Collects the findings about the member of this host.
+/// Collects the facts about the member of this host.
 package enum StoreInspector {
     /// Nil if the data directory holds no member.
-    package static func findings(_ layout: HostLayout, isRunning: Bool, k3sTokens: [String], keys: [RecoveryFile.Key])
+    package static func facts(_ layout: HostLayout, isRunning: Bool, k3sTokens: [String], keys: [RecoveryFile.Key])
         async throws
         -> StoreFacts?
     {
@@ -50,7 +50,7 @@ package enum StoreInspector {
         if !endpoints.isEmpty, ownID != 0,
             let list = try? await StoreConnector.withClient(endpoints, { try await $0.memberList() })
         {
-            store.list(list.findings, ownID: ownID)
+            store.list(list.facts, ownID: ownID)
             store.hasQuorum = true
         }
         return store
@@ -102,7 +102,7 @@ package enum StoreInspector {
     {
         var store = known
         let list = try await client.memberList(isLinearizable: false)
-        store.list(list.findings, ownID: list.header.memberID)
+        store.list(list.facts, ownID: list.header.memberID)
         store.revision = try await client.status().header.revision
         store.cluster = try? await client.cluster()
         // This read needs a majority.
@@ -229,7 +229,7 @@ extension StoreFacts.Member {
 
 extension Etcdserverpb_MemberListResponse {
     /// The members with their roles.
-    package var findings: [StoreFacts.Member] {
+    package var facts: [StoreFacts.Member] {
         let roles: [MemberID: ClusterMember.Role] = MemberRoles.decode(Bytes(Array(unknownFields.data)))
         return members.map { member in
             var found = StoreFacts.Member(member)

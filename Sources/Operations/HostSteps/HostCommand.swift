@@ -43,7 +43,7 @@ package struct HostCommand {
 
     package func setup(_ request: SetupRequest) async throws {
         try lock()
-        let host = try await HostInspector.findings(
+        let host = try await HostInspector.facts(
             directories: [request.backupLocation, request.key?.settings[Settings.location]],
             key: request.key, readsStoppedStore: true)
         if let join = PendingJoin(on: host), request == SetupRequest() {
@@ -65,7 +65,7 @@ package struct HostCommand {
         replacing name: String?, address: String?, seconds: Int64, electionTimers: String?, isStoreOnly: Bool
     ) async throws {
         try lock()
-        var host = try await HostInspector.findings()
+        var host = try await HostInspector.facts()
         host.responding = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         if isStoreOnly || name != nil { await StoreInspector.addReleases(to: &host) }
         let plan = try HostPlan.invite(
@@ -81,7 +81,7 @@ package struct HostCommand {
     }
 
     private func join(_ invitation: Invitation, _ request: SetupRequest) async throws {
-        var host = try await HostInspector.findings(directories: [invitation.settings[Settings.location]])
+        var host = try await HostInspector.facts(directories: [invitation.settings[Settings.location]])
         host.responding = HostNetwork.responding(invitation.peerURLs)
         try HostInspector.addFiles(of: invitation.server, to: &host)
         try await execute(try HostPlan.join(invitation, request, on: host), on: host)
@@ -89,10 +89,10 @@ package struct HostCommand {
 
     package func restore(_ request: RestoreRequest) async throws {
         try lock()
-        var host = try await HostInspector.findings(directories: [request.location])
+        var host = try await HostInspector.facts(directories: [request.location])
         try host.checkNotStoreOnly()
         let backup = try BackupInspector.findings(request, on: host)
-        try Self.addFindings(for: backup, to: &host)
+        try Self.addFacts(for: backup, to: &host)
         host.responding = HostNetwork.responding(host.otherMembers(besides: backup).map(\.peerURL))
         let plan: HostPlan
         do throws(PlanRefusal) { plan = try HostPlan.restore(request, from: backup, on: host) } catch {
@@ -102,10 +102,10 @@ package struct HostCommand {
         try await execute(plan, on: host)
     }
 
-    private static func addFindings(for backup: BackupFacts, to host: inout HostFacts) throws {
+    private static func addFacts(for backup: BackupFacts, to host: inout HostFacts) throws {
         try HostInspector.addFiles(of: backup.server, to: &host)
         for path in [backup.location, host.settings[Settings.location] ?? ""] where path.hasPrefix("/") {
-            host.directories[path] = BackupDirectories.findings(path)
+            host.directories[path] = BackupDirectories.facts(path)
         }
     }
 
@@ -113,7 +113,7 @@ package struct HostCommand {
     package static func rehearse(_ request: RestoreRequest) async throws {
         var host = HostFacts()
         let canRestore = geteuid() == 0 && hasSystemd
-        if geteuid() == 0 { host = canRestore ? try await HostInspector.findings() : try HostInspector.files() }
+        if geteuid() == 0 { host = canRestore ? try await HostInspector.facts() : try HostInspector.files() }
         if request.location == nil { try host.checkNotStoreOnly() }
         let backup = try BackupInspector.findings(request, on: host)
         for line in backup.summary + backup.outlook { line.print() }
@@ -123,7 +123,7 @@ package struct HostCommand {
         // A host that only rehearses need not be able to restore.
         if canRestore, host.record != nil {
             // The other members may run during a rehearsal, so only they are not looked for.
-            try addFindings(for: backup, to: &host)
+            try addFacts(for: backup, to: &host)
             do { _ = try HostPlan.restore(request, from: backup, on: host) } catch {
                 throw CommandError.failure("the backup is intact, but `martletctl restore` would refuse here: \(error)")
             }
@@ -133,7 +133,7 @@ package struct HostCommand {
 
     package func leave(to datastore: K3sDatastore?) async throws {
         try lock()
-        var host = try await HostInspector.findings(readsStoppedStore: true)
+        var host = try await HostInspector.facts(readsStoppedStore: true)
         host.responding = await HostNetwork.respondingMembers(host.store?.others.map(\.peerURL) ?? [])
         try await execute(try HostPlan.leave(to: datastore, on: host), on: host)
     }

@@ -63,7 +63,7 @@ extension StepRunner {
             throw CommandError.failure(
                 "\(reason). Everything else is set up. `martletctl doctor` says why backups fail")
         }
-        let isOnStoreDisk = !settings.hasBucket && BackupDirectories.findings(location).isOnStoreDisk
+        let isOnStoreDisk = !settings.hasBucket && BackupDirectories.facts(location).isOnStoreDisk
         let disk = settings.hasBucket ? "in a bucket" : isOnStoreDisk ? "in \(location)" : "on another disk"
         Line(
             "backups",

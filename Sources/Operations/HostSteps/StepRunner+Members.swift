@@ -31,7 +31,7 @@ extension StepRunner {
             invitation.settings = Settings(
                 settings.values.filter { !$0.key.hasPrefix("AWS_") && !$0.key.hasPrefix("ETCD_BACKUP_S3_") })
             // Beside a store on an SSD, the system's disk is still none that the new host would have to mount.
-            let found: DirectoryFacts = BackupDirectories.findings(directory)
+            let found: DirectoryFacts = BackupDirectories.facts(directory)
             invitation.hasBackupsElsewhere = !found.isOnStoreDisk && found.mountPoint != ""
         }
         let sealed = try AgeIdentity(bytes: invitation.secret).encrypt(Array(secrets.text.utf8))

@@ -176,7 +176,7 @@ final class StepRunner {
         case .removeStoreOnly(let id, let endpoints):
             try await removeMember(id, through: endpoints)
             Line("store", "the store-only member is removed").print()
-        case .setUp(let request, _): try await run(try HostPlan.setup(request, on: try await HostInspector.findings()))
+        case .setUp(let request, _): try await run(try HostPlan.setup(request, on: try await HostInspector.facts()))
         case .report(let line): line.print()
         }
     }
