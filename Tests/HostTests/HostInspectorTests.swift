@@ -110,7 +110,7 @@ import Testing
         SetupCheck(OwnHost(root: root.path)).run(&verdict)
         #expect(
             verdict.findings.map(\.command) == ["martletctl leave"]
-                && verdict.findings.allSatisfy(NotificationLedger.calls))
+                && verdict.findings.allSatisfy(NotificationLedger.needsNotification))
     }
 
     @Test func theAdviceOnAHostWithoutAStoreFollowsItsState() throws {

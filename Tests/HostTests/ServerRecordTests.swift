@@ -48,17 +48,17 @@ import Testing
         #expect(record.settings.keys.sorted() == ["hook", "kube-apiserver-arg", "kubelet-arg", "service-cidr"])
         #expect(try self.record() == record)
 
-        var visit = ServerCheck(host: try HostInspector.files(root: root.path), records: [record])
-        #expect(visit.findings.map(\.rule) == ["server-record-incomplete"])
+        var check = ServerCheck(host: try HostInspector.files(root: root.path), records: [record])
+        #expect(check.findings.map(\.rule) == ["server-record-incomplete"])
         var other = record
         other.name = "another"
         other.settings["node-ip"] = ["10.0.0.9"]
-        visit.records = [other]
-        #expect(visit.findings.isEmpty)
-        visit.records[0].settings["service-cidr"] = nil
-        visit.hasSavedToken = false
-        #expect(visit.findings.map(\.severity) == [.critical, .warning])
-        #expect(visit.findings.last?.problem.contains("10.96.0.0/16 here, and 10.43.0.0/16 on another") == true)
+        check.records = [other]
+        #expect(check.findings.isEmpty)
+        check.records[0].settings["service-cidr"] = nil
+        check.hasSavedToken = false
+        #expect(check.findings.map(\.severity) == [.critical, .warning])
+        #expect(check.findings.last?.problem.contains("10.96.0.0/16 here, and 10.43.0.0/16 on another") == true)
     }
 
     @Test func serversWithOppositeTimersGetTheSameAdvice() throws {

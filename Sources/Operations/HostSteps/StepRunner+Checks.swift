@@ -32,7 +32,7 @@ extension StepRunner {
     func trialRestore(_ settings: Settings) async throws {
         let location = settings[Settings.location] ?? ""
         let identity = HostFile.identity.rawValue
-        let look = BackupInspector(
+        let inspector = BackupInspector(
             settings, keys: try HostInspector.keys(in: try HostFiles.read(identity) ?? "", of: identity))
         let interval = Int(GoDuration(settings["ETCD_BACKUP_CHANGES_INTERVAL"] ?? "0")?.seconds.rounded(.up) ?? 0)
         // A write would take too long to reach backups that are rare.
@@ -46,11 +46,11 @@ extension StepRunner {
         var tried: [BackupMoment] = []
         let hasPassed: Bool? = try await poll(forSeconds: leads ? Self.backupSeconds : 2 * interval + 5) {
             do {
-                let histories = try look.archive().histories.sorted { $0.end.seconds > $1.end.seconds }
+                let histories = try inspector.archive().histories.sorted { $0.end.seconds > $1.end.seconds }
                 for history in histories
                 where !tried.contains(history.end) && (history.end.revision >= revision || !isFrequent) {
                     tried.append(history.end)
-                    if try look.hasKey(isFrequent ? key : "", history: history.id) { return true }
+                    if try inspector.hasKey(isFrequent ? key : "", history: history.id) { return true }
                 }
             } catch { reason = "\(error)" }
             return nil

@@ -50,7 +50,7 @@ struct NotificationLedger: Report, Equatable {
         field("lastScan", &lastScan)
     }
 
-    static func calls(_ finding: Finding) -> Bool {
+    static func needsNotification(_ finding: Finding) -> Bool {
         finding.severity != .note && !quietRules.contains(where: finding.isOf)
     }
 
@@ -82,7 +82,7 @@ struct NotificationLedger: Report, Equatable {
     ) -> [String] {
         let coverage = verdict.coverage
         if coverage.isWhole, !coverage.skippedRules.contains(ObjectCheck.rule) { lastScan = now }
-        let findings = verdict.findings.filter(Self.calls)
+        let findings = verdict.findings.filter(Self.needsNotification)
         entries.removeAll { ignored.contains($0.rule) }
         for finding in findings {
             if entries.contains(where: { $0.rule == finding.rule && $0.member == finding.member }) { continue }

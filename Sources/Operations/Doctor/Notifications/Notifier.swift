@@ -67,7 +67,7 @@ package struct Notifier {
         do throws(CommandError) {
             if let files { try await sendMessages(verdict, ignored, files) }
         } catch { failure = error }
-        if !verdict.findings.contains(where: NotificationLedger.calls) {
+        if !verdict.findings.contains(where: NotificationLedger.needsNotification) {
             do throws(CommandError) { try await heartbeat?.fetch() } catch {
                 if let failure { Output.error("Error: \(failure)") }
                 throw error

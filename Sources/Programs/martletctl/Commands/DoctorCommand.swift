@@ -28,7 +28,7 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Accept the findings of these rules; may be repeated.", valueName: "rule,..."))
     var ignore: [String] = []
 
-    @OptionGroup var calls: NotificationOptions
+    @OptionGroup var notifications: NotificationOptions
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
@@ -38,36 +38,37 @@ struct DoctorCommand: AsyncParsableCommand {
         guard walDir.isEmpty || !dataDir.isEmpty else { throw CommandError.badArguments("--wal-dir needs --data-dir") }
         guard dataDir.isEmpty else { return try examineDirectory() }
         let own = OwnHost()
-        let settings = try DoctorSettings(own, isNeeded: calls.timer || calls.testMessage)
-        let caller = try Notifier(calls.request, settings)
-        if calls.testMessage { return try await caller.test() }
+        let settings = try DoctorSettings(own, isNeeded: notifications.timer || notifications.testMessage)
+        let notifier = try Notifier(notifications.request, settings)
+        if notifications.testMessage { return try await notifier.test() }
 
         let endpoints = try global.endpointList()
         let host = own.serves(endpoints) ? own : nil
-        let ignored = rules(ignore + (host != nil || calls.timer ? [settings.ignore] : []))
-        let ledger = try caller.openLedger(endpoints: endpoints)
+        let ignored = rules(ignore + (host != nil || notifications.timer ? [settings.ignore] : []))
+        let ledger = try notifier.openLedger(endpoints: endpoints)
         let isManaged = host.map { $0.record != nil || $0.state.progress != .idle } ?? false
         var verdict: Verdict
-        let visit = ClusterCheck(global: global, host: host, scansObjects: !calls.timer || ledger?.isScanDue != false)
-        do { verdict = try await visit.run() } catch let error as CommandError where caller.isOn || isManaged {
+        let check = ClusterCheck(
+            global: global, host: host, scansObjects: !notifications.timer || ledger?.isScanDue != false)
+        do { verdict = try await check.run() } catch let error as CommandError where notifier.isOn || isManaged {
             // The administrator's files are missing when the member's disk is, and somebody must hear of that.
-            verdict = visit.unreachable(error)
+            verdict = check.unreachable(error)
         }
         if let host { SetupCheck(host).run(&verdict) }
         verdict.ignore(ignored)
-        if !calls.timer { write(verdict) }
-        try await caller.report(verdict, ignoring: ignored, to: ledger)
-        if verdict.hasProblem, !calls.timer { throw CommandError.failure("") }
+        if !notifications.timer { write(verdict) }
+        try await notifier.report(verdict, ignoring: ignored, to: ledger)
+        if verdict.hasProblem, !notifications.timer { throw CommandError.failure("") }
     }
 
     private func examineDirectory() throws {
-        guard !calls.request.isGiven else {
+        guard !notifications.request.isGiven else {
             throw CommandError.badArguments("notifications are for a running cluster: omit --data-dir")
         }
-        let visit = try failingCommand {
+        let check = try failingCommand {
             try DirectoryCheck(directory: dataDir, logDirectory: walDir, quotaBytes: quotaBackendBytes)
         }
-        var verdict = try global.showingProgress { progress in try failingCommand { try visit.run(progress.update) } }
+        var verdict = try global.showingProgress { progress in try failingCommand { try check.run(progress.update) } }
         verdict.ignore(rules(ignore))
         write(verdict)
         if verdict.hasProblem { throw CommandError.failure("") }
