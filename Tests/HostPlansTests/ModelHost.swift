@@ -82,7 +82,7 @@ struct ModelHost: Sendable {
     var served: String? {
         if let etcd { return etcd }
         if found.isK3sAttached { return stored }
-        let founds = found.k3s.foundsEtcd && !found.k3s.joinsEtcd && found.files[.k3sSQLite] == nil
+        let founds = found.k3s.bootstrapsEtcd && !found.k3s.joinsEtcd && found.files[.k3sSQLite] == nil
         return founds ? (found.k3s.isEtcdBlocked ? nil : "a new etcd") : sqlite
     }
 

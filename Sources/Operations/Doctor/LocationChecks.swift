@@ -4,7 +4,7 @@ import MartletHostPlans
 
 /// The rules for the disk that has this host's backups. They do not touch the location, which may hang.
 struct LocationChecks {
-    static let rules: [Rule] = [.backupOnCard, .backupSplit]
+    static let rules: [Rule] = [.backupOnOwnDisk, .backupSplit]
 
     let record: HostRecord
     let mounts: MountTable
@@ -20,7 +20,7 @@ struct LocationChecks {
         }
         let isListed = mounts.missingMount(of: location) != nil
         return Finding(
-            .warning, .backupOnCard,
+            .warning, .backupOnOwnDisk,
             "\(point) is not mounted, so the backups in \(location) do not reach their disk.",
             why: "The backups fail, or they go to this host's own disk and are lost if it fails.",
             remedy: isListed ? "Mount it:" : "Add it to /etc/fstab, so that it is there after a boot, and mount it:",
@@ -30,7 +30,7 @@ struct LocationChecks {
     private var displacement: Finding? {
         guard !record.meantLocation.isEmpty else { return nil }
         return Finding(
-            .warning, .backupOnCard,
+            .warning, .backupOnOwnDisk,
             "Since a restore, the backups go to \(location), and not to \(record.meantLocation).",
             why: "The backups are on this host's own disk, and are lost if it fails.",
             remedy: "Make that location usable, or name another one, which may also be the current one:",

@@ -104,12 +104,12 @@ package struct MovedFiles {
     ///   - names: Nil for all entries.
     ///   - place: The target for this directory, and the top of that target; nil to choose one on the directory's disk.
     private mutating func empty(
-        _ directory: String, of names: [String]?, in tree: Tree, below place: (target: String, top: String)?
+        _ directory: String, of names: [String]?, in tree: Tree, below destination: (target: String, top: String)?
     ) throws {
         let source = HostFiles.resolved(directory.isEmpty ? tree.server : "\(tree.server)/\(directory)")
         let own = unused(
             tree.mounts.contains(source) ? "\(source)/\(Self.innerPrefix)\(time)" : "\(source).before.\(time)")
-        let (target, top) = place ?? (own, own)
+        let (target, top) = destination ?? (own, own)
         let listed = names ?? HostFiles.names(in: source)
         let entries = listed.filter { !Self.isForeign($0) }.map { name in
             let path = directory.isEmpty ? name : "\(directory)/\(name)"

@@ -14,7 +14,7 @@ package enum ServerUpkeep {
             host.k3s.token != nil, host.k3s.endpoints == [HostRecord().endpoint], try UnitState(.k3s).isRunning
         else { return }
         _ = try KineBlock.place(at: host.layout.sqlite)
-        if host.k3s.foundsEtcd { try EtcdBlock.place(on: host.layout) }
+        if host.k3s.bootstrapsEtcd { try EtcdBlock.place(on: host.layout) }
         // The doctor reports a member that does not answer.
         guard (try? await StoreConnector.withClient(seconds: 3, { try await $0.count(prefix: HostKey.servers) })) != nil
         else { return }

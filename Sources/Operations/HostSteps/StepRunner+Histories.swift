@@ -15,7 +15,7 @@ extension StepRunner {
         let listed = settings.flatMap { try? BackupInspector($0, keys: []).archive().histories } ?? []
         let histories =
             listed.sorted { $0.end.seconds > $1.end.seconds }.compactMap(\.id)
-            + Self.setAsideStores().flatMap(GivenUpHistories.histories(in:))
+            + Self.movedAsideStores().flatMap(GivenUpHistories.histories(in:))
         guard !histories.isEmpty else { return }
         do {
             var plan = try KineImport.plan(
@@ -30,7 +30,7 @@ extension StepRunner {
     }
 
     /// The newest first. A store that has moved to another disk has left older ones beside its link.
-    private static func setAsideStores() -> [String] {
+    private static func movedAsideStores() -> [String] {
         var found: [(time: Substring, directory: String)] = []
         for data in Set([HostPath.data, HostFiles.resolved(HostPath.data)]) {
             let (parent, prefix): (String, String) = (parentDirectory(of: data), data + ".before.")

@@ -168,7 +168,7 @@ extension HostPlan {
         if host.k3s.isSQLiteBlocked { steps.append(.unblockSQLite) }
         if hasCluster, host.k3s.isEtcdBlocked { steps.append(.unblockEtcd) }
         // Beside the cluster that goes on without it, this server must not found another.
-        if !hasCluster, host.k3s.foundsEtcd, !host.k3s.joinsEtcd { steps.append(.blockEtcd) }
+        if !hasCluster, host.k3s.bootstrapsEtcd, !host.k3s.joinsEtcd { steps.append(.blockEtcd) }
         steps += host.disabling([.doctorTimer, .volatileStore, .martlet]) + [.moveAsideStore]
         steps += host.removingMetricsPort
         steps += host.removing([.dropIn, .settings, .inheritance, .invitation, .record])

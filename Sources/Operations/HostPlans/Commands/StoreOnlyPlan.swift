@@ -83,8 +83,8 @@ extension HostPlan {
         var member = try MemberSettings(request, isShared: true, isStoreOnly: true, on: host)
         member.forgetBackups()
         var plan = HostPlan()
-        let place: String = "as \(member.name) at \(member.address ?? "")"
-        plan.tell("store", "join \(invitation.names.joined(separator: ", ")) \(place), as a store-only member")
+        let identity: String = "as \(member.name) at \(member.address ?? "")"
+        plan.tell("store", "join \(invitation.names.joined(separator: ", ")) \(identity), as a store-only member")
         plan.summary += priceOfStoreOnly
         let isResumed: Bool = state.progress == .joining(invitation: invitation.id)
         if !isResumed {

@@ -22,7 +22,7 @@ extension HostFacts {
         // An interrupted import may keep k3s restarting. The step itself refuses several members.
         if state.progress != .importing(.etcd) { try checkEtcdIsKnown(etcd) }
         let needed = Self.importFactor * etcd.sizeBytes + Self.logBytes
-        let room = Self.lackOfRoom(etcd.freeBytesForStore, needed, on: disks.directoryBesideK3s ?? HostPath.data)
+        let room = Self.lackOfSpace(etcd.freeBytesForStore, needed, on: disks.directoryBesideK3s ?? HostPath.data)
         try Self.check(obstacles(in: etcd) + room)
         guard !etcd.others.isEmpty else { return }
         let names = etcd.others.map(\.nodeName).sorted()
@@ -107,7 +107,7 @@ extension HostFacts {
             + "not received are lost"
     }
 
-    static func lackOfRoom(_ free: UInt64, _ needed: UInt64, on directory: String) -> [String] {
+    static func lackOfSpace(_ free: UInt64, _ needed: UInt64, on directory: String) -> [String] {
         free < needed
             ? ["the disk of \(directory) has \(free >> 20) MiB free, and needs \((needed >> 20) + 1) MiB"] : []
     }

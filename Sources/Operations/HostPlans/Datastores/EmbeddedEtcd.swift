@@ -30,7 +30,7 @@ extension SetupPlanner {
     /// A block that is set aside with k3s' directory has to be placed again.
     var blockingEtcd: [Step] {
         if host.k3s.isEtcdBlocked, k3sDirectory == .kept { return [] }
-        return isFromEtcd || host.k3s.foundsEtcd ? [.blockEtcd] : []
+        return isFromEtcd || host.k3s.bootstrapsEtcd ? [.blockEtcd] : []
     }
 }
 
@@ -75,7 +75,7 @@ extension HostPlan {
         // After a reboot, the other of two members needs this one for the majority that removes it.
         let needsStart = isResumed && !etcd.hasQuorum && etcd.whereabouts == .here
         if !needsStart {
-            let room = HostFacts.lackOfRoom(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
+            let room = HostFacts.lackOfSpace(etcd.freeBytes, etcd.sizeBytes, on: host.layout.k3sServer)
             try HostFacts.check(host.obstacles(in: etcd) + room)
         }
         let names = etcd.others.map(\.nodeName).joined(separator: ", ")

@@ -67,7 +67,7 @@ extension StoreFacts.Member {
 
 extension K3sFacts {
     /// True if k3s, without data and without a datastore's endpoint, would make or join an embedded etcd.
-    var asksForEtcd: Bool { foundsEtcd || joinsEtcd }
-    package var foundsEtcd: Bool { handMade("cluster-init")?.isOn == true }
+    var asksForEtcd: Bool { bootstrapsEtcd || joinsEtcd }
+    package var bootstrapsEtcd: Bool { handMade("cluster-init")?.isOn == true }
     var joinsEtcd: Bool { handMade("server")?.isOn == true && handMadeToken != nil }
 }

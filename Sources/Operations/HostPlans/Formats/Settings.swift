@@ -55,9 +55,9 @@ package struct Settings: Equatable, Sendable {
 
     /// Sets the backups' location. On the store's own card, snapshots are rare, so that they do not wear it.
     mutating func moveBackups(to location: String) {
-        let onCard = Settings(["ETCD_BACKUP_INTERVAL": "6h", "ETCD_BACKUP_KEEP": "4"])
-        if self[Self.location] == HostPath.localBackups { values = values.filter { onCard[$0.key] != $0.value } }
-        if location == HostPath.localBackups { self = onCard.overridden(by: self) }
+        let onStoreDisk = Settings(["ETCD_BACKUP_INTERVAL": "6h", "ETCD_BACKUP_KEEP": "4"])
+        if self[Self.location] == HostPath.localBackups { values = values.filter { onStoreDisk[$0.key] != $0.value } }
+        if location == HostPath.localBackups { self = onStoreDisk.overridden(by: self) }
         self[Self.location] = location
     }
 

@@ -86,14 +86,14 @@ package struct SharedSettings: Equatable, Sendable {
     }
 
     /// Such as "service-cidr is 10.96.0.0/16 here, and 10.43.0.0/16 on pi2". It shows no secret.
-    package func difference(_ key: String, from other: SharedSettings, _ place: String) -> String {
+    package func difference(_ key: String, from other: SharedSettings, _ origin: String) -> String {
         func text(_ settings: SharedSettings) -> String {
             let value = settings.value(key)
             if key.hasPrefix("disable=") { return value.isEmpty ? "not set" : "set" }
             return value.isEmpty ? "not set" : value.split(separator: "\n").joined(separator: ",")
         }
         return key == Self.agentToken
-            ? "\(key) is not the same here and \(place)" : "\(key) is \(text(self)) here, and \(text(other)) \(place)"
+            ? "\(key) is not the same here and \(origin)" : "\(key) is \(text(self)) here, and \(text(other)) \(origin)"
     }
 
     /// The names for a plan, with the values that are neither long nor secret.

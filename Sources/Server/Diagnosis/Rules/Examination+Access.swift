@@ -9,9 +9,10 @@ extension Examination {
             guard let report = member.report else { continue }
             for client in report.access.endingClients where !seen.contains(client) {
                 seen.append(client)
-                let place = client.address.isEmpty ? "" : " at \(client.address)"
+                let origin = client.address.isEmpty ? "" : " at \(client.address)"
                 checkClientCertificate(
-                    client, of: "the client \"\(client.name)\"\(place)", hasOwnAuthority: report.access.hasOwnAuthority,
+                    client, of: "the client \"\(client.name)\"\(origin)",
+                    hasOwnAuthority: report.access.hasOwnAuthority,
                     now: report.time)
             }
             about(member) {

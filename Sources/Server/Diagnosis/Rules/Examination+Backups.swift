@@ -30,7 +30,7 @@ extension Examination {
             let flags = (["backup-keep"] + thinning.map(\.name)).map { "--" + $0 }.joined(separator: " or ")
             let others = backups.otherHistories.isEmpty ? "" : " remove another history with `backup remove`,"
             add(
-                .warning, .backupPlaceFull, "The backup location of \(member.title) is full.",
+                .warning, .backupLocationFull, "The backup location of \(member.title) is full.",
                 why: "No new backup is saved. The location needs space for one more snapshot than it keeps.",
                 remedy: "Give the location more space,\(others) or lower \(flags) and run on the member's host:",
                 command: "systemctl restart \(service)")

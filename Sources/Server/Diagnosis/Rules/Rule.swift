@@ -49,7 +49,7 @@ package enum Rule: String, CaseIterable, Sendable {
     case backupOverdue = "backup-overdue"
     case backupLags = "backup-lags"
     case backupWithheld = "backup-withheld"
-    case backupPlaceFull = "backup-place-full"
+    case backupLocationFull = "backup-place-full"
     case backupForked = "backup-forked"
     case backupOtherHistory = "backup-other-history"
     case volatileStoreDown = "volatile-store-down"
@@ -66,7 +66,7 @@ package enum Rule: String, CaseIterable, Sendable {
 
     // A host that the host commands manage
     case backupEdited = "backup-edited"
-    case backupOnCard = "backup-on-card"
+    case backupOnOwnDisk = "backup-on-card"
     case backupSplit = "backup-split"
     case unfinished
     case addressLost = "address-lost"
@@ -86,7 +86,7 @@ package enum Rule: String, CaseIterable, Sendable {
     package var scope: Scope {
         switch self {
         case .noBackup, .openPort, .notEnabled, .k3sElsewhere: .kubernetes
-        case .backupEdited, .backupOnCard, .backupSplit, .unfinished, .addressLost, .k3sDown, .restoreBlocked,
+        case .backupEdited, .backupOnOwnDisk, .backupSplit, .unfinished, .addressLost, .k3sDown, .restoreBlocked,
             .recoveryFileStale, .electionTimers, .k3sSettingsDiffer, .serverRecordIncomplete, .metricsPort:
             .host
         default: .cluster
@@ -175,7 +175,7 @@ package enum Rule: String, CaseIterable, Sendable {
             "The continuous backup is more than three intervals plus ten seconds behind."
         case .backupWithheld:
             "A member writes no backups, because it lacks the `--backup-recipient` of another."
-        case .backupPlaceFull:
+        case .backupLocationFull:
             "The backup location is out of space, although the member has removed all backups that it need not keep."
         case .backupForked:
             "The backup location has [backups of another branch](backup-histories.md#clones-and-old-images) of "
@@ -206,7 +206,7 @@ package enum Rule: String, CaseIterable, Sendable {
             "The settings or the unit of this host's k3s name another datastore, or none."
         case .backupEdited:
             "The backup location or key was changed by hand, so the recovery file does not lead to them."
-        case .backupOnCard:
+        case .backupOnOwnDisk:
             "The disk of the backups is not mounted, or a restore has sent them to the host's own disk."
         case .backupSplit:
             "The members share no backup location, so each host has only a part of the backups."

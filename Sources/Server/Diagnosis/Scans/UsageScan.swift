@@ -16,7 +16,7 @@ package final class UsageScan: StoreScan {
     private var history: HistoryWalk?
     private var unread: KeyScope
     private var watched: ArraySlice<(key: Bytes, watchers: Int)>
-    private var places: [Bytes: Int] = [:]
+    private var rowIndexes: [Bytes: Int] = [:]
     private var largest: [(key: Bytes, bytes: Int)] = []
     private var report = UsageReport()
 
@@ -48,8 +48,8 @@ package final class UsageScan: StoreScan {
             if let last = rows.last { unread.drop(through: last.key) } else { unread.dropFirstSpan() }
         } else if !watched.isEmpty {
             for (key, watchers) in watched.prefix(ScannedStore.stepRows) where scope.contains(key) {
-                let place = place(of: key)
-                report.rows[place].watchers += watchers
+                let rowIndex = rowIndex(of: key)
+                report.rows[rowIndex].watchers += watchers
             }
             watched = watched.dropFirst(ScannedStore.stepRows)
         } else {
@@ -61,21 +61,21 @@ package final class UsageScan: StoreScan {
     private func count(_ revision: Int64, _ event: Event) {
         let key = event.withKey { Bytes(copying: $0) }
         guard scope.contains(key) else { return }
-        let place = place(of: key)
-        report.rows[place].revisions += 1
+        let rowIndex = rowIndex(of: key)
+        report.rows[rowIndex].revisions += 1
         // Includes the protobuf tag and length, to match the sizes that the index reports.
-        report.rows[place].historyBytes += ProtoSize.bytes(2, count: event.recordCount)
-        if revision > recentAfter { report.rows[place].recentWrites += 1 }
+        report.rows[rowIndex].historyBytes += ProtoSize.bytes(2, count: event.recordCount)
+        if revision > recentAfter { report.rows[rowIndex].recentWrites += 1 }
     }
 
     private func count(_ row: ScannedStore.Row, bytes: Int) {
-        let place = place(of: row.key)
-        report.rows[place].keys += 1
-        report.rows[place].bytes += bytes
-        report.rows[place].writes += Int(row.version)
+        let rowIndex = rowIndex(of: row.key)
+        report.rows[rowIndex].keys += 1
+        report.rows[rowIndex].bytes += bytes
+        report.rows[rowIndex].writes += Int(row.version)
         // This record is still current, but the history walk has counted it. Subtracts it again.
         if row.revision > report.historyAfter, row.revision <= report.revision {
-            report.rows[place].historyBytes = max(0, report.rows[place].historyBytes - bytes)
+            report.rows[rowIndex].historyBytes = max(0, report.rows[rowIndex].historyBytes - bytes)
         }
         guard largest.count < Self.largestMax || bytes > largest[largest.count - 1].bytes else { return }
         largest.insert((row.key, bytes), at: largest.firstIndex { $0.bytes < bytes } ?? largest.count)
@@ -83,14 +83,14 @@ package final class UsageScan: StoreScan {
     }
 
     /// Returns the index of a key's row. The shared rows' names cannot collide with a prefix, which ends with a slash.
-    private func place(of key: Bytes) -> Int {
+    private func rowIndex(of key: Bytes) -> Int {
         var prefix = grouping.prefix(of: key) ?? Bytes(utf8: KeyGrouping.noPrefix)
-        if let place = places[prefix] { return place }
-        if places.count >= Self.rowsMax || prefix.count > Self.prefixBytesMax { prefix = "(other prefixes)" }
-        if let place = places[prefix] { return place }
+        if let rowIndex = rowIndexes[prefix] { return rowIndex }
+        if rowIndexes.count >= Self.rowsMax || prefix.count > Self.prefixBytesMax { prefix = "(other prefixes)" }
+        if let rowIndex = rowIndexes[prefix] { return rowIndex }
         var row = UsageRow()
         row.prefix = KeyText.encode(prefix)
-        places[prefix] = report.rows.count
+        rowIndexes[prefix] = report.rows.count
         report.rows.append(row)
         return report.rows.count - 1
     }
@@ -99,8 +99,8 @@ package final class UsageScan: StoreScan {
         // Extrapolates the recent writes to the revisions that were compacted or not read.
         if recentAfter < report.historyAfter, report.historyAfter < report.revision {
             let factor = Double(report.revision - Int(recentAfter)) / Double(report.revision - report.historyAfter)
-            for place in report.rows.indices {
-                report.rows[place].recentWrites = Int(min(1e15, Double(report.rows[place].recentWrites) * factor))
+            for rowIndex in report.rows.indices {
+                report.rows[rowIndex].recentWrites = Int(min(1e15, Double(report.rows[rowIndex].recentWrites) * factor))
             }
         }
         for (key, bytes) in largest {

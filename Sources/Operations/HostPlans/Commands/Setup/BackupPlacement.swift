@@ -1,7 +1,7 @@
 /// What the plans record and say about the place of the backups.
 extension HostFacts {
     /// True if backups there die with the store's disk.
-    func isOnCard(_ location: String) -> Bool {
+    func isOnStoreDisk(_ location: String) -> Bool {
         location == HostPath.localBackups || directories[location]?.isOnStoreDisk == true
     }
 
@@ -9,7 +9,7 @@ extension HostFacts {
     func displacedLocation(by chosen: String, key: RecoveryFile?) -> String? {
         let known = [settings[Settings.location], record?.meantLocation, key?.settings[Settings.location]]
         let meant = known.compactMap { $0 }.first { !$0.isEmpty && $0 != HostPath.localBackups }
-        return isOnCard(chosen) && meant != chosen ? meant : nil
+        return isOnStoreDisk(chosen) && meant != chosen ? meant : nil
     }
 }
 
@@ -30,8 +30,8 @@ extension HostPlan {
     mutating func tellOfNextBackups(_ file: RecoveryFile, on host: HostFacts) {
         guard let location = file.settings[Settings.location] else { return }
         if location != host.record?.backupLocation {
-            let card = host.isOnCard(location) ? ", and are lost if this host's disk fails" : ""
-            tell("backups", "go to \(location) from now on\(card)")
+            let risk = host.isOnStoreDisk(location) ? ", and are lost if this host's disk fails" : ""
+            tell("backups", "go to \(location) from now on\(risk)")
         }
         guard !file.meantLocation.isEmpty else { return }
         let command = "martletctl setup --backup-to \(Settings.shellWord(file.meantLocation))"
@@ -51,7 +51,7 @@ extension HostGoal {
     }
 
     var textOfLocation: String {
-        "to \(location)" + (host.isOnCard(location) ? ", which is on the store's own disk" : "")
+        "to \(location)" + (host.isOnStoreDisk(location) ? ", which is on the store's own disk" : "")
     }
 
     /// Each host has its own settings for backups and messages.

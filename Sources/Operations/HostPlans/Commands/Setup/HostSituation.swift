@@ -64,10 +64,10 @@ enum HostSituation: Equatable {
         let state = host.state
         switch state.holder {
         case .nobody:
-            try host.checkK3sDataAreFound()
+            try host.checkK3sDataIsFound()
             return .empty
         case .k3s(let datastore):
-            try host.checkK3sDataAreFound()
+            try host.checkK3sDataIsFound()
             return importing(datastore)
         case .formerEtcdPeers: throw host.refusalAfterLeavingEtcd
         case .lostStore: throw host.refusalOfLostStore
@@ -77,13 +77,13 @@ enum HostSituation: Equatable {
             let isAlone = state.membership == .alone
             let isEmpty = host.store?.contents?.keyCount == 0 || host.store?.cluster?.keyCount == 0
             guard isAlone, isEmpty else { throw host.refusalOfTwoClusters(isAlone: isAlone) }
-            try host.checkK3sDataAreFound()
+            try host.checkK3sDataIsFound()
             return importing(datastore)
         case .detachedStore where request.startsAfresh == false: return kept
         case .detachedStore:
             // The uninstaller of k3s takes Martlet's files in /etc/rancher with it.
             let wasAttached = host.store?.contents?.hasK3sData ?? (host.record?.k3sToken.isEmpty == false)
-            if !wasAttached { try host.checkK3sDataAreFound() }
+            if !wasAttached { try host.checkK3sDataIsFound() }
             if wasAttached, state.membership == .alone { throw host.refusalOfRemovedK3s }
             return kept
         }
@@ -117,7 +117,7 @@ extension HostFacts {
     }
 
     /// Throws if k3s has a cluster that is not where its settings say.
-    fileprivate func checkK3sDataAreFound() throws(PlanRefusal) {
+    fileprivate func checkK3sDataIsFound() throws(PlanRefusal) {
         let remedy = "Mount the disk with that data, or name its directory with `data-dir` in \(k3s.settingsFile)"
         if k3s.etcd != nil { return }
         if k3s.hasSQLite {
