@@ -1,4 +1,4 @@
-// Doctor: visits a cluster, a data directory and this host, judges what it sees, and sends the messages. The rules
+// Doctor: checks a cluster, a data directory and this host, judges what it sees, and sends the notifications. The rules
 // that need only the members' reports are in `Diagnosis`, which the console shares.
 //
 // Owner thread: the command's task. Invariant: it changes nothing but its own record of the messages.

@@ -4,13 +4,13 @@ package import MartletEtcdAPI
 /// The state of one member in a sample.
 package struct MemberSample: Sendable {
     package var member: Etcdserverpb_Member
-    /// Nil when the member did not answer.
+    /// Nil when the member did not respond.
     package var status: Etcdserverpb_StatusResponse?
     /// The report from the member's console, or else built from its status and metrics; nil if the member did not
     /// answer.
     package var report: MemberReport?
     package var isMartlet = false
-    /// The reason why the member did not answer; else empty.
+    /// The reason why the member did not respond; else empty.
     package var error = ""
     /// Round trip time on an open connection, nanoseconds.
     package var roundTripNanoseconds: Int64?

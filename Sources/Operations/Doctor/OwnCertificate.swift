@@ -25,7 +25,7 @@ struct OwnCertificate {
         )
     }
 
-    /// Removes the members' sight of this certificate, if `check` has a finding for it that knows its folder.
+    /// Removes the members' sight of this certificate, if `check` has a finding for it that knows its directory.
     func left(outOf cluster: ClusterReport) -> ClusterReport {
         guard report.endsSoon(now: Double(time(nil))) else { return cluster }
         var cluster = cluster

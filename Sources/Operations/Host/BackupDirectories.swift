@@ -5,15 +5,15 @@ import MartletIOInterfaces
 import MartletSystemIO
 import MartletToolSupport
 
-/// Looks at a folder for backups, and opens it to the service.
+/// Inspects a directory for backups, and opens it to the service.
 ///
-/// The user `martlet` has another number on each host. So a folder belongs to a group whose number is the same on all.
-/// An NFS server may ignore that group, and the folder is then opened to all users. It also treats root as nobody, so
-/// root reads and changes files as their owner.
+/// The user `martlet` has another number on each host. So a directory belongs to a group whose number is the same on
+/// all. An NFS server may ignore that group, and the directory is then opened to all users. It also treats root as
+/// nobody, so root reads and changes files as their owner.
 package enum BackupDirectories {
     private static let group = "martlet-backups"
     private static let groupID: gid_t = 52379
-    /// The beginnings of the names that file systems, NAS systems and desktops add to any folder.
+    /// The beginnings of the names that file systems, NAS systems and desktops add to any directory.
     private static let vendorNames = [
         "@", "#", "$", "~snapshot", ".@", "._", ".Apple", ".DS_Store", ".Trash", ".TemporaryItems", ".Spotlight",
         ".fseventsd", ".nfs", ".smb", ".recycle", ".snap", ".streams", ".stfolder", ".wdmc", ".zfs", ".directory",
@@ -31,7 +31,7 @@ package enum BackupDirectories {
             return directory
         }
         directory.isOnStoreDisk = (status(of: HostPath.data) ?? status(of: "/var/lib"))?.st_dev == about.st_dev
-        // The look has woken an automounter.
+        // The inspection has woken an automounter.
         let mount = MountTable().mount(of: HostFiles.resolved(nearest))
         directory.isOnNetwork = mount?.isOnNetwork == true
         directory.isOfThisHost = mount?.isOfThisHost == true
@@ -48,9 +48,9 @@ package enum BackupDirectories {
         return directory
     }
 
-    /// Throws unless the service's user can write to the folder afterwards, and read what is there.
+    /// Throws unless the service's user can write to the directory afterwards, and read what is there.
     ///
-    /// - Returns: What the user must know of the folder's access.
+    /// - Returns: What the user must know of the directory's access.
     package static func prepare(_ path: String) throws -> Line? {
         let user = HostFiles.serviceUser
         if path == HostPath.localBackups {
@@ -68,7 +68,7 @@ package enum BackupDirectories {
         }
         let isOnNetwork = MountTable().mount(of: HostFiles.resolved(path))?.isOnNetwork == true
         let isOwn = !hasOtherUse(path)
-        // Other hosts may depend on a network folder that is open to all.
+        // Other hosts may depend on a network directory that is open to all.
         let isOpen = isOnNetwork && (status(of: path)?.st_mode ?? 0) & S_IWOTH != 0
         if isOwn, isOpen {
             change(path) { chmod(path, 0o777) }
@@ -110,7 +110,7 @@ package enum BackupDirectories {
             + "another directory"
     }
 
-    /// A copy of a backup in clear text may have been private only through its folder.
+    /// A copy of a backup in clear text may have been private only through its directory.
     private static func openToAll(_ path: String) -> Bool {
         for name in names(in: path) where !name.hasSuffix(".age") {
             let file = "\(path)/\(name)"
@@ -137,7 +137,7 @@ package enum BackupDirectories {
         }
     }
 
-    /// Nil if the service's user can create a file in the folder, and remove it.
+    /// Nil if the service's user can create a file in the directory, and remove it.
     private static func problemOfWriting(to path: String) throws -> String? {
         let user = HostFiles.serviceUser
         let script = #"cd "$1" && file=$(mktemp martlet-check.XXXXXX) && echo check >"$file" && rm "$file""#
@@ -169,7 +169,7 @@ package enum BackupDirectories {
                 + "which a NAS calls mapping all users to one account")
     }
 
-    /// True for a folder with files of the user's, whose access must stay as it is.
+    /// True for a directory with files of the user's, whose access must stay as it is.
     private static func hasOtherUse(_ path: String) -> Bool {
         guard let about = status(of: path), about.st_gid != groupID,
             about.st_uid != getpwnam(HostFiles.serviceUser)?.pointee.pw_uid
@@ -201,7 +201,7 @@ package enum BackupDirectories {
         return false
     }
 
-    /// Makes a system call on a file's descriptor. Others can write to the folder, so the name may be a link by now.
+    /// Makes a system call on a file's descriptor. Others can write to the directory, so the name may be a link by now.
     @discardableResult
     private static func change(plainFile file: String, _ call: (_ descriptor: Int32) -> Int32) -> Bool {
         change(file) {

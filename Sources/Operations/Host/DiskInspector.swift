@@ -8,7 +8,7 @@ import MartletSystemIO
 enum DiskInspector {
     /// These keep neither owners nor the order of writes, or are on another machine.
     private static let unfitSystems = ["vfat", "exfat", "ntfs", "fuse", "nfs", "cifs", "smb", "ceph", "9p", "virtiofs"]
-    /// The unit hides these folders from the service, and people erase the last with k3s.
+    /// The unit hides these directories from the service, and people erase the last with k3s.
     private static let unfitDirectories = [
         "/home", "/root", "/usr", "/etc", "/boot", "/run", "/tmp", "/var/tmp", "/var/lib/rancher",
     ]
@@ -31,7 +31,7 @@ enum DiskInspector {
             !closed.contains(where: { (mount.point + "/").hasPrefix($0 + "/") }),
             mount.point.allSatisfy({ $0.isLetter || $0.isNumber || "/-_.".contains($0) })
         else { return disks }
-        // A folder with files may be the store of an earlier card.
+        // A directory with files may be the store of an earlier disk.
         let candidates = (1...9).map { mount.point + "/martlet-store" + ($0 == 1 ? "" : "-\($0)") }
         disks.directoryBesideK3s = candidates.first { HostFiles.names(in: $0).isEmpty }
         return disks

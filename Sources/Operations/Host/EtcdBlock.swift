@@ -1,9 +1,9 @@
 package import MartletHostPlans
 
-/// A folder in the place of the file to which k3s writes its etcd's settings before each start of it.
+/// A directory in the place of the file to which k3s writes its etcd's settings before each start of it.
 ///
-/// A k3s with `cluster-init` that has neither data nor a datastore's endpoint would found an empty cluster, and end
-/// every pod. With this folder it ends instead. A k3s with an endpoint does not look at it.
+/// A k3s with `cluster-init` that has neither data nor a datastore's endpoint would create an empty cluster, and end
+/// every pod. With this directory it ends instead. A k3s with an endpoint does not look at it.
 package enum EtcdBlock {
     private static let note = """
         This folder keeps k3s from founding an empty etcd. `martletctl doctor` says what this host needs.

@@ -38,7 +38,7 @@ package enum HostFiles {
         return nil
     }
 
-    /// The sorted names in a folder; none if it cannot be read.
+    /// The sorted names in a directory; none if it cannot be read.
     package static func names(in directory: String) -> [String] { ((try? files.list(directory)) ?? []).sorted() }
 
     package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
@@ -56,7 +56,7 @@ package enum HostFiles {
 
     package static func write(_ bytes: [UInt8], to path: String, isSecret: Bool) throws {
         let directory = parentDirectory(of: path)
-        // The service and k3s' tools must be able to enter the folders.
+        // The service and k3s' tools must be able to enter the directories.
         if !exists(directory) { try Program.run(["install", "-d", "-m", "0755", directory]) }
         try SecretFile.write(bytes, to: path, isSecret: isSecret)
         // The shell's umask must not close a file to k3s' kubectl.

@@ -13,7 +13,7 @@ import MartletToolSupport
 /// Collects the facts about this host, and changes nothing.
 package enum HostInspector {
     /// - Parameters:
-    ///   - folders: The backup locations that the command's arguments name.
+    ///   - directories: The backup locations that the command's arguments name.
     ///   - key: The recovery file that they bring.
     ///   - readsStoppedStore: False for a command that may meet a damaged store, and does not keep its data.
     package static func facts(

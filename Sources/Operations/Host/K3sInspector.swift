@@ -55,7 +55,7 @@ package enum K3sInspector {
         return k3s
     }
 
-    /// The words from k3s' program on, also if a shell starts it.
+    /// The words from k3s' program on, even if a shell starts it.
     private static func command(of unit: ServiceSettings) -> [String] {
         let isShell = ["sh", "bash"].contains(unit.command.first?.split(separator: "/").last)
         let words = isShell ? unit.command.flatMap { Settings.words($0[...]) } : unit.command

@@ -14,7 +14,7 @@ package struct MountTable {
                 || ["fuse.", "ceph", "9p", "virtiofs", "gfs2", "ocfs2", "autofs"].contains(where: type.hasPrefix)
         }
 
-        /// True if no other host can have these files. A folder that is bound from elsewhere may be shared.
+        /// True if no other host can have these files. A directory that is bound from elsewhere may be shared.
         package var isOfThisHost: Bool { !isOnNetwork && (isDevice || point == "/") }
     }
 
@@ -49,7 +49,7 @@ package struct MountTable {
 
     package var points: [String] { mounts.map(\.point) }
 
-    /// True if a backup location is a folder that no other host can have.
+    /// True if a backup location is a directory that no other host can have.
     package func isOfThisHost(_ location: String) -> Bool {
         location.hasPrefix("/") && mount(of: location)?.isOfThisHost == true
     }
@@ -65,7 +65,7 @@ package struct MountTable {
     package func missingMount(of path: String, known: String = "") -> String? {
         let present = mount(of: path)?.point ?? "/"
         let absent = planned.filter { Self.isInside(path, $0) && $0.count > present.count }
-        // The disk may have moved to a folder further up, but not to the root.
+        // The disk may have moved to a directory further up, but not to the root.
         let isLost = known.count > present.count && mount(of: known)?.point == "/"
         return (absent + (isLost ? [known] : [])).first { point in
             // The kernel lists mount points without links.

@@ -39,7 +39,7 @@ struct NamedFiles {
         for (role, path) in named where role == .machine { add(role, path) }
     }
 
-    /// The paths, from k3s' directory `server`, that must stay when that directory is set aside.
+    /// The paths, from k3s' directory `server`, that must stay when that directory is moved aside.
     var inServer: [String] {
         (files.map(\.given) + k3s.tokenFiles).flatMap { Self.usersPaths(of: $0, in: server, k3s: k3s, root: root) }
             .distinct

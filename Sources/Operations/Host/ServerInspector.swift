@@ -45,7 +45,7 @@ package enum ServerInspector {
         return collector.record
     }
 
-    /// The user's own files in a folder of manifests, by their paths from there.
+    /// The user's own files in a directory of manifests, by their paths from there.
     static func manifests(in directory: String, below prefix: String = "") -> [String] {
         HostFiles.names(in: directory + "/" + prefix).flatMap { name -> [String] in
             var about = stat()

@@ -72,7 +72,7 @@ package struct ServiceSettings {
         }
     }
 
-    /// Drop-ins apply in the order of their names. One hides those of its name in the later folders.
+    /// Drop-ins apply in the order of their names. One hides those of its name in the later directories.
     private static func dropIns(of unit: String, root: String) -> [String] {
         var paths: [String: String] = [:]
         for directory in unitDirectories.reversed().map({ "\(root)\($0)/\(unit).d" }) {

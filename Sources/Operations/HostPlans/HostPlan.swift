@@ -74,7 +74,7 @@ package struct PlanRefusal: Error, Equatable, CustomStringConvertible {
     package let description: String
     /// Set if a yes to a question may stand for `--afresh` or `--no-afresh`. The question names what is given up.
     package var offer: Offer?
-    /// The plan in words, if the user should see it before mending the cause.
+    /// The plan in words, if the user should see it before fixing the cause.
     package var summary: [Line] = []
     /// Steps that change nothing, and must pass before the user may follow the remedy.
     package var checks: [Step] = []

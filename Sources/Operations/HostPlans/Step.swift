@@ -30,13 +30,13 @@ package enum Step: Equatable, Sendable {
     case findMembers(advice: String)
     case startVolatileStore
     case moveAsideStore
-    /// Makes `HostPath.data` a link to this folder.
+    /// Makes `HostPath.data` a link to this directory.
     case placeStore(String)
     /// Moves k3s' data, keys and tokens, except these files of the user's.
     case moveAsideK3s(keeping: [String])
     /// k3s then takes its keys from the store. It exits if its own are newer, as after a restore to before a rotation.
     case moveAsideK3sKeys(keeping: [String])
-    /// Names in k3s' folder `manifests`.
+    /// Names in k3s' directory `manifests`.
     case moveAsideManifests([String])
     /// Writes a file for root alone, unless the path has one.
     case install(path: String, [UInt8])
@@ -46,14 +46,14 @@ package enum Step: Equatable, Sendable {
     case importSQLite
     /// Tells a new store that the backups of the data before it, and all at this location, are no sign of a lost disk.
     case giveUpHistories(alsoAt: Settings?)
-    /// Sets SQLite aside, and puts a file in its place on which k3s does not start.
+    /// Moves SQLite aside, and puts a file in its place on which k3s does not start.
     case blockSQLite
     case unblockSQLite
     case exportSQLite
     /// Reads the store and the log of k3s' etcd, and changes neither.
     case importEtcd
     case moveAsideEtcd
-    /// Keeps k3s from founding an empty etcd.
+    /// Keeps k3s from creating an empty etcd.
     case blockEtcd
     case unblockEtcd
     /// Makes the store's data those of k3s' etcd, with this one member.
@@ -63,12 +63,12 @@ package enum Step: Equatable, Sendable {
     case removeFromEtcd(UInt64, through: [String])
     /// Removes the finalizers of the controllers of k3s' etcd.
     case releaseFinalizers
-    /// As `prepareDirectory`, but leaves no new folder.
+    /// As `prepareDirectory`, but leaves no new directory.
     case tryDirectory(String)
     /// Fails if a member or another restore answers at one of these peer URLs, and lets other restores see this one.
     case claimRestore(against: [String])
     case restore(RestoreOrder)
-    /// Makes the folder, and writes a file there as the service's user.
+    /// Makes the directory, and writes a file there as the service's user.
     case prepareDirectory(String, mayFail: Bool = false)
     /// Writes a small file to the bucket that the settings name, and removes it.
     case checkBucket(Settings, mayFail: Bool)
@@ -91,7 +91,7 @@ package enum Step: Equatable, Sendable {
     case removeMember(UInt64, through: [String])
     /// Removes another member.
     case removeStoreOnly(UInt64, through: [String])
-    /// Looks at the host again, and runs the plan of `setup`. `expected` has its steps, if they can be foreseen.
+    /// Inspects the host again, and runs the plan of `setup`. `expected` has its steps, if they can be foreseen.
     case setUp(SetupRequest, expected: [Step])
     case report(Line)
 }

@@ -1,4 +1,4 @@
-// The commands that set up this host. Each looks at the host (`HostInspector`), gets a plan from `HostPlans`, shows it,
+// The commands that set up this host. Each inspects the host (`HostInspector`), gets a plan from `HostPlans`, shows it,
 // asks, and carries it out (`StepRunner`).
 //
 // Owner thread: the command's task. Calls block.
@@ -109,7 +109,7 @@ package struct HostCommand {
         }
     }
 
-    /// Restores into a scratch folder, and says what is there. It needs neither systemd nor root.
+    /// Restores into a scratch directory, and says what is there. It needs neither systemd nor root.
     package static func rehearse(_ request: RestoreRequest) async throws {
         var host = HostFacts()
         let canRestore = geteuid() == 0 && hasSystemd

@@ -15,7 +15,7 @@ package enum ServerUpkeep {
         else { return }
         _ = try KineBlock.place(at: host.layout.sqlite)
         if host.k3s.bootstrapsEtcd { try EtcdBlock.place(on: host.layout) }
-        // The doctor reports a member that does not answer.
+        // The doctor reports a member that does not respond.
         guard (try? await StoreConnector.withClient(seconds: 3, { try await $0.count(prefix: HostKey.servers) })) != nil
         else { return }
         try await record(host)

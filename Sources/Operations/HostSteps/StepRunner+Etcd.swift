@@ -32,7 +32,7 @@ extension StepRunner {
         plan.walDirectory = layout.log
         plan.marksCompacted = false
         let result = try copy.snapshot.restore(plan)
-        // systemd leaves the files alone in a folder that the service owns already.
+        // systemd leaves the files alone in a directory that the service owns already.
         try SystemFileSystem().giveContentsToOwner(of: HostPath.data)
         Line("store", "\(HostPath.data) contains etcd's store and log, at revision \(result.currentRevision).").print()
     }
@@ -58,7 +58,7 @@ extension StepRunner {
             throw CommandError.failure("\(store) may lack the last writes: \(reason)")
         }
         try Program.run(["mkdir", "-p", "-m", "0700", layout.k3sServer, layout.k3sServer + "/db", layout.etcd])
-        // k3s takes its etcd as soon as that has a log, so the folder `member` comes last, and whole.
+        // k3s takes its etcd as soon as that has a log, so the directory `member` comes last, and whole.
         let (directory, part) = (layout.etcd, layout.etcd + "/martlet.part")
         try Program.run(["rm", "-rf", "--one-file-system", part])
         defer { _ = try? Program.run(["rm", "-rf", "--one-file-system", part]) }
@@ -165,7 +165,7 @@ extension StepRunner {
         }
     }
 
-    /// Checks that the service could write to a folder, and leaves no new one behind.
+    /// Checks that the service could write to a directory, and leaves no new one behind.
     func tryDirectory(_ path: String) throws {
         var missing = [path].filter { !HostFiles.exists($0) }
         while let last = missing.last, !HostFiles.exists(parentDirectory(of: last)) {

@@ -7,8 +7,8 @@ import MartletKine
 import MartletRestore
 
 extension StepRunner {
-    /// Tells the new store of the histories whose data were set aside on this host, and so are not lost. A failure costs
-    /// only a needless warning of `doctor`.
+    /// Tells the new store of the histories whose data were moved aside on this host, and so are not lost. A failure
+    /// costs only a needless warning of `doctor`.
     ///
     /// - Parameter settings: Name a location all of whose histories are given up too.
     func giveUpHistories(alsoAt settings: Settings?) {

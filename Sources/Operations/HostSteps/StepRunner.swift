@@ -184,7 +184,7 @@ final class StepRunner {
     private func startMember(_ flag: Step.OneTimeFlag?) async throws {
         try Program.run(["systemctl", "stop", Unit.martlet.rawValue])
         try Program.run(["systemctl", "daemon-reload"])
-        // systemd gives the service its state directory, but not the target of a link, nor the log's own folder.
+        // systemd gives the service its state directory, but not the target of a link, nor the log's own directory.
         let directories = [HostFiles.resolved(HostPath.data), layout.log].filter { !$0.isEmpty && $0 != HostPath.data }
         for directory in directories where flag != nil || HostFiles.exists(directory) {
             try Program.run(["mkdir", "-p", directory])

@@ -111,7 +111,7 @@ package final class ConsoleEndpoints: HTTPResponder {
     }
 }
 
-/// The answer to `api/cluster`: the fields of a `ClusterReport`, with the findings and the caller's rights.
+/// The response to `api/cluster`: the fields of a `ClusterReport`, with the findings and the caller's rights.
 private struct Overview: Report {
     var cluster = ClusterReport()
     var findings: [Finding] = []

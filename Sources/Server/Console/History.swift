@@ -136,7 +136,7 @@ struct History: Sendable {
     }
 }
 
-/// The answer to `api/history`. Rates are per second, and durations are in seconds.
+/// The response to `api/history`. Rates are per second, and durations are in seconds.
 struct Plots: Report {
     var columns: [String] = []
     var rows: [[Double]] = []

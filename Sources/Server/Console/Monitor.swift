@@ -14,7 +14,7 @@ package protocol MonitoredMember: Sendable {
     func watchedKeys(on loop: any EventLoop) -> EventLoopFuture<[(key: Bytes, watchers: Int)]>
     /// Returns the list of members, without asking them for reports.
     func membership() -> ClusterReport
-    /// Asks another member for its report. The result is nil if it does not answer, and empty if it has no console.
+    /// Asks another member for its report. The result is nil if it does not respond, and empty if it has no console.
     func ask(_ id: String, on loop: any EventLoop) -> EventLoopFuture<Bytes?>
 }
 

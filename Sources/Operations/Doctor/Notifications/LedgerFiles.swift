@@ -9,8 +9,8 @@ import MartletTransportSecurity
 
 /// A `NotificationLedger` and its files, which are JSON. One run at a time holds them.
 ///
-/// The whole ledger is in memory, below /run, so that a quiet run writes nothing to the card, and a card that has turned
-/// read-only is still reported. Its lasting part has a copy on the disk, which is read after a reboot.
+/// The whole ledger is in memory, below /run, so that a quiet run writes nothing to the disk, and a disk that has
+/// turned read-only is still reported. Its lasting part has a copy on the disk, which is read after a reboot.
 package final class LedgerFiles {
     private static let memoryDirectory = "/run/martlet-doctor"
     private static let diskDirectory = "/var/lib/martlet-doctor"
@@ -25,7 +25,7 @@ package final class LedgerFiles {
     package var isScanDue: Bool { ledger.isScanDue(now: Self.now) }
 
     /// - Parameters:
-    ///   - folder: takes the place of both default folders.
+    ///   - directory: takes the place of both default directories.
     ///   - subject: the receiver and the endpoints. Each subject has a ledger of its own.
     init(directory: String?, subject: String) throws(CommandError) {
         let name = Array(Array(subject.utf8).withUnsafeBytes(Digest.sha256).prefix(8)).hex() + ".json"
@@ -40,7 +40,7 @@ package final class LedgerFiles {
         lock = descriptor
         path = paths.working
         copyPath = paths.copy
-        // Without its ledger the doctor repeats messages, which is better than sending none.
+        // Without its ledger the doctor repeats notifications, which is better than sending none.
         ledger = Self.read(paths.working) ?? paths.copy.flatMap(Self.read) ?? NotificationLedger()
         let boot = (try? HostFiles.read("/proc/sys/kernel/random/boot_id"))?.trimmed ?? ""
         ledger.enter(boot: "boot " + boot, now: Self.now)

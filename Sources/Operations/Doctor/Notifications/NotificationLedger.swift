@@ -2,16 +2,16 @@ import MartletDiagnosis
 import MartletPrimitives
 import MartletToolSupport
 
-/// Decides from one verdict after another which messages are due. Pure.
+/// Decides from one verdict after another which notifications are due. Pure.
 ///
 /// A finding begins when it is still there after `patience`, and ends when it has been away for as long. So a restart
-/// or an election causes no message, and a finding that comes and goes causes one. Times are seconds of the monotonic
-/// clock of one boot: the wall clock may be wrong, and may jump.
+/// or an election causes no notification, and a finding that comes and goes causes one. Times are seconds of the
+/// monotonic clock of one boot: the wall clock may be wrong, and may jump.
 struct NotificationLedger: Report, Equatable {
-    /// A slow card causes these, and only a new disk ends them.
+    /// A slow disk causes these, and only a new disk ends them.
     static let quietRules: Set<Rule> = [.slowDisk, .frequentElections]
     private static let outboxMessagesMax = 100
-    /// ntfy turns a longer message into an attachment.
+    /// ntfy turns a longer notification into an attachment.
     private static let messageBytesMax = 3900
     private static let scanIntervalSeconds = 3600.0
 
@@ -22,7 +22,7 @@ struct NotificationLedger: Report, Equatable {
         var member = ""
         var firstSeen = 0.0
         var lastSeen = 0.0
-        /// The problem in the last message; empty before the first.
+        /// The problem in the last notification; empty before the first.
         var announced = ""
         var isCritical = false
 
@@ -39,7 +39,7 @@ struct NotificationLedger: Report, Equatable {
     /// The boot to which the times belong.
     var boot = ""
     var entries: [Entry] = []
-    /// The messages that are not sent yet, oldest first.
+    /// The notifications that are not sent yet, oldest first.
     var outbox: [String] = []
     var lastScan: Double?
 
@@ -54,7 +54,7 @@ struct NotificationLedger: Report, Equatable {
         finding.severity != .note && !quietRules.contains(where: finding.isOf)
     }
 
-    /// The part that must outlive a reboot. It changes only with a message.
+    /// The part that must outlive a reboot. It changes only with a notification.
     var lasting: NotificationLedger {
         let announced = entries.filter { !$0.announced.isEmpty }.map {
             Entry(rule: $0.rule, member: $0.member, announced: $0.announced, isCritical: $0.isCritical)
@@ -76,7 +76,7 @@ struct NotificationLedger: Report, Equatable {
             || now - (lastScan ?? -.infinity) >= Self.scanIntervalSeconds
     }
 
-    /// Puts the messages that are due into the outbox, and returns them.
+    /// Puts the notifications that are due into the outbox, and returns them.
     mutating func note(
         _ verdict: Verdict, ignoring ignored: Set<String>, host: String, now: Double, patience: Double
     ) -> [String] {

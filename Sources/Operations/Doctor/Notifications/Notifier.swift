@@ -17,7 +17,7 @@ package struct NotificationRequest {
     package var isGiven: Bool { notify != nil || heartbeat != nil || timer || testMessage }
 }
 
-/// Sends the messages that a `NotificationLedger` asks for, and the heartbeat.
+/// Sends the notifications that a `NotificationLedger` asks for, and the heartbeat.
 package struct Notifier {
     private let options: NotificationRequest
     private let notify: Receiver?
@@ -52,7 +52,7 @@ package struct Notifier {
         }
     }
 
-    /// Returns nil if this run makes no messages.
+    /// Returns nil if this run makes no notifications.
     package func openLedger(endpoints: [String]) throws(CommandError) -> LedgerFiles? {
         guard notify != nil || options.timer else { return nil }
         return try LedgerFiles(

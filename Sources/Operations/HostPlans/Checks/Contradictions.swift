@@ -44,7 +44,7 @@ extension HostFacts {
             "\(other.origin) sets \(other.name), which would prevent k3s from using SQLite: remove it first\(choice)")
     }
 
-    /// Throws if the store's folder is a link that leads nowhere.
+    /// Throws if the store's directory is a link that leads nowhere.
     func checkStoreDisk() throws(PlanRefusal) {
         guard disks.isStoreTargetMissing, let target = disks.storeTarget else { return }
         throw PlanRefusal(
@@ -103,7 +103,7 @@ extension HostFacts {
         return names.compactMap(k3s.handMade).compactMap { setting in
             let start = "\(setting.origin) sets \(setting.name)"
             let isEndpoint = setting.name == names[0]
-            // Until k3s has the commands' file, an endpoint that this file would override says where its data are.
+            // Until k3s has the commands' file, an endpoint that this file would override says where its data is.
             let namesData = isEndpoint && setting.isOn && files[.k3sTLS] == nil
             guard namesData || k3s.overrides(setting, .k3sTLS) else { return nil }
             guard isEndpoint, setting.isOn else {

@@ -24,13 +24,13 @@ extension HostPlan {
         }
     }
 
-    /// - Parameter isResumed: True if the old data is set aside already, and the members may have admitted this host.
+    /// - Parameter isResumed: True if the old data is moved aside already, and the members may have admitted this host.
     private static func enrol(
         _ invitation: Invitation, _ request: SetupRequest, isResumed: Bool, on host: HostFacts
     ) throws(PlanRefusal) -> HostPlan {
         var plan = HostPlan()
         var request = request
-        // A card that was copied from a member has that member's name and address in its settings.
+        // A disk that was copied from a member has that member's name and address in its settings.
         if invitation.names.contains(host.settings[Settings.name] ?? "") {
             request.name = request.name ?? host.hostName
             if !host.hasOwnSettings, host.lostAddress == nil {
@@ -70,7 +70,7 @@ extension HostPlan {
         if let metrics = member.metrics { plan.summary.append(metrics.summary) }
         plan.steps += host.writing(.invitation, PendingJoin(code: invitation.code, request).text)
         if !isResumed {
-            // While the mark names another command, a repetition sets the old data aside.
+            // While the mark names another command, a repetition moves the old data aside.
             plan.steps += [.mark(.joining(invitation: ""))] + (host.isK3sAttached ? host.stopping([.k3s]) : [])
             plan.steps += host.disabling([.volatileStore, .martlet]) + [.moveAsideStore]
             if host.store != nil { plan.tell("store", "move \(host.titleOfStore) aside") }

@@ -208,7 +208,7 @@ extension HostPlan {
 }
 
 extension HostFacts {
-    /// True if the cluster came from k3s' etcd. Once the store is set aside, only k3s' settings tell.
+    /// True if the cluster came from k3s' etcd. Once the store is moved aside, only k3s' settings tell.
     fileprivate var mayReturnToEtcd: Bool { store?.cluster.map { $0.etcdOrigin != nil } ?? k3s.asksForEtcd }
 
     /// True if this host has a k3s server whose cluster is the store's.

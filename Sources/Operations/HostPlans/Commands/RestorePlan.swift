@@ -197,7 +197,7 @@ extension HostPlan {
                 + transfer.changedManifests.joined(separator: ", "))
     }
 
-    /// What Kubernetes does not mend by itself.
+    /// What Kubernetes does not fix by itself.
     private static func adviceOnNodes(of backup: BackupFacts, isNewServer: Bool, on host: HostFacts) -> [String] {
         var lines = backup.serverNodes.filter { $0 != host.nodeName && (isNewServer || backup.members.count > 1) }.map {
             "If the machine \($0) is gone, its pods move only after: k3s kubectl delete node \($0)"

@@ -21,13 +21,13 @@ extension SetupPlanner {
         var steps: [Step] = [.mark(.importingEtcd(isShared: goal.member.address != nil))]
         steps += stoppingK3s + goal.recoverySteps + host.disabling([.volatileStore, .martlet])
         steps += clearingStore() + [.importEtcd, succession]
-        // Without Martlet's settings and without that directory, k3s would found an empty cluster.
+        // Without Martlet's settings and without that directory, k3s would create an empty cluster.
         steps += connectingK3s + [.moveAsideEtcd]
         steps += configuringMember + [.enable(.martlet), .startMember(.clusterInit)] + Self.notingImportOfEtcd
         return steps + startingServices(enabling: [.enable(.volatileStore)]) + startingK3s
     }
 
-    /// A block that is set aside with k3s' directory has to be placed again.
+    /// A block that is moved aside with k3s' directory has to be placed again.
     var blockingEtcd: [Step] {
         if host.k3s.isEtcdBlocked, k3sDirectory == .kept { return [] }
         return isFromEtcd || host.k3s.bootstrapsEtcd ? [.blockEtcd] : []
@@ -92,13 +92,13 @@ extension HostPlan {
         var joining = SetupRequest()
         joining.address = host.provenAddress == host.nodeAddress ? nil : host.provenAddress
         steps += joining.savedText.map { host.writing(.request, $0) } ?? host.removing([.request])
-        // A k3s that starts after its removal joins again, or founds an empty cluster. Until then, it must vote.
+        // A k3s that starts after its removal joins again, or creates an empty cluster. Until then, it must vote.
         steps += [.mark(.leavingEtcd(member: etcd.ownID)), .write(.k3sNoRestart, HostFile.k3sNoRestart.fixedText)]
         steps += [.keepFromBoot(.k3s)] + (needsStart ? [.start(.k3s)] : [])
         steps += [.removeFromEtcd(etcd.ownID, through: endpoints), .retireK3s]
     }
 
-    /// The only member has the cluster, also if it had begun to leave before the others did.
+    /// The only member has the cluster, even if it had begun to leave before the others did.
     private static func stay(isResumed: Bool, on host: HostFacts) -> HostPlan {
         var plan = HostPlan()
         if isResumed {

@@ -11,7 +11,7 @@ extension SetupPlanner {
         return steps + startingServices(enabling: host.enabling(.volatileStore)) + startingK3s
     }
 
-    /// A block that is set aside with k3s' directory has to be placed again.
+    /// A block that is moved aside with k3s' directory has to be placed again.
     var blockingSQLite: [Step] { host.k3s.isSQLiteBlocked && k3sDirectory == .kept ? [] : [.blockSQLite] }
 }
 

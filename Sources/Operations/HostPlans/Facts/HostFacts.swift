@@ -32,7 +32,7 @@ package struct HostFacts: Sendable {
     /// The checksums of those files that a record of a server names, and that exist here.
     var checksums: [String: String] = [:]
     package var disks = DiskFacts()
-    /// The backup folders that the command may choose, by their paths.
+    /// The backup directories that the command may choose, by their paths.
     package var directories: [String: DirectoryFacts] = [:]
     /// The peer URLs of other members at which something listens.
     package var responding: Set<String> = []
@@ -238,19 +238,19 @@ package struct ClusterFacts: Equatable, Sendable {
 
 /// The disks of the store and of k3s.
 package struct DiskFacts: Sendable {
-    /// The folder to which `HostPath.data` is a link.
+    /// The directory to which `HostPath.data` is a link.
     package var storeTarget: String?
     package var isStoreTargetMissing = false
-    /// k3s' folder, if that is on another disk than the system and the store.
+    /// k3s' directory, if that is on another disk than the system and the store.
     package var k3sDirectory: String?
-    /// An unused folder on that disk, outside of k3s' own, that the service can use.
+    /// An unused directory on that disk, outside of k3s' own, that the service can use.
     package var directoryBesideK3s: String?
 
     package init() {}
 }
 
 package struct DirectoryFacts: Sendable {
-    /// Why the service cannot use the folder, with the remedy.
+    /// Why the service cannot use the directory, with the remedy.
     package var problem: String?
     package var isOnStoreDisk = false
     package var isOnNetwork = false

@@ -1,6 +1,6 @@
 import MartletPrimitives
 
-/// The k3s of a host: its settings as k3s combines them, and what its folder holds.
+/// The k3s of a host: its settings as k3s combines them, and what its directory holds.
 package struct K3sFacts: Sendable {
     /// One setting of k3s.
     package struct Setting: Equatable, Sendable {
@@ -50,7 +50,7 @@ package struct K3sFacts: Sendable {
     package var settingsFile = HostPath.k3sSettings
     /// In the order in which they override each other.
     package var settings: [Setting] = []
-    /// The secret of the token in the server's folder.
+    /// The secret of the token in the server's directory.
     package var token: String?
     /// False beside an embedded etcd, which k3s prefers.
     package var hasSQLite = false
@@ -60,13 +60,13 @@ package struct K3sFacts: Sendable {
     package var isSQLiteBlocked = false
     /// Nil unless k3s has the data of an embedded etcd. It then runs that etcd, whatever its settings say.
     package var etcd: EtcdFacts?
-    /// True if a folder in the place of a file keeps k3s from founding an etcd.
+    /// True if a directory in the place of a file keeps k3s from creating an etcd.
     package var isEtcdBlocked = false
     /// True if `leave` has taken this server out of an etcd.
     package var hadEtcd = false
     /// The address of the interface that `flannel-iface` names.
     package var interfaceAddress: String?
-    /// The user's own files in k3s' folder `manifests`, by their paths from there.
+    /// The user's own files in k3s' directory `manifests`, by their paths from there.
     package var manifests: [String] = []
     /// The files that the settings `token-file` and `agent-token-file` name.
     package var tokenFiles: [String] = []
@@ -113,7 +113,7 @@ package struct K3sFacts: Sendable {
 
     package var dataDirectory: String {
         guard let path = setting("data-dir")?.value, !path.isEmpty else { return HostPath.k3sData }
-        // A service runs in the root folder.
+        // A service runs in the root directory.
         return "/" + path.split(separator: "/").joined(separator: "/")
     }
 

@@ -144,7 +144,7 @@ package enum HostPath {
     package static let k3sRegistries = "/etc/rancher/k3s/registries.yaml"
     package static let k3sKubeconfig = "/etc/rancher/k3s/k3s.yaml"
     package static let k3sSettings = "/etc/rancher/k3s/config.yaml"
-    /// The package has the manual there, and the tarball in its folder `docs`.
+    /// The package has the manual there, and the tarball in its directory `docs`.
     private static let pages = "/usr/share/martlet/docs/"
     static let moves = pages + "getting-started/k3s-migration.md"
     package static let etcdTrouble = moves + "#if-etcd-is-in-trouble"
@@ -153,7 +153,7 @@ package enum HostPath {
 
 /// The paths that depend on a host's settings.
 package struct HostLayout: Equatable, Sendable {
-    /// k3s' `--config`. k3s also reads the folder whose name is that with `.d`.
+    /// k3s' `--config`. k3s also reads the directory whose name is that with `.d`.
     package var k3sSettings = HostPath.k3sSettings
     /// k3s' `data-dir`.
     package var k3sData = HostPath.k3sData

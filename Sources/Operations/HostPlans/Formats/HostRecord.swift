@@ -11,11 +11,11 @@ package struct HostRecord: Equatable, Sendable {
     package var caFile = "/var/lib/martlet/pki/ca.crt"
     package var certificateFile = "/var/lib/martlet/pki/client.crt"
     package var keyFile = "/var/lib/martlet/pki/client.key"
-    /// A folder, or `s3://BUCKET/PREFIX`.
+    /// A directory, or `s3://BUCKET/PREFIX`.
     package var backupLocation = ""
-    /// The mount point of the disk that has the folder, unless that is the system's.
+    /// The mount point of the disk that has the directory, unless that is the system's.
     package var backupMount = ""
-    /// The location that the backups had before a restore put them on the card.
+    /// The location that the backups had before a restore put them on the host's own disk.
     package var meantLocation = ""
     /// The file with the backups' private key, as `--identity` takes it.
     package var identityFile = ""

@@ -6,7 +6,7 @@ package enum K3sServerFiles {
     package static let ofCluster = ["db", "cred", "tls"]
     /// The token comes last, because a repetition sees by it that the directory is of another cluster.
     package static let tokens = ["agent-token", "node-token", "token"]
-    /// k3s' own directories. Where the user has made one a mount point or a symlink, only its content is set aside.
+    /// k3s' own directories. Where the user has made one a mount point or a symlink, only its content is moved aside.
     package static let directories = ofCluster + ["db/etcd", "tls/etcd"]
     /// It holds no state of the cluster, so a mount point or a symlink there stays untouched.
     package static let snapshots = "db/snapshots"

@@ -31,7 +31,7 @@ package struct RecoveryFile: Equatable, Sendable {
     package var attachments: [String: String] = [:]
     /// Set by a restore whose cluster is to grow again.
     var hadOtherMembers = false
-    /// Set by a restore that puts the backups on the card: the location for which they were meant.
+    /// Set by a restore that puts the backups on the host's own disk: the location for which they were meant.
     var meantLocation = ""
     /// The record that a new server follows. Only `join` and `restore` hand one over.
     package var server: ServerRecord?

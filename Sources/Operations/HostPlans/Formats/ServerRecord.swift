@@ -12,7 +12,7 @@ package struct ServerRecord: Equatable, Sendable {
             case registry
             /// A setting of this machine alone names it.
             case machine
-            /// Its path counts from k3s' folder `manifests`.
+            /// Its path counts from k3s' directory `manifests`.
             case manifest
         }
 

@@ -13,7 +13,7 @@ package struct Settings: Equatable, Sendable {
     static let oneTime = ["ETCD_CLUSTER_INIT", "ETCD_JOIN", "ETCD_FORCE_NEW_CLUSTER"]
     /// The settings whose files a new host needs too.
     package static let attachments = ["ETCD_BACKUP_S3_CREDENTIALS_FILE", "ETCD_BACKUP_S3_CA_FILE"]
-    /// With these timers, a card that stalls for two seconds causes no election. Every host sets them by itself.
+    /// With these timers, a disk that stalls for two seconds causes no election. Every host sets them by itself.
     static let clusterTimers = ["ETCD_HEARTBEAT_INTERVAL": "250", "ETCD_ELECTION_TIMEOUT": "2500"]
     private static let sharedPrefixes = [
         "ETCD_BACKUP_", "AWS_", "ETCD_QUOTA_BACKEND_BYTES", "ETCD_MAX_REQUEST_BYTES", "ETCD_AUTO_COMPACTION_",
@@ -53,7 +53,7 @@ package struct Settings: Equatable, Sendable {
 
     package var hasBucket: Bool { self[Self.location]?.hasPrefix("s3://") == true }
 
-    /// Sets the backups' location. On the store's own card, snapshots are rare, so that they do not wear it.
+    /// Sets the backups' location. On the store's own disk, snapshots are rare, so that they do not wear it.
     mutating func moveBackups(to location: String) {
         let onStoreDisk = Settings(["ETCD_BACKUP_INTERVAL": "6h", "ETCD_BACKUP_KEEP": "4"])
         if self[Self.location] == HostPath.localBackups { values = values.filter { onStoreDisk[$0.key] != $0.value } }
@@ -63,8 +63,8 @@ package struct Settings: Equatable, Sendable {
 
     package func overridden(by other: Settings) -> Settings { Settings(values.merging(other.values) { $1 }) }
 
-    /// The assignments of a unit or an environment file, with their values as they are written. A backslash at the end of
-    /// a line continues it. Source: systemd.syntax(7).
+    /// The assignments of a unit or an environment file, with their values as they are written. A backslash at the end
+    /// of a line continues it. Source: systemd.syntax(7).
     package static func assignments(in text: String) -> [(name: String, value: String)] {
         var lines: [String] = []
         var continues = false

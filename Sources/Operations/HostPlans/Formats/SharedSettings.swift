@@ -62,7 +62,7 @@ package struct SharedSettings: Equatable, Sendable {
         return settings
     }
 
-    /// The folder of the audit log, without which an older API server does not start.
+    /// The directory of the audit log, without which an older API server does not start.
     var auditDirectory: String? {
         guard let path = entries[Self.auditLog], path.hasPrefix("/") else { return nil }
         return "/" + path.split(separator: "/").dropLast().joined(separator: "/")

@@ -4,11 +4,11 @@
 package enum Unfinished: Equatable, Sendable {
     /// SQLite has the data, and the store may be anything.
     case importing
-    /// While k3s has the folder of its etcd, that has the data. Afterwards the store has them.
+    /// While k3s has the directory of its etcd, that has the data. Afterwards the store has them.
     case importingEtcd(isShared: Bool)
     /// This member of k3s' etcd is being removed from it.
     case leavingEtcd(member: UInt64)
-    /// As `leaving`, where embedded etcd is the origin or the goal. Once k3s has its folder, that has the data.
+    /// As `leaving`, where embedded etcd is the origin or the goal. Once k3s has its directory, that has the data.
     case returning(K3sDatastore)
     /// The store is to be given up for an empty one.
     case emptying
@@ -29,7 +29,7 @@ package enum Unfinished: Equatable, Sendable {
     case restored
     /// The store still has the data.
     case leaving
-    /// The data are with k3s or with the other members, and only the settings are left.
+    /// The data is with k3s or with the other members, and only the settings are left.
     case left
 
     /// An unknown text counts as `changing`, which gives nothing up.

@@ -46,7 +46,7 @@ package struct HostState: Equatable, Sendable {
         case importing(K3sDatastore)
         /// SQLite has disappeared during its import, for example because k3s was uninstalled.
         case importAbandoned
-        /// etcd is set aside, and the store has not yet noted where its data came from.
+        /// etcd is moved aside, and the store has not yet noted where its data came from.
         case importedEtcd
         case joining(invitation: String)
         /// The member votes, and `HostFile.inheritance` has the secrets.

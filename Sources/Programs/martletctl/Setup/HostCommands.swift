@@ -47,7 +47,7 @@ struct ElectionOption: ParsableArguments {
     var electionTimers: String?
 }
 
-/// A bucket's URL as it is, and a folder as an absolute path without a slash at its end.
+/// A bucket's URL as it is, and a directory as an absolute path without a slash at its end.
 private func backupLocation(_ text: String) throws(CommandError) -> String {
     guard !text.isEmpty else { throw .badArguments("the backup location is empty") }
     if text.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://") { return text }

@@ -45,7 +45,7 @@ package struct ObservedMember: Report {
     package var clockOffsetSeconds: Double?
     /// The largest possible error of the offset.
     package var clockErrorSeconds = 0.0
-    /// Nil if the member does not answer, or has its console turned off.
+    /// Nil if the member does not respond, or has its console turned off.
     package var report: MemberReport?
 
     package init() {}

@@ -1,7 +1,7 @@
 /// A member of another cluster that descends from the same data as the reporting member's, and serves too.
 package struct SplitClusterMember: Report {
     package var name = ""
-    /// Its peer URL, or the address from which it calls.
+    /// Its peer URL, or the address from which it connects.
     package var place = ""
     /// What its cluster is to the reporting member's: "descendant", "ancestor" or "sibling".
     package var kinship = ""

@@ -25,7 +25,7 @@ extension Examination {
 
     // MARK: Certificates
 
-    /// - Parameter folder: the place of the client's files, if the caller knows it.
+    /// - Parameter directory: the place of the client's files, if the caller knows it.
     package mutating func checkClientCertificate(
         _ client: ClientCertificateReport, of owner: String, directory: String? = nil, hasOwnAuthority: Bool,
         now: Double
@@ -156,8 +156,8 @@ extension Examination {
             why: "\(evidence). \(effect).", remedy: remedy, command: command)
     }
 
-    /// Judges the recorded URLs of answering members that take no connection from the caller. The caller may be behind a
-    /// firewall or a forwarded port, so this alone gives only a note.
+    /// Judges the recorded URLs of answering members that take no connection from the caller. The caller may be behind
+    /// a firewall or a forwarded port, so this alone gives only a note.
     ///
     /// - Parameter failures: the reason for each such URL. `reached` has the URLs that took a connection.
     package mutating func checkRecordedURLs(failures: [String: String], reached: Set<String>) {

@@ -19,7 +19,7 @@ package struct VolatileUse: Equatable, Sendable {
     package var durableAPIServerCount = 0
     /// The number of ready Nodes with the label of a control plane.
     package var serverNodeCount = 0
-    /// Why the volatile store does not answer; nil if it does.
+    /// Why the volatile store does not respond; nil if it does.
     package var failure: String?
     /// The volatile store's alarms and other errors.
     package var errors: [String] = []

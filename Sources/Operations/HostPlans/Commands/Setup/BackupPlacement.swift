@@ -5,7 +5,7 @@ extension HostFacts {
         location == HostPath.localBackups || directories[location]?.isOnStoreDisk == true
     }
 
-    /// The location for which the backups were meant, if a restore has to put them on the card instead.
+    /// The location for which the backups were meant, if a restore has to put them on the host's own disk instead.
     func displacedLocation(by chosen: String, key: RecoveryFile?) -> String? {
         let known = [settings[Settings.location], record?.meantLocation, key?.settings[Settings.location]]
         let meant = known.compactMap { $0 }.first { !$0.isEmpty && $0 != HostPath.localBackups }
@@ -40,7 +40,7 @@ extension HostPlan {
 }
 
 extension HostGoal {
-    /// Notes what `doctor` needs to see that backups which were meant for another disk land on the card.
+    /// Notes what `doctor` needs to see that backups which were meant for another disk land on the host's own disk.
     func noteBackups(in record: inout HostRecord) {
         let before = host.record?.backupLocation == location ? host.record : nil
         record.backupLocation = location

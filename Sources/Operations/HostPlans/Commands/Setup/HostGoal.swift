@@ -196,7 +196,7 @@ struct HostGoal {
         return keepsLeasesInMemory ? [.k3sOneServer, .k3sVolatile] : [.k3sOneServer]
     }
 
-    /// Once k3s has the token in its folder, the token's file would only undo a rotation.
+    /// Once k3s has the token in its directory, the token's file would only undo a rotation.
     func tokenSteps(keepingDirectory: Bool) -> [Step] {
         // Such a k3s does not get as far as SQLite, whose block has the remedy in its error.
         let remedy =

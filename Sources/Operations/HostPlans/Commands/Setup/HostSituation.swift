@@ -1,6 +1,6 @@
 /// What `setup` makes of a host's state and the user's choice. Each case has its plan in `SetupPlanner`.
 enum HostSituation: Equatable {
-    /// No data are to be kept, so k3s gets an empty store.
+    /// No data is to be kept, so k3s gets an empty store.
     case empty
     /// k3s has the cluster in SQLite.
     case onSQLite
@@ -17,7 +17,7 @@ enum HostSituation: Equatable {
     /// `restore` has brought them.
     case restored
 
-    /// Throws if a cluster would be given up without the user's word, or if data are missing.
+    /// Throws if a cluster would be given up without the user's word, or if data is missing.
     init(_ request: SetupRequest, on host: HostFacts) throws(PlanRefusal) {
         let state = host.state
         let ofK3s: HostSituation = host.k3sOwnDatastore.map(Self.importing) ?? .empty

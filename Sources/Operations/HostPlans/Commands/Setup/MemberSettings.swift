@@ -13,12 +13,12 @@ struct MemberSettings {
     private(set) var own: Settings
     let metrics: MetricsPort?
     private let host: HostFacts
-    /// The folder to which `HostPath.data` is a link, or will be.
+    /// The directory to which `HostPath.data` is a link, or will be.
     private var storeTarget: String?
     /// The names that no hand-made file may set any longer.
     private var claimed: [String] = Settings.urls + Settings.oneTime + [Settings.name, Settings.storeOnly]
 
-    /// - Parameter isShared: True if other hosts must reach the member, also if they could not so far.
+    /// - Parameter isShared: True if other hosts must reach the member, even if they could not so far.
     init(_ request: SetupRequest, isShared: Bool, isStoreOnly: Bool = false, on host: HostFacts) throws(PlanRefusal) {
         self.host = host
         storeTarget = host.disks.storeTarget

@@ -1,4 +1,4 @@
-/// The plan of `setup` for a host with a new address whose member reaches no majority, and the questions of whose card
+/// The plan of `setup` for a host with a new address whose member reaches no majority, and the questions of whose disk
 /// and address this is.
 extension HostPlan {
     /// Nil unless the member has to find the others before anything else can be done.
@@ -73,7 +73,7 @@ extension HostPlan {
 }
 
 extension HostFacts {
-    /// The address in the member's settings, if this host does not have it: it has moved, or its card is a copy.
+    /// The address in the member's settings, if this host does not have it: it has moved, or its disk is a copy.
     package var lostAddress: String? {
         guard let address = settings[Settings.peerURL].flatMap(MemberURL.host), MemberURL.isNumeric(address),
             !MemberURL.isLoopback(address), !addresses.isEmpty, !addresses.contains(address)
@@ -84,7 +84,7 @@ extension HostFacts {
     /// False if the name and the address in the member's settings may be another host's.
     var hasOwnSettings: Bool { lostAddress == nil && store?.isCopy != true }
 
-    /// Throws if this host's card was copied from a member that runs.
+    /// Throws if this host's disk was copied from a member that runs.
     func checkNoCopy() throws(PlanRefusal) {
         guard store?.isCopy == true else { return }
         throw PlanRefusal(

@@ -72,7 +72,7 @@ struct ServerTransfer {
         return !values.map(flag).allSatisfy(own.map(flag).contains)
     }
 
-    /// The name tells the records of one server apart, so no folder is written twice.
+    /// The name tells the records of one server apart, so no directory is written twice.
     var directory: String {
         Self.directories + record.name.filter { $0 != "/" } + "-" + ServerRecord.File.checksum(Array(record.text.utf8))
     }

@@ -82,7 +82,7 @@ struct Secrets {
             ]
         case .settled, .interrupted, .reinstalled:
             let mayHaveData = host.store?.contents.map { $0.hasK3sData || $0.hasKubernetesData } ?? (host.store != nil)
-            // After a rotation on another server, the token in k3s' folder no longer fits.
+            // After a rotation on another server, the token in k3s' directory no longer fits.
             candidates = [
                 host.store?.contents?.fittingK3sTokens.first, mayHaveData ? nil : handMade,
                 host.hasK3sOwnData ? nil : host.k3s.token, recorded, inherited?.k3sToken,

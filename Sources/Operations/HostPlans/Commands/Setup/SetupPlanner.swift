@@ -104,7 +104,7 @@ struct SetupPlanner {
         return changingSettings(under: .joined(invitation: invitation))
     }
 
-    /// k3s gets the store's data. Its directory is set aside if it belongs to another cluster.
+    /// k3s gets the store's data. Its directory is moved aside if it belongs to another cluster.
     private mutating func keepStore() {
         cluster = host.store?.cluster
         let token = goal.recovery.k3sToken
