@@ -149,7 +149,7 @@ import Testing
 
     @Test func theStoreFollowsK3sToItsDisk() throws {
         var host = ModelHost.onSQLite.changed { $0.found.disks.k3sDirectory = "/mnt/ssd/rancher/k3s/server/db" }
-        #expect(words(try setup(host)).contains("first make /var/lib/martlet a link"))
+        #expect(words(try setup(host)).contains("first make /var/lib/martlet a symlink"))
         host.found.disks.directoryBesideK3s = "/mnt/ssd/martlet-store"
         let dropIn = host.after { try .setup(SetupRequest(), on: $0) }.found.files[.dropIn]
         #expect(dropIn?.hasSuffix("StateDirectory=\n[Unit]\nRequiresMountsFor=/mnt/ssd/martlet-store\n") == true)
