@@ -53,14 +53,14 @@ import Testing
         let path = try Self.logPath(world)
         let bytes = try #require(world.fileSystem.contents(of: path))
         try world.fileSystem.remove(path)
-        #expect(try Self.refusal(world).contains("data/wal holds no log although memory belongs to a member"))
+        #expect(try Self.refusal(world).contains("data/wal contains no log although memory belongs to a member"))
         // Only the log exists, and the store is empty.
         let other = World(seed: 4)
         try other.fileSystem.createDirectory("data")
         try other.fileSystem.createDirectory("data/wal")
         _ = try other.fileSystem.open(path, .create)
         other.fileSystem.replaceContents(of: path, with: bytes)
-        #expect(try Self.refusal(other).contains("holds a log but memory is empty"))
+        #expect(try Self.refusal(other).contains("contains a log but memory is empty"))
     }
 
     @Test("Another member's log is refused; a single member keeps its identity whatever its flags say")

@@ -163,7 +163,7 @@ import Testing
         // The next URL is tried at once, so the test cannot rely on observing the disconnected state.
         #expect(try await eventually { a.isConnected(to: b) && a.status(b)?.url == b.url })
         // There is one line, unless the machine was suspended for a second. Another test covers repeated lines.
-        #expect(!a.log.lines("prober detected unhealthy status", "url=\(stalled)", "no answer to a probe").isEmpty)
+        #expect(!a.log.lines("prober detected unhealthy status", "url=\(stalled)", "no response to a probe").isEmpty)
         a.network.send([a.heartbeat(to: b, 1)])
         #expect(try await eventually { !b.received(from: a).isEmpty })
         await a.network.stop()

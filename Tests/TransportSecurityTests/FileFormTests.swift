@@ -43,8 +43,8 @@ import Testing
                 .message ?? ""
         }
         let (certificate, key) = (files.path("server.pem"), files.path("server-key.pem"))
-        #expect(refusal(key, key).hasSuffix("holds a key, but no certificate"))
-        #expect(refusal(certificate, certificate).hasSuffix("holds a certificate, but no private key"))
+        #expect(refusal(key, key).hasSuffix("contains a key, but no certificate"))
+        #expect(refusal(certificate, certificate).hasSuffix("contains a certificate, but no private key"))
         #expect(refusal(certificate, Shell.read(key)) == "a setting has the contents of a file instead of its name")
     }
 }

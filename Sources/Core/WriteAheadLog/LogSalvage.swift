@@ -22,13 +22,13 @@ package struct LogSalvage {
         visit: (Entry, _ isIntact: Bool) -> Void
     ) throws(WALError) {
         guard try WriteAheadLog.exists(in: directory, fileSystem) else {
-            throw WALError(.notFound, "the directory holds no log", file: directory)
+            throw WALError(.notFound, "the directory contains no log", file: directory)
         }
         do throws(WALError) { _ = try WriteAheadLog.origin(in: directory, fileSystem) } catch {
             if error.code == .wrongVersion { throw error }
         }
         do throws(IOError) { try read(directory, fileSystem, open, visit) } catch {
-            throw WALError(.failed, "the log can not be read", file: directory, cause: error)
+            throw WALError(.failed, "the log cannot be read", file: directory, cause: error)
         }
     }
 

@@ -34,7 +34,7 @@ struct Recovery {
     /// Reads and checks all segments without changing them.
     mutating func examine(expecting: WALMetadata?) throws(WALError) -> WALExamination {
         guard try WriteAheadLog.exists(in: directory, fileSystem) else {
-            throw refuse(.notFound, "the directory holds no log", directory)
+            throw refuse(.notFound, "the directory contains no log", directory)
         }
         mark = try io { () throws(IOError) in try SyncMark.read(in: directory, fileSystem) }
         for name in try segmentNames() {
@@ -328,7 +328,7 @@ struct Recovery {
     private func io<Value>(_ body: () throws(IOError) -> Value) throws(WALError) -> Value {
         do throws(IOError) { return try body() } catch {
             if error.isDamage { throw WALError(unreadable: error) }
-            throw WALError(.failed, "the log can not be read or repaired", file: directory, cause: error)
+            throw WALError(.failed, "the log cannot be read or repaired", file: directory, cause: error)
         }
     }
 

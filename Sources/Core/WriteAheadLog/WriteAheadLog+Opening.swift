@@ -10,7 +10,7 @@ extension WriteAheadLog {
             guard try fileSystem.exists(directory) else { return false }
             return try fileSystem.list(directory).contains { $0.hasSuffix(".wal") }
         } catch {
-            throw WALError(.failed, "the log's directory can not be read", file: directory, cause: error)
+            throw WALError(.failed, "the log's directory cannot be read", file: directory, cause: error)
         }
     }
 
@@ -28,7 +28,7 @@ extension WriteAheadLog {
     ) throws(WALError) -> WriteAheadLog {
         invariant(hardState.commit <= start.index, "a new log with a commit index past its start")
         if try exists(in: directory, fileSystem) {
-            throw WALError(.alreadyExists, "the directory holds a log already", file: directory)
+            throw WALError(.alreadyExists, "the directory already contains a log", file: directory)
         }
         var header = SegmentHeader(
             sequence: 1, metadata: metadata, logSalt: salt, previous: 0, isRecycled: false, base: start,
@@ -60,7 +60,7 @@ extension WriteAheadLog {
             return log
         } catch {
             throw WALError(
-                error.isNoSpace ? .noSpace : .failed, "the log can not be created", file: directory, cause: error)
+                error.isNoSpace ? .noSpace : .failed, "the log cannot be created", file: directory, cause: error)
         }
     }
 

@@ -31,7 +31,7 @@ extension WriteAheadLog {
             try file.close()
         } catch {
             if error.isDamage { throw WALError(unreadable: error) }
-            throw WALError(.failed, "the log can not be read", file: path, cause: error)
+            throw WALError(.failed, "the log cannot be read", file: path, cause: error)
         }
         guard isWhole else { throw WALError(.corrupt, "segment is too short", file: path, offset: 0) }
         do throws(WALError) {

@@ -46,7 +46,7 @@ extension WriteAheadLog {
             do throws(IOError) { record = try reader.record(at: place) } catch { throw fail(error) }
             guard case .valid(let header, let body) = record, header.type != RecordType.restart.rawValue else {
                 throw WALError(
-                    .corrupt, "the record of entry \(next.rawValue) can not be read back", file: segment.path,
+                    .corrupt, "the record of entry \(next.rawValue) cannot be read back", file: segment.path,
                     offset: place)
             }
             place += header.extent

@@ -60,6 +60,7 @@ package struct JoinTrial: Sendable {
             guard needsConsent, failures.count == token.urls.count else { return nil }
             return "no member has accepted the token: \(failures.joined(separator: "; "))"
         }
-        return "the token is not of the cluster that answers, or a clock is wrong: \(strangers.joined(separator: "; "))"
+        return
+            "the token is not for the cluster that responds, or a clock is wrong: \(strangers.joined(separator: "; "))"
     }
 }

@@ -365,7 +365,7 @@ final class PeerLink: @unchecked Sendable {
         guard result.status.isOK else {
             let isSilent = result.status.code == .deadlineExceeded
             let seconds = Double(core.limits.probeTimeout.nanoseconds) / 1e9
-            let status = isSilent ? RPCStatus(.unavailable, "no answer to a probe in \(seconds) s") : result.status
+            let status = isSilent ? RPCStatus(.unavailable, "no response to a probe in \(seconds) s") : result.status
             return lost(status, attempt: attempt)
         }
         let now = NIODeadline.now()
@@ -383,7 +383,7 @@ final class PeerLink: @unchecked Sendable {
         if isFirst {
             failedRounds = 0
             core.reasons.recovered("to \(name)")
-            let url = open.connection.url?.description ?? "a connection that the peer has lent"
+            let url = open.connection.url?.description ?? "a connection that the peer has opened"
             core.logger.info("peer became active", metadata: ["peer-id": "\(name)", "url": "\(url)"])
             // Start scripts wait for this line of etcd.
             core.logger.info(

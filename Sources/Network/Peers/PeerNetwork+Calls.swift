@@ -71,7 +71,8 @@ extension PeerNetwork {
             }
         }
         throw PeerError(
-            .unreachable, "no peer gave its members: \(reasons.isEmpty ? "no URL" : reasons.joined(separator: "; "))")
+            .unreachable,
+            "no peer returned its member list: \(reasons.isEmpty ? "no URL" : reasons.joined(separator: "; "))")
     }
 }
 

@@ -98,7 +98,7 @@ package final class PeerNetwork: Sendable {
             limits.connectionsMax, DescriptorLimit.peerConnectionsMax(under: DescriptorLimit.current))
         let logger = core.logger
         server.onTrouble = { trouble in
-            logger.warning("connections of peers are not taken", metadata: ["reason": "\(trouble)"])
+            logger.warning("cannot accept peer connections", metadata: ["reason": "\(trouble)"])
         }
         server.clientBytesMax = Self.heldBytesMax
         server.limits.receivedMessageBytesMax = limits.receivedBatchBytesMax

@@ -22,7 +22,7 @@ final class PeerSecurity: Sendable {
                 logger.info("peer certificates were reloaded", metadata: ["reloads": "\(count)"])
             case .failed(let error):
                 logger.error(
-                    "peer certificates on disk are bad; the old ones serve on", metadata: ["error": "\(error)"])
+                    "peer certificates on disk are invalid; the old ones stay in use", metadata: ["error": "\(error)"])
             }
         }
         let tls = tls ?? PeerTLS()

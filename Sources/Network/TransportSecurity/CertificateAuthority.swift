@@ -126,7 +126,7 @@ package final class CertificateAuthority {
 
     /// Makes a signed revocation list for these certificates, in PEM form. Throws `library`.
     package func revocationList(of revoked: [PeerCertificate]) throws(TLSError) -> [UInt8] {
-        guard let list = X509_CRL_new() else { throw .fromLibrary(.library, "cannot make a revocation list") }
+        guard let list = X509_CRL_new() else { throw .fromLibrary(.library, "cannot create a revocation list") }
         defer { X509_CRL_free(list) }
         let now = ASN1_TIME_set(nil, time(nil) - 60)
         let next = ASN1_TIME_set(nil, time(nil) + 30 * 86_400)
@@ -146,7 +146,7 @@ package final class CertificateAuthority {
             complete = X509_CRL_add0_revoked(list, item) == 1 && complete
         }
         guard complete, X509_CRL_sign(list, key, EVP_sha256()) > 0 else {
-            throw .fromLibrary(.library, "cannot make a revocation list")
+            throw .fromLibrary(.library, "cannot create a revocation list")
         }
         return CertificateBuilder.pem { PEM_write_bio_X509_CRL($0, list) }
     }

@@ -6,7 +6,7 @@ enum CertificateBuilder {
     typealias Issuer = (certificate: OpaquePointer, key: OpaquePointer)
 
     static func newKey() throws(TLSError) -> OpaquePointer {
-        guard let key = martlet_new_ec_key("P-256") else { throw .fromLibrary(.library, "cannot make a key") }
+        guard let key = martlet_new_ec_key("P-256") else { throw .fromLibrary(.library, "cannot create a key") }
         return key
     }
 
@@ -47,7 +47,7 @@ enum CertificateBuilder {
     static func make(
         _ request: CertificateRequest, key: OpaquePointer, extensions: [(Int32, String)], issuer: Issuer?
     ) throws(TLSError) -> OpaquePointer {
-        guard let certificate = X509_new() else { throw .fromLibrary(.library, "cannot make a certificate") }
+        guard let certificate = X509_new() else { throw .fromLibrary(.library, "cannot create a certificate") }
         do throws(TLSError) {
             try fill(certificate, request, key: key, issuer: issuer)
             for (kind, value) in extensions

@@ -8,7 +8,7 @@ enum FileForm {
     /// The error for a file in which OpenSSL has found nothing to use. Empties OpenSSL's queue of errors.
     static func refusal(of content: [UInt8], in file: String, wanted: Wanted) -> TLSError {
         let code: TLSError.Code = wanted == .key ? .key : .certificate
-        let unknown = TLSError.fromLibrary(code, "\(file) holds no readable \(wanted.rawValue)")
+        let unknown = TLSError.fromLibrary(code, "\(file) contains no readable \(wanted.rawValue)")
         defer { ERR_clear_error() }
         let form = content.first == 0x30 ? binaryForm(content, file, wanted) : textForm(content, file, wanted)
         return form.map { TLSError(code, "\(file) \($0)") } ?? unknown
@@ -57,7 +57,7 @@ enum FileForm {
                 return "is an encrypted private key: remove its password with `openssl pkey -in \(file) -out key.pem`"
             }
             let hasKey = has("-----BEGIN PRIVATE", "-----BEGIN RSA", "-----BEGIN EC")
-            return !hasKey && has("-----BEGIN CERTIFICATE") ? "holds a certificate, but no private key" : nil
+            return !hasKey && has("-----BEGIN CERTIFICATE") ? "contains a certificate, but no private key" : nil
         }
         if has("-----BEGIN CERTIFICATE-") { return nil }
         if has("-----BEGIN PKCS7") {
@@ -65,7 +65,7 @@ enum FileForm {
         }
         if has("-----BEGIN CERTIFICATE REQUEST") { return "is a request for a certificate: have the CA sign it" }
         let hasKey = has("-----BEGIN PRIVATE", "-----BEGIN RSA", "-----BEGIN EC", "-----BEGIN ENCRYPTED")
-        return hasKey ? "holds a key, but no certificate" : nil
+        return hasKey ? "contains a key, but no certificate" : nil
     }
 
     /// True if a setting has the text of a PEM file, or that text in Base64, where the file's name belongs.

@@ -56,7 +56,7 @@ package struct PeerCertificate: Sendable, Equatable {
     package init(pem: [UInt8]) throws(TLSError) {
         self = try SecretFile.withBIO(pem) { (bio) throws(TLSError) in
             guard let certificate = PEM_read_bio_X509(bio, nil, { _, _, _, _ in -1 }, nil) else {
-                throw .fromLibrary(.certificate, "the text is no certificate")
+                throw .fromLibrary(.certificate, "the text is not a certificate")
             }
             defer { X509_free(certificate) }
             return try PeerCertificate(certificate)

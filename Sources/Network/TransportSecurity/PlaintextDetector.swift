@@ -47,7 +47,7 @@ struct PlaintextDetector {
     private func verdict() -> Verdict {
         let text = String(decoding: held.map { $0 >= 0x20 && $0 < 0x7f ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
         if role == .client {
-            let what = text.hasPrefix("HTTP/") ? "the server answered in plain HTTP" : "the server does not speak TLS"
+            let what = text.hasPrefix("HTTP/") ? "the server responded in plain HTTP" : "the server does not speak TLS"
             return .plaintext(
                 TLSError(.plaintext, "first record does not look like a TLS handshake: \(what) (\"\(text)\")"),
                 answer: nil)

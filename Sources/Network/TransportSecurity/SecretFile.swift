@@ -92,7 +92,7 @@ package enum SecretFile {
     ) throws(TLSError) -> Result {
         let outcome: Swift.Result<Result, TLSError> = content.withUnsafeBytes { bytes in
             guard let bio = martlet_bio_memory(bytes.baseAddress, bytes.count) else {
-                return .failure(.fromLibrary(.library, "cannot make a BIO"))
+                return .failure(.fromLibrary(.library, "cannot create a BIO"))
             }
             defer { BIO_free(bio) }
             do throws(TLSError) {

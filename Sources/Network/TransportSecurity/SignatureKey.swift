@@ -118,7 +118,7 @@ package final class SignatureKey: Sendable {
         let certificates = try TLSContext.certificates(inFile: file)
         defer { certificates.forEach { X509_free($0) } }
         guard let key = X509_get_pubkey(certificates[0]) else {
-            throw .fromLibrary(.key, "\(file) holds no readable public key")
+            throw .fromLibrary(.key, "\(file) contains no readable public key")
         }
         return key
     }

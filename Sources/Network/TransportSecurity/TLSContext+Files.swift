@@ -76,7 +76,7 @@ extension TLSContext {
         let single = try SecretFile.withBIO(content) { (bio) throws(TLSError) -> OpaquePointer? in
             d2i_X509_CRL_bio(bio, nil)
         }
-        guard let single else { throw .fromLibrary(.certificate, "\(file) holds no readable revocation list") }
+        guard let single else { throw .fromLibrary(.certificate, "\(file) contains no readable revocation list") }
         defer { X509_CRL_free(single) }
         return serials(of: single)
     }

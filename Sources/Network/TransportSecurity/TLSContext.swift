@@ -24,7 +24,7 @@ package final class TLSContext: @unchecked Sendable {
         try configuration.validate()
         let isServer = configuration.role == .server
         guard let pointer = SSL_CTX_new(isServer ? TLS_server_method() : TLS_client_method()) else {
-            throw .fromLibrary(.library, "cannot make a TLS context")
+            throw .fromLibrary(.library, "cannot create a TLS context")
         }
         do throws(TLSError) {
             try Self.setOptions(pointer, configuration)

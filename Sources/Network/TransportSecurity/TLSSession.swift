@@ -54,11 +54,11 @@ struct TLSSession: ~Copyable {
             throw TLSError(.configuration, "a TLS client needs the server's name to verify its certificate")
         }
         guard let method = Self.bioMethod, let ssl = SSL_new(context.pointer) else {
-            throw .fromLibrary(.library, "cannot make a TLS connection")
+            throw .fromLibrary(.library, "cannot create a TLS connection")
         }
         guard let bio = BIO_new(method) else {
             SSL_free(ssl)
-            throw .fromLibrary(.library, "cannot make a BIO")
+            throw .fromLibrary(.library, "cannot create a BIO")
         }
         if role == .client, let failure = Self.prepareClient(ssl, context, host: policy.expectedHost) {
             SSL_free(ssl)

@@ -29,7 +29,7 @@ extension ClusterTests {
                 // With a leader, the old cluster lives, and the founding was a mistake.
                 try cluster[1].server.launch()
                 #expect(await single.server.waitForEnd(within: .seconds(60)) == 1)
-                #expect(single.server.logText.contains("which gives up all writes since the founding"))
+                #expect(single.server.logText.contains("which gives up all writes to the new cluster"))
             }
         }
 

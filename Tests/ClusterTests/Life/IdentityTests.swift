@@ -50,12 +50,12 @@ extension ClusterTests {
                 try await first.server.start()
                 try await first.client.put("beside", "1")
                 try second.server.launch()
-                #expect(try await lastLine(of: first.server).contains("It serves nobody"))
+                #expect(try await lastLine(of: first.server).contains("It serves no clients"))
                 #expect(try await refusal(of: first).contains("move \(first.dataDirectory)/member away"))
                 // The printed remedy. The other member has restarted meanwhile, so it may be stale.
                 try files.moveItem(atPath: first.dataDirectory + "/member", toPath: first.dataDirectory + ".kept")
                 try first.server.launch()
-                try await first.server.waitForLog("the recovery waits for a leader", "only by a partner")
+                try await first.server.waitForLog("the recovery waits for a leader", "only from a partner")
                 let consent = [try Binaries.martlet() + "ctl", "member", "accept-data-loss", "--data-dir"]
                 #expect(try await Shell.run(consent + [first.dataDirectory]).exitStatus == 0)
                 try await first.server.waitUntilServing()
@@ -226,7 +226,7 @@ extension ClusterTests {
             try files.copyItem(atPath: a.data, toPath: copy.data)
             try await a.start("--cluster-init")
             let token = try await a.token()
-            #expect(try await copy.refusal("--join", token).contains("holds the data of member a"))
+            #expect(try await copy.refusal("--join", token).contains("contains the data of member a"))
             try await b.start("--join", token)
             try await b.waitUntilVoting()
             a.kill()

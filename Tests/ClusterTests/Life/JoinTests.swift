@@ -13,7 +13,7 @@ extension ClusterTests {
             #expect(try await a.run("put old 1", at: "http" + a.clientURL.dropFirst(5)).exitStatus == 0)
             a.kill()
             try await a.start("--cluster-init")
-            #expect(a.log.contains("made a new CA for existing data"))
+            #expect(a.log.contains("created a new CA for existing data"))
             let tokens = [try await a.token(), try await a.token()]
             try b.launch(["--join", tokens[0]])
             try c.launch(["--join", tokens[1]])
@@ -88,7 +88,7 @@ extension ClusterTests {
             #expect(try await a.refusal("--cluster-init").contains("has lost its member"))
             try FileManager.default.removeItem(atPath: a.data)
             try await a.start("--cluster-init")
-            #expect(try await c.refusal("--join", token).contains("not of the cluster that answers"))
+            #expect(try await c.refusal("--join", token).contains("not for the cluster that responds"))
             for host in [a, b, c] { host.remove() }
         }
 

@@ -25,7 +25,7 @@ extension ClusterTests {
                 let status = await intact.server.waitForEnd(within: .seconds(30))
                 #expect(status == 1, "\(intact.server.logTail)")
                 let log = intact.server.logText
-                #expect(log.contains("founded anew with the same members"), "\(intact.server.logTail)")
+                #expect(log.contains("bootstrapped again with the same members"), "\(intact.server.logTail)")
                 #expect(log.contains("--force-new-cluster --listen-peer-urls") && !log.contains("rawValue"))
                 #expect(try await cluster[1].client.get("new").count == 1)
                 // The error message promises that the data still exists.

@@ -99,7 +99,7 @@ extension ClusterTests {
                     try other.server.launch()
                 }
                 for other in cluster.members.prefix(2) { try await other.server.waitUntilServing() }
-                try await expectRefusal(member, [], "another founding")
+                try await expectRefusal(member, [], "bootstrapped separately")
                 #expect(try Data(contentsOf: store) == damaged)
             }
         }

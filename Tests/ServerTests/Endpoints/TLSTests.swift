@@ -156,7 +156,7 @@ extension ServerTests {
             try await eventually("it is noticed") {
                 let output = try await etcdctl(server, files, client: files, ["get", "k1"]).output
                 guard output == "k1\nbefore\n" else { throw TestFailure("refused or wrong: \(output)") }
-                return server.logText.contains("certificates on disk are bad")
+                return server.logText.contains("certificates on disk are invalid")
             }
             #expect(try await etcdctl(server, files, client: files, ["get", "k1"]).output == "k1\nbefore\n")
             await finish(server, [files])

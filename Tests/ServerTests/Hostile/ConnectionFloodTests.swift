@@ -18,7 +18,7 @@ extension ServerTests {
             let port = server.clientPort
             let sockets = try await onThread { try (0..<400).map { _ in try RawSocket(port: port) } }
             try await eventually("the refusal is told") {
-                server.logText.contains("connections of clients are not taken")
+                server.logText.contains("cannot accept client connections")
             }
             // A refused connection uses a descriptor until it is closed.
             try await eventually("enough descriptors are free") { server.descriptorCount < 200 }
@@ -26,7 +26,7 @@ extension ServerTests {
             let value = Data(repeating: 1, count: 1 << 20)
             for _ in 0..<70 { try await client.put("large", value) }
             #expect(server.isRunning)
-            let told = server.logText.components(separatedBy: "connections of clients are not taken").count - 1
+            let told = server.logText.components(separatedBy: "cannot accept client connections").count - 1
             // The message is logged at most once in ten seconds.
             #expect(told <= 2 + Int((ContinuousClock.now - begin).components.seconds) / 10)
             withExtendedLifetime(sockets) {}

@@ -121,7 +121,7 @@ extension ServerTests {
                 #expect(try await pair.restart(isReboot: false) == 6 * life)
 
                 try Data("another program's file\n".utf8).write(to: file)
-                try await pair.expectRefusal("holds no revision")
+                try await pair.expectRefusal("contains no revision")
                 try FileManager.default.removeItem(at: file)
                 #expect(try await pair.restart(isReboot: true) == 7 * life)
             }

@@ -396,7 +396,7 @@ import Testing
     @Test("Help shows the defaults, and lists flags without effect at the end")
     func help() throws {
         let help = FlagTable.helpText
-        #expect(help.contains("--max-txn-ops N\n      operations in one transaction (default 128)"))
+        #expect(help.contains("--max-txn-ops N\n      maximum number of operations in a transaction (default 128)"))
         #expect(help.contains("--heartbeat-interval N\n      milliseconds between heartbeats (default 100)"))
         let title = try #require(help.firstRange(of: "without effect:"))
         let flags = FlagTable.groups.flatMap(\.flags)

@@ -12,7 +12,7 @@ extension Opening {
     func inspect(into disk: inout StartFacts.Disk, name: String) throws(StartError) {
         guard let cluster = store.meta(MetaKeys.cluster) else {
             guard applied.index == .zero else {
-                throw StartError("\(backend.path) holds data but no cluster identity: it is not a store of Martlet")
+                throw StartError("\(backend.path) contains data but no cluster identity: it is not a Martlet store")
             }
             return inspectEmpty(into: &disk)
         }
@@ -47,7 +47,7 @@ extension Opening {
     }
 
     private func inspectEmpty(into disk: inout StartFacts.Disk) {
-        let lost = StartFacts.Store.lost("\(logDirectory) holds a log but \(backend.path) is empty")
+        let lost = StartFacts.Store.lost("\(logDirectory) contains a log but \(backend.path) is empty")
         do throws(WALError) {
             guard let origin = try WriteAheadLog.origin(in: logDirectory, fileSystem) else { return }
             disk.logOwner = origin.metadata
@@ -64,7 +64,7 @@ extension Opening {
 
     private func inspectLog(of clusterID: UInt64, owner: inout WALMetadata?) throws(WALError) -> StartFacts.Log {
         guard let origin = try WriteAheadLog.origin(in: logDirectory, fileSystem) else {
-            return .lost("\(logDirectory) holds no log although \(backend.path) belongs to a member")
+            return .lost("\(logDirectory) contains no log although \(backend.path) belongs to a member")
         }
         guard origin.metadata.clusterID == clusterID else {
             return .unusable(
@@ -77,7 +77,7 @@ extension Opening {
         if reachesStore(file) {
             guard file.firstIndex > LogIndex(1) else {
                 return .unusable(
-                    "\(logDirectory) was begun by a version that knew no clusters: save a snapshot with that version "
+                    "\(logDirectory) was created by a version without clustering: save a snapshot with that version "
                         + "and restore it")
             }
             return file.lastIndex == Bootstrap.position.index ? .untouched : .sound

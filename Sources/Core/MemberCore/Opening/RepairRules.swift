@@ -18,7 +18,7 @@ package struct RepairRules: Sendable {
         package var description: String {
             switch self {
             case .tooOld: "the snapshot ends before this member's log begins"
-            case .otherFounding: "the other members belong to another founding of the cluster"
+            case .otherFounding: "the other members belong to a cluster that was bootstrapped separately"
             case .otherHistory(let index):
                 "the other members have another entry \(index.rawValue) than the one committed here"
             }

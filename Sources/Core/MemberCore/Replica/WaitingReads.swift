@@ -32,7 +32,7 @@ struct WaitingReads {
     func checkInvariants(countMax: Int) {
         invariant(count == questions.reduce(waiting.count) { $0 + $1.reads.count }, "waiting reads are miscounted")
         invariant(count <= countMax, "more reads wait than the limit allows")
-        invariant(questions.count { $0.leader != .none } <= 1, "a follower asks two questions at once")
+        invariant(questions.count { $0.leader != .none } <= 1, "a follower has two read index requests in flight")
     }
 
     /// Adds a read; false when there are too many.

@@ -43,7 +43,7 @@ package struct LeaseResponses {
         case .leaseLeases:
             LeaseLeasesResponse(header: header, leases: lessor.leases().map { LeaseStatus(id: $0.rawValue) }).encoded()
         case .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .memberJoin:
-            invariantFailed("a change of the membership is no question about leases")
+            invariantFailed("a change of the membership is not a lease request")
         }
     }
 

@@ -55,7 +55,7 @@ package struct Remedies: Sendable {
     package var replacementOfStoreOnly: String {
         "Run `martletctl invite --store-only` on a server. Then "
             + (isSetUp ? "run its join command on this host" : "recreate this container with the new code")
-            + ", which sets the old data aside. If all servers are lost, keep that data, and see \"Two servers\" in "
+            + ", which moves the old data aside. If all servers are lost, keep that data, and see \"Two servers\" in "
             + "the manual"
     }
 
@@ -64,17 +64,17 @@ package struct Remedies: Sendable {
         return switch remedy {
         case .restart: "Start the member again: it then repairs itself from the other members, or says what else to do"
         case .rebuild(let member): "To give it the cluster's data, \(rebuilding(member))"
-        case .restore: "To go on, \(restoring)"
+        case .restore: "To continue, \(restoring)"
         case .restoreOrRebuild:
             "If it is the only member, \(restoring). If other members have the data, \(rebuilding(nil))"
         case .allowRepair(let member): "Start it without --auto-repair=false, or \(replacing(member))"
         case .keepOrRebuild(let member):
             "Its data in \(dataDirectory) is unchanged. To save that data, copy the directory, start the copy with "
                 + "--force-new-cluster --listen-peer-urls \(peerScheme)://127.0.0.1:23800, where the others do not reach "
-                + "it, and take a snapshot. To go on with the others, \(rebuilding(member))"
+                + "it, and take a snapshot. To rejoin the others, \(rebuilding(member))"
         case .chooseCluster(let isForceLeftOn):
             "If its disk is not mounted, mount it. To serve these files, \(forcing(isForceLeftOn)). To return to that "
-                + "cluster instead, which gives up all writes since the founding, \(rebuilding(nil))"
+                + "cluster instead, which gives up all writes to the new cluster, \(rebuilding(nil))"
         case .followRestore(let isForceLeftOn):
             "If the restore was a mistake, stop the restored member, and here \(forcing(isForceLeftOn)). To join the "
                 + "restored cluster, which gives up the writes that its backup lacks, \(clearing), and \(adding)"
@@ -82,24 +82,24 @@ package struct Remedies: Sendable {
             "To serve these files, stop the other members, and here \(forcing(isForceLeftOn)). To return to the cluster "
                 + "instead, which gives up the writes that only this image has, \(rebuilding(nil))"
         case .findDataOrFound:
-            "If a disk is not mounted, mount it. If you have a backup, restore it. To begin a new cluster without the old "
-                + "data, stop all members, on each host \(clearing), and start them again"
+            "If a disk is not mounted, mount it. If you have a backup, restore it. To create a new cluster without the "
+                + "old data, stop all members, on each host \(clearing), and start them again"
         case .recoverOrFound: "\(text(.restoreOrRebuild)). For a new cluster, move \(dataDirectory)/pki away"
         case .keepOrJoin: "To keep the data in that directory, remove --join. To join, choose an empty data directory"
         case .makeAuthority:
-            "Put the folder back, or start with --cluster-init in place of --join. That makes a new CA, so all clients "
-                + "need new certificates"
+            "Put the directory back, or start with --cluster-init in place of --join. That creates a new CA, so all "
+                + "clients need new certificates"
         case .putFileBack(let member): "Put a copy back, or \(replacing(member))"
         case .startOthers: "Start the other members, and then this one again"
         case .addMember: "First \(adding)"
         case .nameCluster:
             hasOwnAuthority
-                ? "If its disk is not mounted, mount it. Otherwise \(replacing(nil)). To found a new cluster, first stop the "
-                    + "members of the old one"
+                ? "If its disk is not mounted, mount it. Otherwise \(replacing(nil)). To create a new cluster, first "
+                    + "stop the members of the old one"
                 : "To join that cluster, start it with --initial-cluster-state existing and all members in "
                     + "--initial-cluster"
-        case .startAsNewMember: "To make this machine a further member, \(clearing), and \(adding)"
-        case .putKeyBack(let member): "Put the folder back, or \(replacing(member))"
+        case .startAsNewMember: "To make this machine an additional member, \(clearing), and \(adding)"
+        case .putKeyBack(let member): "Put the directory back, or \(replacing(member))"
         case .shrinkFirst: "Start without --cluster-init, and remove the other members first"
         }
     }

@@ -104,47 +104,48 @@ package struct StartRefusal: Sendable, Equatable {
         switch cause {
         case .unusable(let text): text
         case .loss(let text, let obstacle): "\(text). It is not repaired, because \(Self.text(obstacle))"
-        case .logWithoutStore: "\(directory) holds a member's log, but its store is empty"
+        case .logWithoutStore: "\(directory) contains a member's log, but its store is empty"
         case .wiped(let id): "member \(id) has already been bootstrapped, and its data is gone"
-        case .nobodyAnswers(let text): "--initial-cluster-state existing: no member of the cluster answers: \(text)"
+        case .nobodyAnswers(let text): "--initial-cluster-state existing: no member of the cluster responds: \(text)"
         case .notAdded(let urls):
             "--initial-cluster-state existing: the cluster has no member with the peer URLs "
                 + urls.joined(separator: ",")
         case .added(let id): "member \(id) was added to a cluster that is running"
         case .calledByStranger(let text):
-            "\(directory) is empty, but a running cluster takes this address for a member's: \(text)"
-        case .clusterUnknown: "this member waits for the data of a cluster whose members neither answer nor are named"
+            "\(directory) is empty, but a running cluster has a member at this address: \(text)"
+        case .clusterUnknown: "this member waits for the data of a cluster whose members are unknown or do not respond"
         case .displaced:
             "this member has founded a cluster in the empty directory \(directory), but a running cluster knows its "
-                + "address as that of an earlier member. It serves nobody, and its files are unchanged"
+                + "address as that of an earlier member. It serves no clients, and its files are unchanged"
         case .superseded:
             "this member's cluster has been restored from a backup, and another of its hosts runs the restored data. "
-                + "This member serves nobody, and its files in \(directory) are unchanged"
+                + "This member serves no clients, and its files in \(directory) are unchanged"
         case .outgrown:
             "\(directory) is an old image of a member that was alone: its cluster has grown or was restored since, and "
-                + "runs on other hosts. This member serves nobody, and its files are unchanged"
+                + "runs on other hosts. This member serves no clients, and its files are unchanged"
         case .clone:
             "another process runs as member \(member?.id ?? .none) at \(member?.peerURLs.joined(separator: ",") ?? ""), "
                 + "so \(directory) is a copy of that member, or has its settings"
         case .joinOnDisk(let name):
-            "--join: \(directory) holds the data of member \(name), but --name gives another name"
+            "--join: \(directory) contains the data of member \(name), but --name gives another name"
         case .tokenOfOtherHistory:
-            "--join: the token is of a cluster that was founded or restored apart from the one in \(directory); remove "
-                + "the flag if this directory is the right one"
+            "--join: the token is for a cluster that was created or restored apart from the one in \(directory); "
+                + "remove the flag if this directory is the right one"
         case .tokenOfOtherAuthority: "--join: the token is of another cluster than \(directory)"
         case .tokenRefused(let text): "--join: \(text)"
-        case .joinOnData: "--join needs an empty data directory, and \(directory) holds a member's data"
-        case .lostFile(let text): "\(text). This member cannot make the file again"
-        case .lostMember: "\(directory) has lost its member's data, and --cluster-init would found an empty cluster"
+        case .joinOnData: "--join needs an empty data directory, and \(directory) contains a member's data"
+        case .lostFile(let text): "\(text). This member cannot recreate the file"
+        case .lostMember: "\(directory) has lost its member's data, and --cluster-init would create an empty cluster"
         case .unreadablePeers:
             "\(directory) has no store, and member/pki/peers, which names the members that have one, cannot be read"
-        case .foreignCertificates: "\(directory)/pki holds other certificates, which would be replaced: move it away"
-        case .authorityOnEtcd: "\(directory) holds etcd's data: start once without --cluster-init, which converts it"
+        case .foreignCertificates:
+            "\(directory)/pki contains other certificates, which would be replaced: move it aside"
+        case .authorityOnEtcd: "\(directory) contains etcd's data: start once without --cluster-init, which converts it"
         case .lostKey, .lostAuthority:
             "\(directory)/member/pki does not hold the key by which the cluster knows this member"
         case .authorityNeedsSoleMember(let count):
             "--cluster-init needs a member that is alone, and this cluster has \(count)"
-        case .nothingToForce: "--force-new-cluster: \(directory) holds no data to make a cluster of"
+        case .nothingToForce: "--force-new-cluster: \(directory) contains no data to create a cluster from"
         case .removedBeforeForce: "--force-new-cluster: this member has been removed from the cluster"
         case .noProgress: "the start makes no progress in \(directory): the lines before this one say what it has tried"
         }

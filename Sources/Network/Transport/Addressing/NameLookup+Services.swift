@@ -52,7 +52,7 @@ extension NameLookup {
         let count = res_search(question, internetClass, serviceType, &message, Int32(messageBytesMax))
         guard count >= 0 else {
             let isMissing = [HOST_NOT_FOUND, NO_DATA].contains(__h_errno_location().pointee)
-            throw Failure(description: isMissing ? "no such host" : "the name server fails or does not answer")
+            throw Failure(description: isMissing ? "no such host" : "the name server fails or does not respond")
         }
         return Array(message.prefix(Int(count)))
     }
@@ -89,7 +89,7 @@ extension NameLookup {
     }
 
     private struct MessageReader {
-        private static let malformed = Failure(description: "the name server's answer is malformed")
+        private static let malformed = Failure(description: "the name server's response is malformed")
 
         let message: [UInt8]
         var offset: Int

@@ -266,7 +266,7 @@ package final class LocalCall {
             bodyBytesLeft -= slice.readableBytes
             guard more == (bodyBytesLeft > 0) else {
                 self.body = nil
-                return call.close(with: RPCStatus(.internal, "grpc: the answer's length was wrong"))
+                return call.close(with: RPCStatus(.internal, "grpc: the response's length was wrong"))
             }
             if slice.readableBytes > 0 { add(.message(slice, isLast: !more)) }
             guard !more else { return }

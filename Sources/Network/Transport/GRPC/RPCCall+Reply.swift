@@ -313,7 +313,7 @@ extension RPCCall {
         guard left >= 0, more == (left > 0) else {
             self.body = nil
             if more { body.cancelled() }
-            return close(with: RPCStatus(.internal, "grpc: the answer's length was wrong"))
+            return close(with: RPCStatus(.internal, "grpc: the response's length was wrong"))
         }
         server.loop.slice.withUnsafeReadableBytes { outbound.append($0) }
         server.outboundBufferedBytes += count

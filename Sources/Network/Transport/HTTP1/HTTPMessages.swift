@@ -144,7 +144,7 @@ package final class HTTPReply: @unchecked Sendable {
         let (target, hasStarted) = (LastTarget(value: target), hasStarted)
         eventLoop.execute {
             guard !hasStarted else { return Self.deliver(.end, to: target.value) }
-            Self.deliver(.whole(HTTPResponse(status: 500, text: "no answer\n")), to: target.value)
+            Self.deliver(.whole(HTTPResponse(status: 500, text: "no response\n")), to: target.value)
         }
     }
 

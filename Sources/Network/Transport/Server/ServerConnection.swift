@@ -298,7 +298,7 @@ final class ServerConnection: HTTP2Session {
         if let stalledSince {
             let limit = stalledSince + limits.writeStallTimeout
             guard now < limit else {
-                noteRejection("the client does not read its answers")
+                noteRejection("the client does not read its responses")
                 transport.closeNow()
                 return .distantFuture
             }

@@ -64,7 +64,7 @@ final class Joining {
         if configuration.isInContainer { request.append(JoinService.inContainer) }
         let (url, answer) = try await ask(TextFields.encode(request), tls, isPatient: isPatient)
         guard let files = TextFields.decode(answer), files.count >= 3 else {
-            throw refusal("the answer of \(url) cannot be read")
+            throw refusal("the response of \(url) cannot be read")
         }
         if token.replaced == .none {
             unlink(pki.replacedFile)
@@ -104,7 +104,7 @@ final class Joining {
             }
             let reasons = failures.map(\.message).joined(separator: "; ")
             if failures.allSatisfy({ $0.code == .unauthenticated }) {
-                throw refusal("the token is not of the cluster that answers, or a clock is wrong: \(reasons)")
+                throw refusal("the token is not for the cluster that responds, or a clock is wrong: \(reasons)")
             }
             if token.isExpired, !pki.isEnrolled {
                 throw refusal("\(token.expiryText(clock: "this machine's clock")): \(reasons)")
@@ -112,8 +112,8 @@ final class Joining {
             guard isPatient else { throw Failure(answer: .unanswered(reasons)) }
             if reasons != logged {
                 let advice =
-                    "if this lasts, run `martletctl doctor` at another member. If the members' addresses have "
-                    + "changed, make a new token"
+                    "if this persists, run `martletctl doctor` at another member. If the members' addresses have "
+                    + "changed, create a new token"
                 logger.warning(
                     "waiting to join the cluster", metadata: ["reason": "\(reasons)", "advice": "\(advice)"])
             }

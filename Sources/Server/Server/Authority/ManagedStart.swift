@@ -107,7 +107,8 @@ struct ManagedStart {
         logger.log(
             level: isEmpty ? .info : .warning,
             isEmpty
-                ? "made a new CA" : "made a new CA for existing data: earlier certificates and tokens are not valid",
+                ? "created a new CA"
+                : "created a new CA for existing data: earlier certificates and tokens are not valid",
             metadata: ["administrator-files": "\(pki.administratorDirectory)"])
     }
 

@@ -83,17 +83,17 @@ struct DataDirectoryChoice {
             let reason = String(cString: strerror(errno))
             throw ConfigurationError(
                 "\(path) cannot be written: \(reason). Create it, and give it to the service's user with "
-                    + "`chown -R martlet: \(path)`. Under systemd, choose a folder outside /usr, /etc, /home and /root, "
-                    + "or run `systemctl edit martlet` and add ReadWritePaths=\(path) and ProtectHome=read-only to "
-                    + "[Service]")
+                    + "`chown -R martlet: \(path)`. Under systemd, choose a directory outside /usr, /etc, /home and "
+                    + "/root, or run `systemctl edit martlet` and add ReadWritePaths=\(path) and ProtectHome=read-only "
+                    + "to [Service]")
         }
         guard let resolved = realpath(existing, nil) else { return }
         defer { free(resolved) }
         let mounts = (try? ConfigurationFile.contents(of: "/proc/self/mountinfo")) ?? []
         if isPrivate(String(cString: resolved), mounts: String(decoding: mounts, as: UTF8.self)) {
             throw ConfigurationError(
-                "\(path) is in the service's private temporary folder, which systemd deletes at every stop: "
-                    + "move the data to another folder, such as /var/lib/martlet")
+                "\(path) is in the service's private temporary directory, which systemd deletes at every stop: "
+                    + "move the data to another directory, such as /var/lib/martlet")
         }
     }
 

@@ -31,7 +31,7 @@ extension FlagTable {
 
     private static let storage =
         Flag.ignored(
-            "the log is kept by bytes",
+            "the log is retained by size",
             [
                 "snapshot-count", "snapshot-catchup-entries", "experimental-snapshot-catchup-entries",
                 "experimental-snapshot-catch-up-entries", "max-wals",
@@ -76,7 +76,7 @@ extension FlagTable {
                 "proxy-failure-wait", "proxy-refresh-interval", "proxy-dial-timeout", "proxy-write-timeout",
                 "proxy-read-timeout",
             ])
-        + Flag.ignored("a member ends when discovery fails", ["discovery-fallback"])
+        + Flag.ignored("a member exits when discovery fails", ["discovery-fallback"])
         + Flag.ignored(
             "every discovery request has a time limit", ["discovery-keepalive-time", "discovery-keepalive-timeout"])
         + Flag.ignored(

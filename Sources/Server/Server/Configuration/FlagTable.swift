@@ -40,14 +40,15 @@ enum FlagTable {
             "wal-dir", "DIR", "directory of the write-ahead log", default: "inside the data directory", \.walDirectory),
         .boolean("dry-run", "check etcd's data directory, say what a start would convert, and exit", \.isDryRun),
         .urls("listen-client-urls", "where clients connect", \.listenClientURLs),
-        .advertisedURLs("advertise-client-urls", "client URLs told to the cluster", \.advertiseClientURLs),
+        .advertisedURLs("advertise-client-urls", "client URLs advertised to the cluster", \.advertiseClientURLs),
         .urls("listen-peer-urls", "where peers connect", \.listenPeerURLs),
-        .advertisedURLs("initial-advertise-peer-urls", "peer URLs told to the cluster", \.initialAdvertisePeerURLs),
+        .advertisedURLs(
+            "initial-advertise-peer-urls", "peer URLs advertised to the cluster", \.initialAdvertisePeerURLs),
         .urls("listen-metrics-urls", "metrics and health without gRPC", \.listenMetricsURLs),
         .urls("listen-client-http-urls", "plain HTTP for clients, away from the gRPC port", \.listenClientHTTPURLs),
         .boolean(
             "cluster-init",
-            "start a new cluster that makes its own certificates, and that other members join with tokens",
+            "start a new cluster that issues its own certificates, and that other members join with tokens",
             \.foundsAuthority),
         .join, .storeOnly, .certificateHosts, .movedMembers,
         .custom("initial-cluster", "NAME=URL,...", "members at first start", default: "this member") {
@@ -89,7 +90,7 @@ enum FlagTable {
         .boolean(
             "strict-reconfig-check", "refuse membership changes that could lose the quorum", \.strictReconfigCheck),
         .number(
-            "max-learners", "most learners that the cluster has at a time; set the same number on every member", 1...7,
+            "max-learners", "maximum number of learners in the cluster; set the same number on every member", 1...7,
             \.learnersMax),
     ]
 
@@ -103,9 +104,10 @@ enum FlagTable {
             let bytes = try Flag.integer(text, Int.min...Int.max)
             configuration.quotaBytes = bytes == 0 ? 2 << 30 : Int64(bytes)
         },
-        .number("max-txn-ops", "operations in one transaction", 0...1_000_000, \.maxTxnOperations),
-        .custom("max-request-bytes", "BYTES", "size of one request, at most 64 MiB", default: "1572864", form: .number)
-        {
+        .number("max-txn-ops", "maximum number of operations in a transaction", 0...1_000_000, \.maxTxnOperations),
+        .custom(
+            "max-request-bytes", "BYTES", "maximum size of a request, at most 64 MiB", default: "1572864", form: .number
+        ) {
             (configuration, text) throws(ConfigurationError) in
             let bytes = try Flag.integer(text, 1...Int.max)
             configuration.maxRequestBytes = min(bytes, ServerConfiguration.requestBytesMax)
@@ -115,7 +117,7 @@ enum FlagTable {
             }
         },
         .custom(
-            "max-concurrent-streams", "N", "most streams that one connection may have", default: "4294967295",
+            "max-concurrent-streams", "N", "maximum number of streams per connection", default: "4294967295",
             form: .number
         ) {
             (configuration, text) throws(ConfigurationError) in
@@ -125,11 +127,14 @@ enum FlagTable {
         .number(
             "event-loops", "threads that serve connections; 0 is one for each processor beyond three, and at least one",
             0...EventLoops.countMax, \.eventLoops),
-        .duration("grpc-keepalive-min-time", "fastest client pings allowed", default: "5s", \.keepaliveMinSeconds),
+        .duration(
+            "grpc-keepalive-min-time", "minimum time between a client's pings", default: "5s", \.keepaliveMinSeconds),
         .duration(
             "grpc-keepalive-interval", "time between the server's pings on an idle connection", default: "2h",
             \.keepaliveIntervalSeconds),
-        .duration("grpc-keepalive-timeout", "wait for the answer to a ping", default: "20s", \.keepaliveTimeoutSeconds),
+        .duration(
+            "grpc-keepalive-timeout", "time to wait for the response to a ping", default: "20s",
+            \.keepaliveTimeoutSeconds),
         // 0 means the default. Shorter times are raised to the minimum. Source: etcd 3.5.1.
         .custom(
             "watch-progress-notify-interval", "DURATION", "time between progress notifications of idle watches",
@@ -175,7 +180,7 @@ enum FlagTable {
         .list(
             "client-cert-allowed-cn", "NAME,...", "common names allowed in client certificates",
             \.clientAllowedCommonNames),
-        .boolean("auto-tls", "make a self-signed certificate for clients", \.autoTLS),
+        .boolean("auto-tls", "generate a self-signed certificate for clients", \.autoTLS),
         .number(
             "self-signed-cert-validity", "number of years for which a self-signed certificate is valid", 1...100,
             \.selfSignedValidityYears),
@@ -232,7 +237,7 @@ enum FlagTable {
             \.peerTLS.trustedCAFile),
         .boolean("peer-client-cert-auth", "require certificates of peers", \.peerTLS.clientCertificateAuth),
         .text("peer-crl-file", "FILE", "revoked certificates of peers", \.peerTLS.revocationListFile),
-        .boolean("peer-auto-tls", "make a self-signed certificate for peers", \.peerTLS.isAutomatic),
+        .boolean("peer-auto-tls", "generate a self-signed certificate for peers", \.peerTLS.isAutomatic),
         .list(
             "peer-cert-allowed-cn", "NAME,...", "common names allowed in peer certificates",
             \.peerTLS.allowedCommonNames),

@@ -110,8 +110,8 @@ extension ServerConfiguration {
         ]
         guard let flag = conflicts.first(where: \.1)?.0 else { return }
         throw ConfigurationError(
-            "\(cause) cannot be combined with \(flag): such a cluster makes its own certificates, one member founds it, "
-                + "and the others join it with tokens")
+            "\(cause) cannot be combined with \(flag): such a cluster issues its own certificates, one member creates "
+                + "it, and the others join it with tokens")
     }
 }
 

@@ -5,7 +5,7 @@ extension FlagTable {
             Usage: martlet [--flag=value ...]
                    martlet gateway start [--flag=value ...]    a TCP proxy; see martlet gateway --help
 
-            The environment variable of --data-dir is ETCD_DATA_DIR, and so on. A flag beats its variable.
+            The environment variable of --data-dir is ETCD_DATA_DIR, and so on. A flag overrides its variable.
 
               --config-file FILE
                   YAML or JSON file that replaces flags and environment

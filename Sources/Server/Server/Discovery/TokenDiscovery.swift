@@ -22,7 +22,7 @@ struct TokenDiscovery {
 
     init(_ configuration: ServerConfiguration, group: any EventLoopGroup, logger: Logger) throws {
         guard configuration.initialClusterState == .new else {
-            throw ConfigurationError("--discovery-token only founds a cluster: use --initial-cluster to join one")
+            throw ConfigurationError("--discovery-token only bootstraps a cluster: use --initial-cluster to join one")
         }
         let token = configuration.discovery.token
         let id = ClusterIdentity.memberID(

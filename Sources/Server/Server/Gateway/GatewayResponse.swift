@@ -76,7 +76,7 @@ final class GatewayResponse: HTTPResponseProducer {
             try bytes.withUnsafeReadableBytes { (bytes) throws(WireError) in
                 try writer?.write(bytes, isLast: isLast, to: &text)
             }
-        } catch { invariantFailed("a malformed own answer: \(error)") }
+        } catch { invariantFailed("a malformed internal response: \(error)") }
         if isLast {
             writer = nil
             if isStream { text += "}\n".utf8 }

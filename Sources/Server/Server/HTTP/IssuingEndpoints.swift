@@ -61,7 +61,7 @@ struct IssuingEndpoints {
             urls: urls, root: try PeerCertificate(file: pki.peerRoot), expiry: MemberPKI.now + seconds,
             replaced: replaced, bootstrap: stateMachine.bootstrap.load(ordering: .acquiring),
             isStoreOnly: role != nil || table[replaced]?.isStoreOnly == true, authority: try pki.authority(of: .peer))
-        logger.info("made a join token", metadata: ["seconds": "\(seconds)"])
+        logger.info("created a join token", metadata: ["seconds": "\(seconds)"])
         return HTTPResponse(status: 200, text: token + "\n")
     }
 

@@ -200,7 +200,8 @@ struct ClientListeners {
                         logger.info("certificates were reloaded", metadata: ["reloads": "\(count)"])
                     case .failed(let error):
                         logger.error(
-                            "certificates on disk are bad; the old ones serve on", metadata: ["error": "\(error)"])
+                            "certificates on disk are invalid; the old ones stay in use",
+                            metadata: ["error": "\(error)"])
                     }
                 })
         } catch { throw StartError("\(error)") }
@@ -241,7 +242,7 @@ struct ClientListeners {
         transport.reusesPort = configuration.reusesPort
         transport.connectionsMax = DescriptorLimit.clientConnectionsMax(under: DescriptorLimit.current)
         transport.onTrouble = { trouble in
-            logger.warning("connections of clients are not taken", metadata: ["reason": "\(trouble)"])
+            logger.warning("cannot accept client connections", metadata: ["reason": "\(trouble)"])
         }
         transport.onRejection = { rejections.note($0, $1) }
         transport.onMemoryRelief = { rejections.noteRelief(count: $0, bytes: $1) }

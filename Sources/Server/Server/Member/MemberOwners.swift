@@ -56,7 +56,8 @@ final class MemberOwners: Sendable {
     func join(through front: ClientListeners, then onServing: @escaping @Sendable () -> Void) {
         side.adopt(monitor: front.monitor)
         guard !context.status.applied.isJoining else {
-            return context.logger.info("waiting for a snapshot from the cluster: clients are served after it has come")
+            return context.logger.info(
+                "waiting for a snapshot from the cluster: clients are served once it has arrived")
         }
         side.adopt(loop: front.loops[0])
         let join: @Sendable () -> Void = { [context, backups, repair, peers] in

@@ -110,10 +110,10 @@ struct MemberMetrics: MetricsSection {
     private func addHealth(to page: inout MetricsPage) {
         let checks = metrics.healthChecks.current
         page.family(
-            "etcd_server_healthcheck", "How a health check came out last: 1 well, 0 not.", "gauge",
+            "etcd_server_healthcheck", "Last result of a health check: 1 passed, 0 failed.", "gauge",
             checks.map { ("name=\"\($0.name)\",type=\"\($0.kind)\"", $0.isGood ? 1 : 0) })
         page.family(
-            "etcd_server_healthchecks_total", "Health checks, by how they came out.", "counter",
+            "etcd_server_healthchecks_total", "Health checks, by result.", "counter",
             checks.flatMap { check in
                 [("error", check.failed), ("success", check.succeeded)].filter { $0.1 > 0 }.map {
                     ("name=\"\(check.name)\",status=\"\($0.0)\",type=\"\(check.kind)\"", Double($0.1))

@@ -72,9 +72,9 @@ struct ProcessNumbers: MetricsSection {
         page.family("process_cpu_seconds_total", "User and system CPU time in seconds.", "counter", [])
         page.plain("process_cpu_seconds_total", cpuSeconds)
         page.gauge(
-            "process_virtual_memory_max_bytes", "Most virtual memory in bytes.", virtualBytesMax)
+            "process_virtual_memory_max_bytes", "Maximum virtual memory in bytes.", virtualBytesMax)
         page.gauge("process_open_fds", "Open file descriptors.", openDescriptors)
-        page.gauge("process_max_fds", "Most open file descriptors.", descriptorsMax)
+        page.gauge("process_max_fds", "Maximum number of open file descriptors.", descriptorsMax)
         page.gauge(
             "process_start_time_seconds", "Start time of the process since unix epoch in seconds.", startSeconds
         )

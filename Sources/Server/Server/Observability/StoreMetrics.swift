@@ -69,10 +69,10 @@ struct StoreMetrics: MetricsSection {
             "etcd_debugging_mvcc_db_compaction_keys_total", "Versions of keys that compactions removed.",
             metrics.compactedVersions.current)
         page.histogram(
-            "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", "Durations of the steps of sweeps.",
+            "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", "Durations of compaction steps.",
             metrics.compactionPause)
         page.histogram(
-            "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", "Durations of whole sweeps.",
+            "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", "Durations of whole compactions.",
             metrics.compactionDuration)
         page.histogram(
             "etcd_disk_backend_defrag_duration_seconds", "Durations of defragmentations.", metrics.defragmentDuration)

@@ -22,17 +22,18 @@ struct TransportMetrics {
             "martlet_client_connections_refused_total", "Client connections closed because a limit was reached.",
             Int(transport.connectionsRefused))
         page.gauge(
-            "martlet_client_held_bytes", "Bytes held for clients that have not finished a request or read an answer.",
+            "martlet_client_held_bytes", "Bytes held for clients that have not finished a request or read a response.",
             max(0, clientBytes))
         page.counter(
-            "martlet_client_streams_ended_total", "Streams and connections ended because clients held too much memory.",
+            "martlet_client_streams_ended_total",
+            "Streams and connections closed because clients held too much memory.",
             Int(transport.endedForMemory))
         page.gauge(
             "martlet_client_waiting_write_bytes", "Bytes of writes that wait for room in the log.",
             waitingBytes.total.load(ordering: .relaxed))
         page.counter("martlet_http_requests_total", "Plain HTTP requests.", Int(transport.httpRequests))
         page.family(
-            "etcd_server_client_requests_total", "Calls begun, by what the client says of its API version.", "counter",
+            "etcd_server_client_requests_total", "Calls started, by the client's API version.", "counter",
             transport.clients.flatMap { client in
                 [("stream", client.streams), ("unary", client.unary)].filter { $0.1 > 0 }.map {
                     ("client_api_version=\"\(client.version)\",type=\"\($0.0)\"", Double($0.1))
@@ -67,7 +68,7 @@ struct TransportMetrics {
     /// The durations of calls, by method. Only with `--metrics extensive`.
     private func addHandling(_ transport: ServerCounters, to page: inout MetricsPage) {
         let bounds = ServerCounters.handlingBounds
-        page.header("grpc_server_handling_seconds", "How long calls took until they were over.", "histogram")
+        page.header("grpc_server_handling_seconds", "Durations of calls until their completion.", "histogram")
         for description in MartletWire.RPCMethod.table {
             let index = description.method.rawValue
             let labels = Self.labels(of: description)

@@ -90,7 +90,7 @@ struct BackgroundCheck {
             case .damaged(let segment, let error):
                 context.metrics.healedDamage.add(1)
                 context.logger.error(
-                    "the log is damaged on its disk, and goes on without this segment; check this machine's disk",
+                    "the log is damaged on its disk, and continues without this segment; check this machine's disk",
                     metadata: ["error": "\(error)"])
                 context.status.disks.damagedSegment.max(segment, ordering: .relaxed)
                 // One of these two threads owns the log.

@@ -77,7 +77,7 @@ struct LogRecovery {
         if (try? configuration.lostLog.wasEmpty()) == true {
             advice["empty-disk"] =
                 """
-                one of two members is refilled only by a partner that has not restarted since both were in step. If \
+                one of two members recovers only from a partner that has not restarted since both were in sync. If \
                 this member's disk is not mounted, mount it. If it is lost, the same command takes the partner's data, \
                 and gives up the writes that only this disk had
                 """

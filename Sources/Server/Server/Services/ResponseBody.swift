@@ -101,7 +101,7 @@ final class ResponseBody: SlicedBody {
         buffer.reserveCapacity(length)
         let hasMore = next(maxBytes: length, into: &buffer)
         guard !hasMore else { return collected = buffer }
-        invariant(buffer.readableBytes == length, "an answer is shorter than planned")
+        invariant(buffer.readableBytes == length, "a response is shorter than planned")
         call.reply(size: length) { target in buffer.withUnsafeReadableBytes { target.copyMemory(from: $0) } }
     }
 

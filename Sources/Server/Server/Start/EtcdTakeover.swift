@@ -40,7 +40,7 @@ enum EtcdTakeover {
         let directory = configuration.effectiveDataDirectory
         try refuseDefaultOfEtcd(configuration)
         guard try configuration.directory.content() == .etcd else {
-            return "\(directory) holds no data of etcd. A start would convert nothing."
+            return "\(directory) contains no etcd data. A start would convert nothing."
         }
         guard let opened = try open(configuration) else { throw StartError("etcd runs on \(directory): stop it first") }
         defer { withExtendedLifetime(opened) {} }
@@ -49,7 +49,7 @@ enum EtcdTakeover {
         try store.forEachRecord { record, _ in (records, bytes) = (records + 1, bytes + record.count) }
         let counts = store.counts
         var text = """
-            A start would convert \(directory), and keep etcd's files in a folder inside it.
+            A start would convert \(directory), and keep etcd's files in a subdirectory.
             member:  \(source.identity.memberID) of cluster \(source.identity.clusterID.hex()), \
             version \(store.clusterVersion ?? "not decided")
             store:   revision \(store.currentRevision), records \(records), leases \(counts.leases), \

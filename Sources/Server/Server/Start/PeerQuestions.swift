@@ -127,12 +127,14 @@ final class PeerQuestions: Sendable {
     /// Returns what the cluster of a caller knows of the member that it has called.
     private func ask(_ caller: PeerCaller) async throws -> Membership {
         let who: String = "member \(caller.member) of cluster \(caller.clusterID.hex())"
-        guard !caller.urls.isEmpty else { throw StartError("\(who) calls, and does not name its own address") }
+        guard !caller.urls.isEmpty else { throw StartError("\(who) connects, and does not name its own address") }
         var cluster: Membership
         do { cluster = try await fetch(caller.urls, timeout: Self.probeTimeout).cluster } catch {
-            throw StartError("\(who) calls, and cannot be asked: \(error)")
+            throw StartError("\(who) connects, but cannot be queried: \(error)")
         }
-        guard cluster.clusterID == caller.clusterID else { throw StartError("\(who) calls, but another answers") }
+        guard cluster.clusterID == caller.clusterID else {
+            throw StartError("\(who) connects, but another member responds at its address")
+        }
         cluster.memberID = caller.called
         return cluster
     }
@@ -195,7 +197,7 @@ final class PeerQuestions: Sendable {
     ) async throws -> (cluster: Membership, answer: FetchedMembers) {
         let answer = try await PeerNetwork.fetchMembers(from: urls, tls: tls, timeout: timeout, group: group)
         guard let members = MemberList.decode(answer.members) else {
-            throw StartError("the answer of another member cannot be read")
+            throw StartError("the response of another member cannot be read")
         }
         var cluster = Membership(
             clusterID: answer.clusterID, memberID: .none, bootstrap: answer.bootstrap, members: members)

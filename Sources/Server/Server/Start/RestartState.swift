@@ -28,7 +28,7 @@ package struct RestartState {
         let deadline = NIODeadline.now() + Self.closingTimeMax
         while backend != nil {
             guard NIODeadline.now() < deadline else {
-                return logger.warning("the old store stays open until its last answer is sent")
+                return logger.warning("the old store stays open until its last response is sent")
             }
             try? await Task.pause(for: .milliseconds(Self.closingPollMilliseconds))
         }

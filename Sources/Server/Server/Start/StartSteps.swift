@@ -186,9 +186,9 @@ final class StartSteps {
     private func report(_ step: StartStep) {
         logger.debug("start step", metadata: ["step": "\(step.kind.rawValue)"])
         switch step {
-        case .replaceLog(_, let reason): logger.error("set a damaged log aside", metadata: ["reason": "\(reason)"])
+        case .replaceLog(_, let reason): logger.error("moved a damaged log aside", metadata: ["reason": "\(reason)"])
         case .moveAside(_, let reason):
-            logger.error("set a damaged store and log aside", metadata: ["reason": "\(reason)"])
+            logger.error("moved a damaged store and log aside", metadata: ["reason": "\(reason)"])
         case .beginRecovery(let reason):
             logger.error("the other members know of entries that this one lacks", metadata: ["reason": "\(reason)"])
         case .join(let cluster, recovers: true):
@@ -196,7 +196,8 @@ final class StartSteps {
                 "the data directory is empty, but the cluster knows this member from before: check that its disk is mounted",
                 metadata: ["cluster-id": "\(cluster.clusterID.hex())", "member-id": "\(cluster.memberID)"])
         case .beginAnew:
-            logger.warning("none of the members has the old cluster's data: founding the cluster that the flags name")
+            logger.warning(
+                "none of the members has the old cluster's data: bootstrapping the cluster that the flags name")
         case .ignoreForce(let reason):
             let advice: String = "to force a new cluster, start once without the flag, and then once with it"
             logger.warning(
@@ -211,9 +212,9 @@ extension StartStep.ReasonToIgnore {
     fileprivate var text: String {
         switch self {
         case .empty: "the data directory is empty"
-        case .alone: "the last start had it too or was before a restore, and this member is alone"
-        case .clusterLives: "the last start had it too or was before a restore, and other members may run"
-        case .doubt: "the data were restored or damaged, and do not tell whether it was left on"
+        case .alone: "the last start had the flag too or was before a restore, and this member is alone"
+        case .clusterLives: "the last start had the flag too or was before a restore, and other members may run"
+        case .doubt: "the data was restored or damaged, and does not show whether the flag was left on"
         }
     }
 }

@@ -39,7 +39,7 @@ struct ContainerStart {
             try files.rename(path, to: "\(aside)/\(name)")
         }
         for directory in [aside, configuration.effectiveDataDirectory] { try files.syncDirectory(directory) }
-        logger.warning("set the old data aside for the new code", metadata: ["directory": "\(aside)"])
+        logger.warning("moved the old data aside for the new code", metadata: ["directory": "\(aside)"])
     }
 
     /// The command that replaces this member.

@@ -12,7 +12,7 @@ extension Flag {
     }
 
     static let join: Flag = custom(
-        "join", "TOKEN", "join the cluster that made this token (martletctl token create)"
+        "join", "TOKEN", "join the cluster that issued this token (martletctl token create)"
     ) { (configuration, text) throws(ConfigurationError) in
         // The code of `martletctl invite` is a token and further parts.
         let parts: [Substring] = text.trimmed.split(separator: ".", omittingEmptySubsequences: false)
@@ -71,7 +71,7 @@ extension ServerConfiguration {
         guard let storeOnly else { return [] }
         guard !foundsAuthority, !forceNewCluster, joinToken?.isStoreOnly != false else {
             throw ConfigurationError(
-                "--store-only needs --join with the code of `martletctl invite --store-only`. It cannot found a "
+                "--store-only needs --join with the code of `martletctl invite --store-only`. It cannot create a "
                     + "cluster, and cannot use the token of a server")
         }
         return (storeOnly.urls + [("name", "store-only")]).filter { !given.contains($0.flag) }.map {

@@ -54,7 +54,7 @@ struct DurableNeighbour {
             let memberCount = try list.withUnsafeBytes { try MemberListResponse(decoding: $0).members.count }
             return DurableNeighbour(
                 revision: revision, memberCount: memberCount, claim: claim, volatileSocket: socket, url: url)
-        } catch { throw RPCStatus(.unknown, "its answer cannot be read") }
+        } catch { throw RPCStatus(.unknown, "its response cannot be read") }
     }
 
     private static func get(
@@ -68,7 +68,7 @@ struct DurableNeighbour {
                 let value = answer.keyValues.first.map { String(decoding: $0.value, as: UTF8.self) }
                 return (value, answer.header.revision)
             }
-        } catch { throw RPCStatus(.unknown, "its answer cannot be read") }
+        } catch { throw RPCStatus(.unknown, "its response cannot be read") }
     }
 
     private static func call(_ path: RPCPath, _ request: Bytes, at url: ServerURL) async throws(RPCStatus) -> [UInt8] {

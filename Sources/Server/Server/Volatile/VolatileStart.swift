@@ -45,7 +45,7 @@ enum VolatileStart {
             first = next
             try record(first, at: path)
             try createEmptyStore(at: first, configuration)
-            logger.info("made an empty volatile store", metadata: ["revision": .stringConvertible(first)])
+            logger.info("created an empty volatile store", metadata: ["revision": .stringConvertible(first)])
         }
         await announceSocket(configuration, to: durable, logger: logger)
         guard claimed != first else { return }
@@ -81,7 +81,7 @@ enum VolatileStart {
         // A longer file is not this one with a flipped bit, and must not be overwritten.
         guard claimed != nil, contents.count <= digitCount + 1 else {
             throw StartError(
-                "\(path) holds no revision. If it is the volatile store's file, remove it, and restart every "
+                "\(path) contains no revision. If it is the volatile store's file, remove it, and restart every "
                     + "program that watches Leases")
         }
         logger.warning("the revision file is damaged: using the durable store's copy", metadata: ["path": "\(path)"])

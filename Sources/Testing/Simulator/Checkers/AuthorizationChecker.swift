@@ -8,7 +8,7 @@ enum AuthorizationChecker {
     static func check(_ given: Response, expected: Response, to request: Request, at index: LogIndex) throws(Violation)
     {
         guard given.authError != expected.authError else { return }
-        throw complaint("entry \(index.rawValue), \(request), was answered \(given) instead of \(expected)")
+        throw complaint("entry \(index.rawValue), \(request), returned \(given) instead of \(expected)")
     }
 
     /// Checks a member's decision on a read.

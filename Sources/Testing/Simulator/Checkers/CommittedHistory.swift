@@ -113,12 +113,12 @@ package final class CommittedHistory {
             return isNew
         }
         guard let given = answer(request) else {
-            throw complaint("the answer to request \(id) does not fit \(request)")
+            throw complaint("the response to request \(id) does not fit \(request)")
         }
         try AuthorizationChecker.check(given, expected: item.answer, to: request, at: entry.index)
         if given != item.answer {
             throw complaint(
-                "entry \(entry.index.rawValue), \(request), was answered \(given) instead of \(item.answer)")
+                "entry \(entry.index.rawValue), \(request), returned \(given) instead of \(item.answer)")
         }
         return isNew
     }

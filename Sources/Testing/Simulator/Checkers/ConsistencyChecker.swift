@@ -31,7 +31,7 @@ package struct ConsistencyChecker {
     /// may do so.
     package func kept(_ member: MemberID) throws(Violation) {
         guard named.contains(member) || named.contains(MemberID(0)) else {
-            throw complaint("member \(member.rawValue) does not answer its clients, but no alarm names it")
+            throw complaint("member \(member.rawValue) does not respond to its clients, but no alarm names it")
         }
     }
 

@@ -27,9 +27,9 @@ package struct LinearizabilityChecker {
 
     /// Checks the answer to a request that went through the log.
     package mutating func complete(_ id: UInt64, _ answer: Response, in history: CommittedHistory) throws(Violation) {
-        guard let asked = pending.removeValue(forKey: id) else { throw complaint("request \(id) is answered twice") }
+        guard let asked = pending.removeValue(forKey: id) else { throw complaint("request \(id) gets two responses") }
         guard let index = history.index(ofRequest: id), let item = history[index] else {
-            throw complaint("request \(id) is answered, but has not taken effect")
+            throw complaint("request \(id) has a response, but has not taken effect")
         }
         guard index > asked.floorIndex else {
             throw complaint(
@@ -37,10 +37,11 @@ package struct LinearizabilityChecker {
                     + "acknowledged before the request began")
         }
         guard item.answer == answer else {
-            throw complaint("request \(id) is answered \(answer) instead of \(item.answer)")
+            throw complaint("request \(id) returned \(answer) instead of \(item.answer)")
         }
         guard answer.revision == 0 || answer.revision >= asked.floorRevision else {
-            throw complaint("the answer to request \(id) has revision \(answer.revision) after \(asked.floorRevision)")
+            throw complaint(
+                "the response to request \(id) has revision \(answer.revision) after \(asked.floorRevision)")
         }
         floorIndex = max(floorIndex, index)
         // This is the revision in the header, not the store's newest one.
@@ -55,9 +56,9 @@ package struct LinearizabilityChecker {
     package mutating func completeRead(
         _ id: UInt64, _ range: KeyRange, at: Int64, rows: [Record], revision: Int64, in history: CommittedHistory
     ) throws(Violation) {
-        guard let asked = pending.removeValue(forKey: id) else { throw complaint("read \(id) is answered twice") }
+        guard let asked = pending.removeValue(forKey: id) else { throw complaint("read \(id) gets two responses") }
         guard revision >= asked.floorRevision else {
-            throw complaint("read \(id) sees revision \(revision) after an answer with \(asked.floorRevision)")
+            throw complaint("read \(id) sees revision \(revision) after a response with \(asked.floorRevision)")
         }
         try Self.check(range, at: at, rows: rows, revision: revision, in: history)
         floorRevision = max(floorRevision, revision)
@@ -81,14 +82,14 @@ package struct LinearizabilityChecker {
     package mutating func refuseRead(
         _ id: UInt64, at: Int64, isCompacted: Bool, in history: CommittedHistory
     ) throws(Violation) {
-        guard let asked = pending.removeValue(forKey: id) else { throw complaint("read \(id) is answered twice") }
+        guard let asked = pending.removeValue(forKey: id) else { throw complaint("read \(id) gets two responses") }
         if isCompacted {
             guard at < history.model.compactRevision else {
                 throw complaint("a read at \(at) is refused as compacted, but there was no such compaction")
             }
         } else {
             guard at > asked.floorRevision else {
-                throw complaint("a read at \(at) is refused as future after an answer with \(asked.floorRevision)")
+                throw complaint("a read at \(at) is refused as future after a response with \(asked.floorRevision)")
             }
         }
     }

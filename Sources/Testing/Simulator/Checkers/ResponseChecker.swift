@@ -37,7 +37,7 @@ package struct ResponseChecker {
     ) throws(Violation) {
         guard let healthySince, asked >= healthySince, now >= asked + Self.limit else { return }
         throw complaint(
-            "member \(member) has not answered request \(id) within \((now - asked) / Duration.second) s, although "
+            "member \(member) has not responded to request \(id) within \((now - asked) / Duration.second) s, although "
                 + "there was no fault")
     }
 

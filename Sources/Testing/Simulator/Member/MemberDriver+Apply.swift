@@ -34,7 +34,7 @@ extension MemberDriver {
     /// production.
     private func passOn(_ items: [ApplyItem]) throws(StoreError) {
         let entries = items.flatMap(\.entries)
-        invariant(entries.count == applyActions.answers.count, "an entry without an answer")
+        invariant(entries.count == applyActions.answers.count, "an entry without a response")
         for (entry, answer) in zip(entries, applyActions.answers) {
             let outcome = try answer.outcome.complete { () throws(StoreError) in try core.store.makeReader() }
             let result = Applied(requestID: answer.requestID, outcome: outcome)

@@ -82,7 +82,7 @@ extension Simulation {
         guard let asked = waiting[id], case .write(let request, let key) = asked.kind else { return }
         waiting[id] = nil
         guard let answer = Response(outcome, to: request) else {
-            throw Violation("answers", "the answer to \(request) cannot be decoded")
+            throw Violation("answers", "the response to \(request) cannot be decoded")
         }
         try linearizability.complete(id, answer, in: history)
         let index = history.index(ofRequest: id) ?? .zero
@@ -162,7 +162,7 @@ extension Simulation {
         counters.reads += 1
         switch asked.kind {
         case .write, .keepAlive, .timeToLive, .leaseList:
-            throw Violation("answers", "request \(context) is answered as a read")
+            throw Violation("answers", "request \(context) gets the response to a read")
         case .read(let range, let at, let key):
             guard try permitsRead(range, by: clients[asked.client].user, floor: asked.floor, driver) else {
                 linearizability.abandon(context)
@@ -227,7 +227,7 @@ extension Simulation {
             let row = LeaseLeasesResponse(header: Self.leaseHeader, leases: [LeaseStatus(id: lease)]).encoded().array[
                 start...]
             try check(lease, isAlive: answer.array[start...].firstRange(of: row) != nil, asked)
-        default: throw Violation("answers", "request \(id) is answered as a question about a lease")
+        default: throw Violation("answers", "request \(id) gets the response to a lease request")
         }
         goOn(asked.client)
     }
@@ -292,7 +292,7 @@ extension Simulation {
         let records = rows.withUnsafeBytes { bytes -> [Record]? in
             (try? RangeResponseView(decoding: bytes))?.keyValues.map { Record($0) }
         }
-        guard let records else { throw .corrupted(revision: nil, detail: "the rows of an answer cannot be read") }
+        guard let records else { throw .corrupted(revision: nil, detail: "the rows of a response cannot be read") }
         return records
     }
 }

@@ -57,7 +57,7 @@ extension Simulation {
         if let one = sides[0].first(where: \.isUp), let other = sides[1].first(where: \.isUp) {
             throw Violation(
                 "divergence",
-                "members \(one.id.rawValue) and \(other.id.rawValue) go on with different committed entries")
+                "members \(one.id.rawValue) and \(other.id.rawValue) continue with different committed entries")
         }
         try DivergenceChecker.check(
             running.map { machine, driver in

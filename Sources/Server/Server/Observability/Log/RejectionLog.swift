@@ -50,7 +50,7 @@ final class RejectionLog: Sendable {
         }
         guard let ended else { return }
         logger.warning(
-            "clients hold too much memory: ended streams that were not read or not finished for the longest time",
+            "clients hold too much memory: closed streams that were not read or not finished for the longest time",
             metadata: ["ended": "\(ended.count)", "bytes": "\(ended.bytes)"])
     }
 }

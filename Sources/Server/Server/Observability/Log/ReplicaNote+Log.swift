@@ -20,7 +20,7 @@ extension Logger {
                 metadata: ["to": "\(member)"])
         case .abdicatesStalled(let nanoseconds):
             error(
-                "the log's disk does not answer: handing leadership over",
+                "the log's disk does not respond: handing leadership over",
                 metadata: ["stalled-ms": "\(nanoseconds / 1_000_000)"])
         case .abdicatesUnapplied(let member, let nanoseconds):
             error(

@@ -16,7 +16,7 @@ extension Logger {
             warning(
                 "the file system cannot give back the space of parts of a file: the store's file keeps its size",
                 metadata: ["error": "\(words)"])
-        case .returningSpaceFailed(let words): error("giving disk space back failed", metadata: ["error": "\(words)"])
+        case .returningSpaceFailed(let words): error("failed to release disk space", metadata: ["error": "\(words)"])
         }
     }
 }

@@ -55,7 +55,9 @@ final class Contender {
     }
 
     private func entered(_ bytes: UnsafeRawBufferPointer) -> Entry {
-        guard let response = try? TxnResponseView(decoding: bytes) else { invariantFailed("a malformed own answer") }
+        guard let response = try? TxnResponseView(decoding: bytes) else {
+            invariantFailed("a malformed internal response")
+        }
         createRevision = response.header.revision
         entryRevision = response.header.revision
         isNew = response.succeeded

@@ -92,7 +92,7 @@ extension ServiceClient {
                     result.map { response in
                         response.withUnsafeBytes { bytes in
                             guard let range = try? RangeResponseView(decoding: bytes) else {
-                                invariantFailed("a malformed own answer")
+                                invariantFailed("a malformed internal response")
                             }
                             let leader = range.keyValues.first
                             return Leader(

@@ -112,7 +112,9 @@ final class WaitingLine {
     }
 
     private func follow(_ response: UnsafeRawBufferPointer) {
-        guard let range = try? RangeResponseView(decoding: response) else { invariantFailed("a malformed own answer") }
+        guard let range = try? RangeResponseView(decoding: response) else {
+            invariantFailed("a malformed internal response")
+        }
         let places = range.keyValues.map { Place(key: Bytes(copying: $0.key), revision: $0.createRevision) }
         created = Dictionary(uniqueKeysWithValues: places.map { ($0.key, $0.revision) })
         order = Deque(places.sorted { $0.revision < $1.revision })
@@ -137,7 +139,9 @@ final class WaitingLine {
     }
 
     private func apply(_ bytes: UnsafeRawBufferPointer) {
-        guard let response = try? WatchResponseView(decoding: bytes) else { invariantFailed("a malformed own answer") }
+        guard let response = try? WatchResponseView(decoding: bytes) else {
+            invariantFailed("a malformed internal response")
+        }
         // The history has been compacted.
         guard !response.canceled else { return read() }
         var changed: [Place] = []

@@ -145,7 +145,7 @@ final class LoopRequests {
         case .response(let bytes): end(applied.requestID, .success(bytes))
         case .deferred(let answer):
             guard let waiter = pending.end(applied.requestID) else { return }
-            guard case .call(let call) = waiter else { invariantFailed("an answer with rows that goes to no call") }
+            guard case .call(let call) = waiter else { invariantFailed("a response with rows belongs to no call") }
             call.reply(ResponseReading(answer, with: reads.reader), pinned, work, reads)
         case .refused(let error): end(applied.requestID, .failure(error))
         case .nothing: break
