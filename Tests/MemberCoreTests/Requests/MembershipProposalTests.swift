@@ -32,7 +32,7 @@ import Testing
     /// heartbeats.
     @Test func looksTwiceAtALearner() {
         var proposal = Self.proposal(.memberPromote, id: 3)
-        guard case .lookAgain = proposal.next(isLeader: true, Self.situation(match: 50)) else {
+        guard case .checkAgain = proposal.next(isLeader: true, Self.situation(match: 50)) else {
             return #expect(Bool(false))
         }
         var other = proposal
@@ -72,7 +72,7 @@ import Testing
                 switch proposal.next(isLeader: true, situation) {
                 case .propose: return nil
                 case .refuse(let error): return error
-                case .lookAgain: continue
+                case .checkAgain: continue
                 }
             }
         }
@@ -89,7 +89,7 @@ import Testing
         var proposal = Self.proposal(.memberRemove, id: 2)
         var situation = Self.three(absent: [])
         situation.match[MemberID(3)] = .zero
-        guard case .lookAgain = proposal.next(isLeader: true, situation),
+        guard case .checkAgain = proposal.next(isLeader: true, situation),
             case .refuse(.membership(.unhealthy)) = proposal.next(isLeader: true, Self.three(absent: [3]))
         else { return #expect(Bool(false)) }
     }

@@ -61,7 +61,7 @@ import Testing
         var releasing = SpaceReleasing()
         let sizes = BackendSizes(fileBytes: 100 << 20, inUseBytes: 95 << 20)
         releasing.inspect(BackendSizes(fileBytes: 100 << 20, inUseBytes: 99 << 20), isFull: true, now: 5)
-        #expect(releasing.isIdle && !releasing.mustLook(now: 6))
+        #expect(releasing.isIdle && !releasing.isCheckDue(now: 6))
         releasing.inspect(sizes, isFull: true, now: 5)
         #expect(!releasing.isIdle && releasing.isUrgent)
         try finish(&releasing, now: 5)

@@ -21,15 +21,15 @@ struct HeapTrimmingTests {
         var now = 2 * Self.second
         var pauses: [UInt64] = []
         for _ in 0..<8 {
-            pacing.looked(.init(lookNanoseconds: 0, freedBytes: 0), now: now)
+            pacing.looked(.init(checkNanoseconds: 0, freedBytes: 0), now: now)
             pauses.append(pacing.patience(now: now))
             now += pauses.last!
         }
         #expect(pauses == pauses.sorted() && pauses.last == HeapTrimPacing.pauseMax)
-        pacing.looked(.init(lookNanoseconds: 0, freedBytes: 500 << 20), now: now)
+        pacing.looked(.init(checkNanoseconds: 0, freedBytes: 500 << 20), now: now)
         #expect(pacing.patience(now: now) == HeapTrimPacing.pauseMin)
         // After an expensive check the next one comes much later.
-        pacing.looked(.init(lookNanoseconds: Self.second / 10), now: now)
+        pacing.looked(.init(checkNanoseconds: Self.second / 10), now: now)
         #expect(pacing.patience(now: now) == 200 * Self.second)
     }
 }

@@ -42,7 +42,7 @@ package struct LogTurn {
     /// The delay before a write is retried on a full disk.
     private static let fullPatienceNanoseconds: UInt64 = 200_000_000
     /// The longest time between two checks of the free disk space, which other programs can use up too.
-    private static let lookNanoseconds: UInt64 = 10_000_000_000
+    private static let checkNanoseconds: UInt64 = 10_000_000_000
 
     private let writer: LogWriter
     private var waiting: [AppendBatch] = []
@@ -63,7 +63,7 @@ package struct LogTurn {
 
     /// The time that the owner may sleep without an item.
     package var patienceNanoseconds: UInt64 {
-        isBehind || isDiskFull || keepsDamagedSegment ? Self.fullPatienceNanoseconds : Self.lookNanoseconds
+        isBehind || isDiskFull || keepsDamagedSegment ? Self.fullPatienceNanoseconds : Self.checkNanoseconds
     }
 
     // MARK: Writing

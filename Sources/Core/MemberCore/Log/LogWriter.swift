@@ -27,9 +27,9 @@ package final class LogWriter {
     /// The log's first index as last reported by `takeNewFirstIndex`.
     private var toldFirst: LogIndex
     /// The number of segments that had been begun when disk space was last reserved.
-    private var lookedAfter: UInt64?
+    private var checkedAfter: UInt64?
     /// The latest time for the next check of disk space, in nanoseconds.
-    private var looksAgainAt: UInt64 = 0
+    private var checksAgainAt: UInt64 = 0
     /// Called between the writes of a round and their sync, so that an owner with a clock can measure each.
     package var onWritten: (() -> Void)?
 
@@ -137,20 +137,20 @@ package final class LogWriter {
     ///   has room for the entries that cannot be refused.
     package func reserve(now: UInt64) throws(WALError) -> Bool {
         let begun = log.statistics.segmentsStarted
-        if lookedAfter != begun || now >= looksAgainAt {
+        if checkedAfter != begun || now >= checksAgainAt {
             if log.isSpaceScarce { _ = try log.releaseSpace(through: unneeded) }
             do throws(WALError) { try log.reserveNextSegment() } catch {
                 guard error.code == .noSpace else { throw error }
             }
-            lookedAfter = begun
-            looksAgainAt = now + (log.isNextSegmentReserved ? Self.lookPeriod : Self.fullLookPeriod)
+            checkedAfter = begun
+            checksAgainAt = now + (log.isNextSegmentReserved ? Self.checkPeriod : Self.fullCheckPeriod)
         }
         return log.isNextSegmentReserved || log.reservedBytes >= log.segmentBytesMin
     }
 
-    /// The time between two checks of disk space, in nanoseconds. `fullLookPeriod` applies while the disk is full.
-    private static let lookPeriod: UInt64 = 1_000_000_000
-    private static let fullLookPeriod: UInt64 = 200_000_000
+    /// The time between two checks of disk space, in nanoseconds. `fullCheckPeriod` applies while the disk is full.
+    private static let checkPeriod: UInt64 = 1_000_000_000
+    private static let fullCheckPeriod: UInt64 = 200_000_000
 
     package func close() throws(WALError) { try log.close() }
 

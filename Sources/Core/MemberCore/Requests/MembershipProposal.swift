@@ -15,7 +15,7 @@ package struct MembershipProposal {
         case propose(MemberTable.Change)
         /// Look again after two heartbeat intervals: the progress of members is published once in an interval, so a
         /// learner may have caught up since, or a voter may have said that it recovers.
-        case lookAgain
+        case checkAgain
         case refuse(RequestError)
     }
 
@@ -38,7 +38,7 @@ package struct MembershipProposal {
     private let request: LeaderRequest
     private let message: MemberRequest
     private let addresses: Addresses
-    private var mayLookAgain = true
+    private var mayCheckAgain = true
     /// The key and the role of a member that joins.
     private var key: [UInt8] = []
     private var role: ClusterMember.Role = .server
@@ -71,15 +71,15 @@ package struct MembershipProposal {
         guard isLeader else { return .refuse(.notLeader) }
         do throws(MembershipError) {
             let change = try change(situation)
-            guard mayLookAgain, changesQuorum, situation.isStrict, situation.hasUnheardVoter else {
+            guard mayCheckAgain, changesQuorum, situation.isStrict, situation.hasUnheardVoter else {
                 return .propose(change)
             }
-            mayLookAgain = false
-            return .lookAgain
+            mayCheckAgain = false
+            return .checkAgain
         } catch {
-            guard error == .learnerNotReady, mayLookAgain else { return .refuse(.membership(error)) }
-            mayLookAgain = false
-            return .lookAgain
+            guard error == .learnerNotReady, mayCheckAgain else { return .refuse(.membership(error)) }
+            mayCheckAgain = false
+            return .checkAgain
         }
     }
 

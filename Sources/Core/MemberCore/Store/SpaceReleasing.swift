@@ -29,7 +29,7 @@ struct SpaceReleasing {
     /// The rest after a slice when nobody waits, in multiples of the slice's duration.
     static let relaxedRestFactor: UInt64 = 4
     /// The pause between two looks at the file's sizes.
-    static let lookPeriod: UInt64 = 1_000_000_000
+    static let checkPeriod: UInt64 = 1_000_000_000
 
     private enum Phase {
         case idle
@@ -51,7 +51,7 @@ struct SpaceReleasing {
     private var phase = Phase.idle
     private var restsUntil: UInt64 = 0
     private var nextOwn: UInt64 = 0
-    private var nextLook: UInt64 = 0
+    private var nextCheck: UInt64 = 0
     private var hasExcessSince: UInt64?
     /// A call waits for the space, or the disk is full.
     private(set) var isUrgent = false
@@ -77,13 +77,13 @@ struct SpaceReleasing {
     }
 
     /// Returns whether `look` wants the file's sizes.
-    func mustLook(now: UInt64) -> Bool { isIdle && now >= nextLook }
+    func isCheckDue(now: UInt64) -> Bool { isIdle && now >= nextCheck }
 
     /// Starts a pass automatically when enough of the file's pages are free.
     ///
     /// - Parameter isFull: the disk is full.
     mutating func inspect(_ sizes: BackendSizes, isFull: Bool, now: UInt64) {
-        nextLook = now + Self.lookPeriod
+        nextCheck = now + Self.checkPeriod
         let free = sizes.fileBytes - sizes.inUseBytes
         let hasExcess = free >= Self.excessBytesMin && free > sizes.inUseBytes
         hasExcessSince = hasExcess ? hasExcessSince ?? now : nil

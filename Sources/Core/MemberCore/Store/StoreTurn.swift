@@ -125,7 +125,7 @@ package struct StoreTurn {
     package mutating func nextCommit(_ view: StoreView, now: UInt64) -> StoreCommit? {
         let numbers = store.numbers()
         if isUrgentDone(numbers) { urgentThrough = nil }
-        lookForRoom(numbers, view)
+        checkForSpace(numbers, view)
         capacityBytes = capacity(numbers, view)
         writer.hasRoomForCatalog = !isFull && view.freeBytes >= 8 * room.reserveBytes
         guard waits(numbers) else {
@@ -227,7 +227,7 @@ package struct StoreTurn {
 
     /// Clears `isFull` once the disk has room. This check cannot wait for the next commit: writes are refused, so there
     /// may be nothing to commit.
-    private mutating func lookForRoom(_ numbers: StoreNumbers, _ view: StoreView) {
+    private mutating func checkForSpace(_ numbers: StoreNumbers, _ view: StoreView) {
         if isFull { _ = hasRoom(for: numbers.unpersistedBytes, view) }
     }
 
@@ -250,7 +250,9 @@ package struct StoreTurn {
 
     /// Returns the pass whose next slice the owner must run with `BackendWriter.releaseSpace`; nil if no slice is due.
     package mutating func nextSlice(_ view: StoreView, now: UInt64) -> SpaceRelease? {
-        if releasing.mustLook(now: now) { releasing.inspect(writer.sizes, isFull: isFull || view.isLogFull, now: now) }
+        if releasing.isCheckDue(now: now) {
+            releasing.inspect(writer.sizes, isFull: isFull || view.isLogFull, now: now)
+        }
         if releasing.isIdle { return nil }
         let numbers = store.numbers()
         let isRemoving = !numbers.isSwept || hasRemovals(numbers) || urgentThrough != nil
@@ -278,7 +280,7 @@ package struct StoreTurn {
     ) -> SpaceReturned? {
         releasing.didSlice(pass, from: start, to: end)
         guard pass.isFinished else { return nil }
-        lookForRoom(store.numbers(), view)
+        checkForSpace(store.numbers(), view)
         guard let failure = pass.failure else {
             notes.append(.returnedSpace(bytes: pass.releasedBytes))
             return .done

@@ -11,7 +11,7 @@ import MartletIOInterfaces
 struct HeapTrimPacing {
     /// The cost of a check, and the cost and result of the trim after it.
     struct Outcome {
-        var lookNanoseconds: UInt64
+        var checkNanoseconds: UInt64
         /// 0 without a trim.
         var trimNanoseconds: UInt64 = 0
         /// Nil without a trim.
@@ -23,23 +23,23 @@ struct HeapTrimPacing {
     static let pauseMin: UInt64 = 2_000_000_000
     static let pauseMax: UInt64 = 60_000_000_000
     static let idlePause: UInt64 = 8_000_000_000
-    /// Checks may take 1/`lookShare` of the time, and trims 1/`trimShare`.
-    private static let lookShare: UInt64 = 2000
+    /// Checks may take 1/`checkShare` of the time, and trims 1/`trimShare`.
+    private static let checkShare: UInt64 = 2000
     private static let trimShare: UInt64 = 20
     /// A trim requires more than this number of free bytes.
     static let slackBytesMin = 24 << 20
     /// A trim also requires that the free memory exceeds 1/`slackShare` of the memory in use.
     private static let slackShare = 5
 
-    private var nextLook: UInt64
+    private var nextCheck: UInt64
     private var pause = Self.pauseMin
 
-    init(now: UInt64) { nextLook = now + Self.pauseMin }
+    init(now: UInt64) { nextCheck = now + Self.pauseMin }
 
     /// The time until the next check is due.
-    func patience(now: UInt64) -> UInt64 { nextLook > now ? nextLook - now : 0 }
+    func patience(now: UInt64) -> UInt64 { nextCheck > now ? nextCheck - now : 0 }
 
-    func isDue(now: UInt64) -> Bool { now >= nextLook }
+    func isDue(now: UInt64) -> Bool { now >= nextCheck }
 
     /// Returns whether enough resident memory is free for a trim.
     static func isWorthwhile(residentBytes: Int, inUseBytes: Int) -> Bool {
@@ -54,8 +54,8 @@ struct HeapTrimPacing {
         } else {
             pause = outcome.isIdle ? Self.idlePause : Self.pauseMin
         }
-        let rest = max(outcome.lookNanoseconds * Self.lookShare, outcome.trimNanoseconds * Self.trimShare)
-        nextLook = now + max(pause, rest)
+        let rest = max(outcome.checkNanoseconds * Self.checkShare, outcome.trimNanoseconds * Self.trimShare)
+        nextCheck = now + max(pause, rest)
     }
 }
 
@@ -71,16 +71,16 @@ struct Heap {
     mutating func inspect(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
         defer { usedMicroseconds = Glibc.clock() }
         guard Glibc.clock() - usedMicroseconds < Self.idleMicroseconds else { return Self.check(clock) }
-        return HeapTrimPacing.Outcome(lookNanoseconds: 0, isIdle: true)
+        return HeapTrimPacing.Outcome(checkNanoseconds: 0, isIdle: true)
     }
 
     private static func check(_ clock: some MonotonicClock) -> HeapTrimPacing.Outcome {
         let before = anonymousBytes()
-        guard before > HeapTrimPacing.slackBytesMin else { return HeapTrimPacing.Outcome(lookNanoseconds: 0) }
+        guard before > HeapTrimPacing.slackBytesMin else { return HeapTrimPacing.Outcome(checkNanoseconds: 0) }
         let start = clock.now()
         let inUse = Int(martlet_heap_bytes_in_use())
         let end = clock.now()
-        var outcome = HeapTrimPacing.Outcome(lookNanoseconds: end - start)
+        var outcome = HeapTrimPacing.Outcome(checkNanoseconds: end - start)
         guard inUse >= 0, HeapTrimPacing.isWorthwhile(residentBytes: before, inUseBytes: inUse) else { return outcome }
         _ = martlet_heap_trim()
         outcome.trimNanoseconds = clock.now() - end

@@ -90,7 +90,7 @@ final class MembershipChanges {
         switch proposal.next(isLeader: raft.leader.load(ordering: .relaxed) == own.rawValue, situation()) {
         case .propose(let change): requests.proposeChange(change, then: action)
         case .refuse(let error): action(.failure(error))
-        case .lookAgain:
+        case .checkAgain:
             let next = proposal
             requests.eventLoop.assumeIsolated().scheduleTask(in: settings.heartbeat * 2) { [self] in
                 goOn(next, then: action)

@@ -46,7 +46,7 @@ enum ForwardedCallStep {
     /// The request reaches the leader.
     case arrive(member: Int)
     /// The leader checks a membership change again.
-    case lookAgain(member: Int, life: Int)
+    case checkAgain(member: Int, life: Int)
     case answered(Result<Bytes, RequestError>)
     /// The connection broke before the answer arrived.
     case broken
@@ -74,7 +74,7 @@ extension Simulation {
         }
         switch step {
         case .arrive(let member): return try arrive(call, at: machines[member])
-        case .lookAgain(let member, let life):
+        case .checkAgain(let member, let life):
             let leader = machines[member]
             if leader.status == .running, leader.life == life, let driver = leader.driver {
                 try propose(call, at: leader, driver)
@@ -93,7 +93,7 @@ extension Simulation {
         case .answered(.failure(let error)):
             try execute(call.call.next(after: LeaderCall.Failure(error), now: driver.now), call, error)
         case .broken: try execute(call.call.next(after: .connectionLost, now: driver.now), call, nil)
-        case .arrive, .lookAgain: break
+        case .arrive, .checkAgain: break
         }
         schedule(machine)
     }
@@ -230,9 +230,9 @@ extension Simulation {
         forwardedCalls[call.id]?.proposal = proposal
         switch step {
         case .refuse(let error): respond(to: call, .failure(error), from: machine)
-        case .lookAgain:
+        case .checkAgain:
             add(
-                .lookAgain(member: machine.index, life: machine.life), of: call,
+                .checkAgain(member: machine.index, life: machine.life), of: call,
                 at: now + 2 * MemberDriver.tickNanoseconds)
         case .propose(let change):
             nextRequestID += 1

@@ -105,7 +105,7 @@ extension Simulation {
                 .memberRemove, MemberRequest(id: sound.id.rawValue), addresses: Self.addresses)
             let situation = membershipSituation(leader, driver)
             var step = removal.next(isLeader: true, situation)
-            if case .lookAgain = step { step = removal.next(isLeader: true, situation) }
+            if case .checkAgain = step { step = removal.next(isLeader: true, situation) }
             let left: Int = situation.table.voters.count - 1
             if case .propose = step, left - 1 <= left / 2 {
                 throw Violation("mishap", "member \(sound.id.rawValue) is removed, and leaves no quorum for a recovery")
