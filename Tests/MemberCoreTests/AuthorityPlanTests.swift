@@ -14,18 +14,18 @@ import Testing
     }
 
     private static func cause(_ change: (inout AuthorityFacts) -> Void) -> StartRefusal.Cause? {
-        var findings = AuthorityFacts()
-        findings.name = "m1"
-        change(&findings)
-        return if case .refuse(let refusal) = StartPlan.next(findings) { refusal.cause } else { nil }
+        var facts = AuthorityFacts()
+        facts.name = "m1"
+        change(&facts)
+        return if case .refuse(let refusal) = StartPlan.next(facts) { refusal.cause } else { nil }
     }
 
     private static var allFindings: [AuthorityFacts] {
         var all = [AuthorityFacts()]
         func vary<Value>(_ path: WritableKeyPath<AuthorityFacts, Value>, _ values: [Value]) {
-            all = all.flatMap { findings in
+            all = all.flatMap { facts in
                 values.map { value in
-                    var varied = findings
+                    var varied = facts
                     varied[keyPath: path] = value
                     return varied
                 }
@@ -46,18 +46,18 @@ import Testing
 
     @Test("No step replaces a key that others know, or hides a cluster behind a new CA")
     func allCombinations() {
-        let unsafe = Self.allFindings.filter { findings in
-            switch StartPlan.next(findings) {
-            case .makeKey: findings.keyFault == nil || findings.hasCertificate && findings.peers != .none
+        let unsafe = Self.allFindings.filter { facts in
+            switch StartPlan.next(facts) {
+            case .makeKey: facts.keyFault == nil || facts.hasCertificate && facts.peers != .none
             case .makeAuthority:
-                findings.isEnrolled || findings.token != .absent || findings.administratorDirectory == .foreign
-                    || findings.content == .nothing && findings.administratorDirectory == .own
+                facts.isEnrolled || facts.token != .absent || facts.administratorDirectory == .foreign
+                    || facts.content == .nothing && facts.administratorDirectory == .own
             case .showToken(let isPatient):
-                findings.token != .given || findings.answer != .notAsked
-                    || isPatient && (findings.hasAuthorityKey || findings.content != .nothing)
+                facts.token != .given || facts.answer != .notAsked
+                    || isPatient && (facts.hasAuthorityKey || facts.content != .nothing)
             case .proceed:
-                findings.keyFault != nil || findings.certificates != .usable || findings.token == .ofOtherAuthority
-                    || findings.content == .nothing && findings.peers == .unreadable
+                facts.keyFault != nil || facts.certificates != .usable || facts.token == .ofOtherAuthority
+                    || facts.content == .nothing && facts.peers == .unreadable
             case .renewCertificates, .refuse: false
             }
         }

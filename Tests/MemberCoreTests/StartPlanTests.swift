@@ -11,19 +11,19 @@ import Testing
         return Membership(clusterID: id, memberID: MemberID(1), bootstrap: 7, members: members)
     }
 
-    private static func findings(_ change: (inout StartFacts, inout StartFacts.Disk) -> Void) -> StartFacts {
-        var findings = StartFacts()
+    private static func facts(_ change: (inout StartFacts, inout StartFacts.Disk) -> Void) -> StartFacts {
+        var facts = StartFacts()
         var disk = StartFacts.Disk()
-        findings.layout = .ours
-        findings.flags.name = "m1"
-        findings.flags.expectsCallers = true
-        change(&findings, &disk)
-        findings.disk = disk
-        return findings
+        facts.layout = .ours
+        facts.flags.name = "m1"
+        facts.flags.expectsCallers = true
+        change(&facts, &disk)
+        facts.disk = disk
+        return facts
     }
 
     private static func step(_ change: (inout StartFacts, inout StartFacts.Disk) -> Void) -> StartStep {
-        StartPlan.next(findings(change))
+        StartPlan.next(facts(change))
     }
 
     private static func cause(
@@ -46,9 +46,9 @@ import Testing
         { change(&$0.peers) }
     }
 
-    private static func forcedAndLeftAlone(_ findings: inout StartFacts) {
-        findings.disk?.markers.insert(.forced)
-        findings.disk?.mayOthersHaveStarted = false
+    private static func forcedAndLeftAlone(_ facts: inout StartFacts) {
+        facts.disk?.markers.insert(.forced)
+        facts.disk?.mayOthersHaveStarted = false
     }
 
     /// Each list is one finding, with a change for each of its values.
@@ -68,12 +68,12 @@ import Testing
             stores.map { store in { $0.disk?.store = store } },
             logs.map { log in { $0.disk?.log = log } },
             [nil, cluster(1), cluster(3)].map { known in
-                { findings in
-                    findings.disk?.noted = known
-                    findings.disk?.logOwner = founders.owner
-                    findings.disk?.bootstrappedAt = ["p1"]
-                    findings.flags.clusterID = 2
-                    if findings.disk?.store == .sound { findings.disk?.stored = known ?? pair }
+                { facts in
+                    facts.disk?.noted = known
+                    facts.disk?.logOwner = founders.owner
+                    facts.disk?.bootstrappedAt = ["p1"]
+                    facts.flags.clusterID = 2
+                    if facts.disk?.store == .sound { facts.disk?.stored = known ?? pair }
                 }
             },
             markers([.recovering, .lossAccepted]), markers([.superseded, .displaced]),
@@ -94,8 +94,8 @@ import Testing
     }
 
     /// Returns whether the step keeps the promises of the start.
-    private static func isSafe(_ step: StartStep, _ findings: StartFacts, _ disk: StartFacts.Disk) -> Bool {
-        let (flags, peers) = (findings.flags, findings.peers)
+    private static func isSafe(_ step: StartStep, _ facts: StartFacts, _ disk: StartFacts.Disk) -> Bool {
+        let (flags, peers) = (facts.flags, facts.peers)
         if disk.store == .unusable("store") || disk.log == .unusable("log") {
             return if case .refuse = step { true } else { false }
         }
@@ -103,7 +103,7 @@ import Testing
         let isKnown = (peers.named.clusters + (peers.callers?.clusters ?? [])).contains(where: \.hasServed)
         let isWhole = disk.store == .sound && [.sound, .untouched, .waiting].contains(disk.log)
         let mayRepair = flags.repairs && disk.allowsRepair && flags.force != .given
-        let hasOthers = findings.known?.others.isEmpty == false
+        let hasOthers = facts.known?.others.isEmpty == false
         switch step {
         case .found(let proposed):
             return disk.store == .empty && [.missing, .untouched].contains(disk.log) && !knowsOfLoss && !isKnown
@@ -112,27 +112,27 @@ import Testing
             return disk.store == .empty && (recovers ? flags.repairs : knowsOfLoss || !cluster.hasServed && !isKnown)
         case .serve:
             return isWhole && flags.force != .given && disk.markers.isDisjoint(with: [.displaced, .superseded])
-                && findings.previousRun != .superseded
-                && findings.previousRun != .logLost("log") && !(hasOthers && peers.ownAddress == .answered)
-                && !(findings.previousRun == met && findings.origin != nil)
+                && facts.previousRun != .superseded
+                && facts.previousRun != .logLost("log") && !(hasOthers && peers.ownAddress == .answered)
+                && !(facts.previousRun == met && facts.origin != nil)
         case .force:
             return isWhole && flags.force == .given
                 && (!disk.markers.contains(.forced) || !disk.mayOthersHaveStarted && !knowsOfLoss)
         case .fetchStore: return mayRepair && hasOthers && disk.log != .lost("log") && disk.log != .missing
         case .replaceLog: return mayRepair && hasOthers && disk.store == .sound && !isWhole
         // Only a store that has never had a leader is set aside although it is sound.
-        case .moveAside: return isWhole ? flags.repairs && disk.log == .untouched && findings.origin != nil : mayRepair
+        case .moveAside: return isWhole ? flags.repairs && disk.log == .untouched && facts.origin != nil : mayRepair
         case .beginRecovery: return flags.repairs && isWhole
-        case .beginAnew: return disk.store == .empty && disk.log == .waiting && findings.previousRun == .nobodyHasData
-        case .giveWay(.superseded): return findings.previousRun == .superseded
-        case .giveWay(let marker): return marker == .displaced && findings.previousRun == met && findings.origin != nil
+        case .beginAnew: return disk.store == .empty && disk.log == .waiting && facts.previousRun == .nobodyHasData
+        case .giveWay(.superseded): return facts.previousRun == .superseded
+        case .giveWay(let marker): return marker == .displaced && facts.previousRun == met && facts.origin != nil
         case .forgetForce: return flags.force == .absent
         case .ignoreForce:
             let hasLostFolder = disk.log == .lost("log") && disk.noted == nil
             return flags.force == .given && (disk.markers.contains(.forced) || disk.store == .empty || hasLostFolder)
         case .ask(.namedPeers): return peers.proposed == nil
         case .ask(.callers): return peers.callers == nil && peers.proposed != nil
-        case .ask(.ownAddress): return peers.ownAddress == .notAsked && findings.known?.own != nil
+        case .ask(.ownAddress): return peers.ownAddress == .notAsked && facts.known?.own != nil
         case .refuse: return true
         case .settleLayout, .convert, .installSnapshot, .look: return false
         }
@@ -143,22 +143,22 @@ import Testing
         let dimensions = Self.dimensions
         var unsafe: [String] = []
         var (count, founded, served) = (0, 0, 0)
-        func visit(_ findings: StartFacts, _ depth: Int) {
+        func visit(_ facts: StartFacts, _ depth: Int) {
             guard depth == dimensions.count else {
                 for change in dimensions[depth] {
-                    var next = findings
+                    var next = facts
                     change(&next)
                     visit(next, depth + 1)
                 }
                 return
             }
-            let step = StartPlan.next(findings)
+            let step = StartPlan.next(facts)
             count += 1
             if case .found = step { founded += 1 }
             if case .serve = step { served += 1 }
-            if !Self.isSafe(step, findings, findings.disk!), unsafe.count < 3 { unsafe.append("\(step): \(findings)") }
+            if !Self.isSafe(step, facts, facts.disk!), unsafe.count < 3 { unsafe.append("\(step): \(facts)") }
         }
-        visit(Self.findings { _, _ in }, 0)
+        visit(Self.facts { _, _ in }, 0)
         #expect(unsafe == [])
         #expect(count > 1_000_000 && founded > 0 && served > 0)
     }
@@ -166,37 +166,37 @@ import Testing
     // MARK: Single rows
 
     @Test func theLayoutAndAReceivedSnapshotComeBeforeTheLook() {
-        var findings = StartFacts()
-        findings.previousRun = .snapshotReceived
-        #expect(StartPlan.next(findings) == .settleLayout)
-        findings.layout = .etcd
-        #expect(StartPlan.next(findings) == .convert)
-        findings.layout = .ours
-        #expect(StartPlan.next(findings) == .installSnapshot)
-        findings.previousRun = .handled
-        #expect(StartPlan.next(findings) == .look)
+        var facts = StartFacts()
+        facts.previousRun = .snapshotReceived
+        #expect(StartPlan.next(facts) == .settleLayout)
+        facts.layout = .etcd
+        #expect(StartPlan.next(facts) == .convert)
+        facts.layout = .ours
+        #expect(StartPlan.next(facts) == .installSnapshot)
+        facts.previousRun = .handled
+        #expect(StartPlan.next(facts) == .look)
     }
 
     @Test func aSoleFounderListensUnlessNobodyCanCall() {
         let (alone, grown) = (Self.cluster(1), Self.cluster(3))
-        #expect(Self.step { findings, _ in findings.peers.proposed = alone } == .ask(.callers))
-        let unreachable = Self.step { findings, _ in
-            findings.peers.proposed = alone
-            findings.flags.expectsCallers = false
+        #expect(Self.step { facts, _ in facts.peers.proposed = alone } == .ask(.callers))
+        let unreachable = Self.step { facts, _ in
+            facts.peers.proposed = alone
+            facts.flags.expectsCallers = false
         }
         #expect(unreachable == .found(alone))
-        let called = Self.step { findings, _ in
-            findings.peers.proposed = alone
-            findings.peers.callers = .init([grown])
+        let called = Self.step { facts, _ in
+            facts.peers.proposed = alone
+            facts.peers.callers = .init([grown])
         }
         #expect(called == .join(grown, recovers: true))
     }
 
     @Test func aTokenIsRefusedOnAnotherMembersOrHistorysDisk() {
         func cause(name: String, bootstrap: UInt64) -> StartRefusal.Cause? {
-            Self.cause { findings, disk in
+            Self.cause { facts, disk in
                 (disk.store, disk.log, disk.stored) = (.sound, .sound, Self.cluster(1))
-                (findings.flags.name, findings.flags.tokenBootstrap) = (name, bootstrap)
+                (facts.flags.name, facts.flags.tokenBootstrap) = (name, bootstrap)
             }
         }
         #expect(cause(name: "m2", bootstrap: 7) == .joinOnDisk(of: "m1"))
@@ -206,11 +206,11 @@ import Testing
 
     @Test func onlyAMemberThatBeganEmptyIsDisplaced() {
         func step(bootstrappedAt: [String]) -> StartStep {
-            Self.step { findings, disk in
+            Self.step { facts, disk in
                 (disk.store, disk.log, disk.stored, disk.bootstrappedAt) = (
                     .sound, .sound, Self.cluster(1), bootstrappedAt
                 )
-                findings.previousRun = .met(Self.cluster(3))
+                facts.previousRun = .met(Self.cluster(3))
             }
         }
         #expect(step(bootstrappedAt: ["p1"]) == .giveWay(.displaced))
@@ -221,9 +221,9 @@ import Testing
         func step(_ life: StartFacts.PreviousRun, _ markers: Set<StartMarker>, _ force: StartFacts.Force)
             -> StartStep
         {
-            Self.step { findings, disk in
+            Self.step { facts, disk in
                 (disk.store, disk.log, disk.stored, disk.markers) = (.sound, .sound, Self.cluster(1), markers)
-                (findings.previousRun, findings.flags.force) = (life, force)
+                (facts.previousRun, facts.flags.force) = (life, force)
             }
         }
         let refusal = StartRefusal(.outgrown(isForceLeftOn: false), member: Self.cluster(1).own)
@@ -235,9 +235,9 @@ import Testing
 
     @Test func aFounderWithoutALeaderBelievesAPartnerThatHasNone() {
         let partner = Self.cluster(2, id: 2)
-        let step = Self.step { findings, disk in
+        let step = Self.step { facts, disk in
             (disk.store, disk.log, disk.bootstrappedAt) = (.sound, .untouched, ["p1"])
-            (disk.stored, findings.previousRun) = (Self.cluster(2, served: false), .met(partner))
+            (disk.stored, facts.previousRun) = (Self.cluster(2, served: false), .met(partner))
         }
         #expect(step == .moveAside(partner, reason: "cluster 2 knows this member from before"))
     }
@@ -246,8 +246,8 @@ import Testing
         let founders = Self.cluster(3, id: 2, served: false)
         var empty = Self.cluster(3)
         empty.hasData = false
-        let step = Self.step { findings, _ in
-            (findings.peers.proposed, findings.peers.named) = (founders, .init([empty]))
+        let step = Self.step { facts, _ in
+            (facts.peers.proposed, facts.peers.named) = (founders, .init([empty]))
         }
         #expect(step == .found(founders))
         #expect(empty.isWithoutData([empty, empty], successor: nil))
@@ -258,8 +258,8 @@ import Testing
 
     @Test func aJoinerWhosePeersAreGoneListensForCallers() {
         func step(callers: StartFacts.Responses?) -> StartStep {
-            Self.step { findings, _ in
-                (findings.flags.joins, findings.peers.proposed, findings.peers.callers) = (
+            Self.step { facts, _ in
+                (facts.flags.joins, facts.peers.proposed, facts.peers.callers) = (
                     true, Self.cluster(2), callers
                 )
             }
@@ -270,8 +270,8 @@ import Testing
     }
 
     @Test func anUnreadableNoteFoundsNoCluster() {
-        let cause = Self.cause { findings, disk in
-            (findings.peers.proposed, disk.hasUnreadableNote) = (Self.cluster(3, served: false), true)
+        let cause = Self.cause { facts, disk in
+            (facts.peers.proposed, disk.hasUnreadableNote) = (Self.cluster(3, served: false), true)
         }
         #expect(cause == .clusterUnknown)
     }

@@ -13,7 +13,7 @@ package final class MemberStart {
     /// No start needs half as many steps, unless a step does not have its effect.
     package static let stepsMax = 48
 
-    package var findings = StartFacts()
+    package var facts = StartFacts()
     private let options: MemberOptions
     private let fileSystem: any FileSystem
     private var steps = 0
@@ -27,10 +27,10 @@ package final class MemberStart {
     ) {
         self.options = options
         self.fileSystem = fileSystem
-        findings.flags = flags
-        findings.previousRun = previousRun
+        facts.flags = flags
+        facts.previousRun = previousRun
         // The first start of this process has dealt with the flag. Since then the cluster may have grown.
-        if previousRun != .none, flags.force == .given { findings.flags.force = .settled }
+        if previousRun != .none, flags.force == .given { facts.flags.force = .settled }
     }
 
     private var markers: StartMarkers { StartMarkers(in: options.logDirectory, fileSystem) }
@@ -38,7 +38,7 @@ package final class MemberStart {
 
     package func next() -> StartStep {
         steps += 1
-        return steps > Self.stepsMax ? .refuse(StartRefusal(.noProgress, member: nil)) : StartPlan.next(findings)
+        return steps > Self.stepsMax ? .refuse(StartRefusal(.noProgress, member: nil)) : StartPlan.next(facts)
     }
 
     /// Carries out `StartStep.look`.
@@ -59,13 +59,13 @@ package final class MemberStart {
         disk.bootstrappedAt = Origin.peerURLs(in: options.logDirectory, fileSystem)
         do throws(StartError) {
             if opening == nil { opening = try Opening(options, fileSystem, backend.get(), verifiesAll: verifiesAll) }
-            try opened.inspect(into: &disk, name: findings.flags.name)
+            try opened.inspect(into: &disk, name: facts.flags.name)
         } catch {
             opening = nil
             disk.store = error.isLossOfStore ? .lost(error.description) : .unusable(error.description)
             Opening.inspectLogAlone(options, fileSystem, into: &disk)
         }
-        findings.disk = disk
+        facts.disk = disk
     }
 
     /// Does this type's part of a step, and forgets the findings that the step outdates. For `.installSnapshot` and
@@ -75,7 +75,7 @@ package final class MemberStart {
         case .settleLayout, .convert, .look, .ask, .serve, .refuse: return
         case .installSnapshot, .fetchStore:
             try close()
-            if findings.previousRun != .none { findings.previousRun = .handled }
+            if facts.previousRun != .none { facts.previousRun = .handled }
         case .found(let cluster):
             try orStop { try Origin.record(cluster.own?.peerURLs ?? [], in: options.logDirectory, fileSystem) }
             try opened.found(cluster, &random)
@@ -88,39 +88,39 @@ package final class MemberStart {
             try close()
             try orStop { () throws(IOError) in try lostLog.moveAside(wasEmpty: hasNoPast) }
             recovery.lossOfLog = reason
-            if findings.previousRun != .none { findings.previousRun = .handled }
+            if facts.previousRun != .none { facts.previousRun = .handled }
         case .beginRecovery:
             try orStop { () throws(IOError) in try lostLog.beginRecovery(wasEmpty: hasNoPast) }
-            findings.previousRun = .handled
+            facts.previousRun = .handled
         case .beginAnew:
             try close()
             try orStop { () throws(IOError) in
                 try lostLog.moveAside()
                 try lostLog.endRecovery()
             }
-            findings.previousRun = .handled
+            facts.previousRun = .handled
         case .giveWay(let marker):
             try orStop { () throws(IOError) in try markers.set(marker) }
-            findings.previousRun = .handled
+            facts.previousRun = .handled
         case .forgetForce: try orStop { () throws(IOError) in try markers.clear(.forced) }
         case .ignoreForce:
             try orStop { () throws(IOError) in try markers.set(.forced) }
-            findings.flags.force = .settled
+            facts.flags.force = .settled
         case .force: try force(&random)
         }
-        findings.disk = nil
+        facts.disk = nil
     }
 
     /// Carries out `StartStep.serve`.
     package func serve(random: inout PRNG) throws(StartError) -> MemberParts {
         defer { opening = nil }
-        recovery.firstMembers = findings.joined?.members ?? []
-        recovery.origin = findings.origin
+        recovery.firstMembers = facts.joined?.members ?? []
+        recovery.origin = facts.origin
         return try opened.makeParts(recovery, &random)
     }
 
     /// True if the files began on an empty disk, and have had no leader's entry since.
-    private var hasNoPast: Bool { findings.disk?.log == .untouched || findings.disk?.log == .waiting }
+    private var hasNoPast: Bool { facts.disk?.log == .untouched || facts.disk?.log == .waiting }
 
     private var opened: Opening {
         guard let opening else { invariantFailed("the plan has a step for a store that is not open") }
@@ -133,7 +133,7 @@ package final class MemberStart {
     }
 
     private func join(_ cluster: Membership, recovers: Bool, _ random: inout PRNG) throws(StartError) {
-        let log: StartFacts.Log? = findings.disk?.log
+        let log: StartFacts.Log? = facts.disk?.log
         if log == .untouched {
             try opened.closeLog()
             try orStop { () throws(IOError) in try lostLog.moveAside(wasEmpty: true) }
@@ -144,7 +144,7 @@ package final class MemberStart {
             try opened.createLog(for: cluster, after: .zero, &random)
             recovery.isFirstStart = true
         }
-        findings.joined = cluster
+        facts.joined = cluster
     }
 
     /// The marker `forced` comes last. Until then a repeated start is the same first force.
@@ -156,6 +156,6 @@ package final class MemberStart {
             for marker in [StartMarker.displaced, .superseded, .outgrown] { try markers.clear(marker) }
             try markers.set(.forced)
         }
-        findings.flags.force = .settled
+        facts.flags.force = .settled
     }
 }

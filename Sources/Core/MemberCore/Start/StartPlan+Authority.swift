@@ -3,29 +3,29 @@ import MartletStateMachine
 /// The first steps in a cluster with join tokens. They precede all others, because no peer can be asked without a key and
 /// certificates.
 extension StartPlan {
-    package static func next(_ findings: AuthorityFacts) -> AuthorityStep {
+    package static func next(_ facts: AuthorityFacts) -> AuthorityStep {
         func refuse(_ cause: StartRefusal.Cause) -> AuthorityStep {
-            .refuse(StartRefusal(cause, member: findings.stored?.own))
+            .refuse(StartRefusal(cause, member: facts.stored?.own))
         }
-        if !findings.isEnrolled, let cause = obstacleToEnrolment(findings) { return refuse(cause) }
-        if let fault = findings.keyFault {
+        if !facts.isEnrolled, let cause = obstacleToEnrolment(facts) { return refuse(cause) }
+        if let fault = facts.keyFault {
             // Other members would admit no new key, and without the CA's key nobody would sign it.
-            let isKeyBound: Bool = findings.hasCertificate && (findings.peers != .none || !findings.hasAuthorityKey)
+            let isKeyBound: Bool = facts.hasCertificate && (facts.peers != .none || !facts.hasAuthorityKey)
             return isKeyBound ? refuse(.lostFile(fault)) : .makeKey
         }
-        switch (findings.token, findings.answer) {
-        case (.absent, _): if !findings.isEnrolled { return .makeAuthority }
+        switch (facts.token, facts.answer) {
+        case (.absent, _): if !facts.isEnrolled { return .makeAuthority }
         case (.ofOtherAuthority, _): return refuse(.tokenOfOtherAuthority)
         case (.given, .notAsked):
             // A join needs a quorum, which may need a former voter. If the others still know its key, it recovers instead.
-            if findings.content == .nothing { return .showToken(isPatient: !findings.hasAuthorityKey) }
+            if facts.content == .nothing { return .showToken(isPatient: !facts.hasAuthorityKey) }
             // A learner cannot make its own certificates, so at a new address it asks for them again.
-            if !findings.hasAuthorityKey, !findings.isAddressCertified { return .showToken(isPatient: false) }
-        case (.given, .refused(let text)): if findings.content == .nothing { return refuse(.tokenRefused(text)) }
+            if !facts.hasAuthorityKey, !facts.isAddressCertified { return .showToken(isPatient: false) }
+        case (.given, .refused(let text)): if facts.content == .nothing { return refuse(.tokenRefused(text)) }
         case (.given, .admitted), (.given, .unanswered): break
         }
-        if findings.content == .nothing, findings.peers == .unreadable { return refuse(.unreadablePeers) }
-        switch findings.certificates {
+        if facts.content == .nothing, facts.peers == .unreadable { return refuse(.unreadablePeers) }
+        switch facts.certificates {
         case .unchecked: return .renewCertificates
         case .usable: return .proceed
         case .unmade(let file, let fault): return refuse(.unusable("cannot make \(file): \(fault)"))
@@ -34,16 +34,16 @@ extension StartPlan {
     }
 
     /// Keeps a new CA or a join from hiding data, or from replacing files that are in use.
-    private static func obstacleToEnrolment(_ findings: AuthorityFacts) -> StartRefusal.Cause? {
-        let joins: Bool = findings.token != .absent
-        if let stored = findings.stored, let own = stored.own, !own.key.isEmpty {
-            let isOwn: Bool = !own.isStarted || own.name == findings.name
+    private static func obstacleToEnrolment(_ facts: AuthorityFacts) -> StartRefusal.Cause? {
+        let joins: Bool = facts.token != .absent
+        if let stored = facts.stored, let own = stored.own, !own.key.isEmpty {
+            let isOwn: Bool = !own.isStarted || own.name == facts.name
             if joins, isOwn { return stored.others.isEmpty ? .lostAuthority : .lostKey }
-            if !joins, !stored.others.isEmpty, !findings.forces { return .lostKey }
+            if !joins, !stored.others.isEmpty, !facts.forces { return .lostKey }
         }
-        if joins, findings.content != .nothing { return .joinOnData }
-        if findings.content == .etcd { return .authorityOnEtcd }
-        if findings.administratorDirectory == .foreign { return .foreignCertificates }
-        return !joins && findings.content == .nothing && findings.administratorDirectory == .own ? .lostMember : nil
+        if joins, facts.content != .nothing { return .joinOnData }
+        if facts.content == .etcd { return .authorityOnEtcd }
+        if facts.administratorDirectory == .foreign { return .foreignCertificates }
+        return !joins && facts.content == .nothing && facts.administratorDirectory == .own ? .lostMember : nil
     }
 }

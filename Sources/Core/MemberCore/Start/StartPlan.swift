@@ -12,18 +12,18 @@ import MartletWriteAheadLog
 
 /// See the head of this file.
 package struct StartPlan {
-    private let findings: StartFacts
+    private let facts: StartFacts
     private let disk: StartFacts.Disk
 
-    package static func next(_ findings: StartFacts) -> StartStep {
-        switch findings.layout {
+    package static func next(_ facts: StartFacts) -> StartStep {
+        switch facts.layout {
         case .unsettled: return .settleLayout
         case .etcd: return .convert
         case .ours: break
         }
-        if findings.previousRun == .snapshotReceived { return .installSnapshot }
-        guard let disk = findings.disk else { return .look }
-        return StartPlan(findings: findings, disk: disk).step
+        if facts.previousRun == .snapshotReceived { return .installSnapshot }
+        guard let disk = facts.disk else { return .look }
+        return StartPlan(facts: facts, disk: disk).step
     }
 
     private var step: StartStep {
@@ -41,9 +41,9 @@ package struct StartPlan {
         }
     }
 
-    private var flags: StartFacts.Flags { findings.flags }
-    private var peers: StartFacts.Peers { findings.peers }
-    private var known: Membership? { findings.known }
+    private var flags: StartFacts.Flags { facts.flags }
+    private var peers: StartFacts.Peers { facts.peers }
+    private var known: Membership? { facts.known }
     private var hasOthers: Bool { known?.others.isEmpty == false }
     private var knowsOfLoss: Bool { !disk.markers.isDisjoint(with: [.recovering, .lossAccepted]) }
 
@@ -81,8 +81,8 @@ package struct StartPlan {
         }
         // A forced member leaves the others, so it needs neither their trust nor its address.
         guard flags.force != .given else { return nil }
-        if findings.previousRun == .superseded { return .giveWay(.superseded) }
-        if findings.previousRun == .outgrown { return .giveWay(.outgrown) }
+        if facts.previousRun == .superseded { return .giveWay(.superseded) }
+        if facts.previousRun == .outgrown { return .giveWay(.outgrown) }
         if disk.markers.contains(.outgrown) { return refuse(.outgrown(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.superseded) { return refuse(.superseded(isForceLeftOn: flags.force == .settled)) }
         if disk.markers.contains(.displaced) { return refuse(.displaced(isForceLeftOn: flags.force == .settled)) }
@@ -91,7 +91,7 @@ package struct StartPlan {
             return refuse(own.key.isEmpty ? .authorityNeedsSoleMember(count: known.members.count) : .lostKey)
         }
         switch peers.ownAddress {
-        case .notAsked: return findings.previousRun == .none ? .ask(.ownAddress) : nil
+        case .notAsked: return facts.previousRun == .none ? .ask(.ownAddress) : nil
         case .answered: return refuse(.clone)
         case .silent: return nil
         }
@@ -136,8 +136,8 @@ package struct StartPlan {
     // MARK: A sound store and log
 
     private var withData: StartStep {
-        switch findings.previousRun {
-        case .met(let cluster) where findings.origin != nil:
+        switch facts.previousRun {
+        case .met(let cluster) where facts.origin != nil:
             // A sole founder may have taken writes, which only the operator can give up.
             guard hasOthers, flags.repairs else { return .giveWay(.displaced) }
             return .moveAside(cluster, reason: "cluster \(cluster.clusterID.hex()) knows this member from before")
@@ -156,9 +156,9 @@ package struct StartPlan {
     private var empty: StartStep {
         if disk.log == .waiting {
             if flags.force == .given { return refuse(.nothingToForce) }
-            if findings.joined != nil { return .serve }
+            if facts.joined != nil { return .serve }
             // Flags that name another cluster are the operator's word that this one is given up.
-            if findings.previousRun == .nobodyHasData, known.flatMap(flags.successor) != nil { return .beginAnew }
+            if facts.previousRun == .nobodyHasData, known.flatMap(flags.successor) != nil { return .beginAnew }
         }
         if knowsOfLoss, hasOthers, let known { return entering(.join(known, recovers: false)) }
         guard let proposed = peers.proposed else { return .ask(.namedPeers) }

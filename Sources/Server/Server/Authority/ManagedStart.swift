@@ -16,7 +16,7 @@ struct ManagedStart {
     private let logger: Logger
     private let renewal: CertificateRenewal
     private var pki: MemberPKI
-    private var findings = AuthorityFacts()
+    private var facts = AuthorityFacts()
 
     /// Returns the settings with which the member starts. The caller holds the lock of the data directory.
     static func prepare(_ given: ServerConfiguration, logger: Logger) async throws -> ServerConfiguration {
@@ -38,11 +38,11 @@ struct ManagedStart {
     private mutating func run() async throws -> ServerConfiguration {
         for _ in 0..<MemberStart.stepsMax {
             try inspect()
-            switch StartPlan.next(findings) {
+            switch StartPlan.next(facts) {
             case .makeKey: try makeKey()
             case .makeAuthority: try makeAuthority()
             case .showToken(let isPatient): try await showToken(isPatient: isPatient)
-            case .renewCertificates: findings.certificates = try renewal.prepare()
+            case .renewCertificates: facts.certificates = try renewal.prepare()
             case .proceed: return try proceed()
             case .refuse(let refusal): throw StartError(refusal, given.remedies)
             }
@@ -53,26 +53,26 @@ struct ManagedStart {
     // MARK: The look
 
     private mutating func inspect() throws {
-        findings.name = given.name
-        findings.forces = given.forceNewCluster
-        findings.content =
+        facts.name = given.name
+        facts.forces = given.forceNewCluster
+        facts.content =
             switch try given.directory.content() {
             case .nothing: .nothing
             case .martlet, .earlierMartlet: .martlet
             case .etcd: .etcd
             }
-        findings.keyFault = nil
-        do throws(TLSError) { _ = try KeyFile.publicKey(pki.key) } catch { findings.keyFault = error.message }
-        findings.hasCertificate = MemberPKI.exists(pki.peerCertificate)
-        findings.isAddressCertified =
+        facts.keyFault = nil
+        do throws(TLSError) { _ = try KeyFile.publicKey(pki.key) } catch { facts.keyFault = error.message }
+        facts.hasCertificate = MemberPKI.exists(pki.peerCertificate)
+        facts.isAddressCertified =
             (try? PeerCertificate(file: pki.peerCertificate))?.names(all: renewal.peerHosts) == true
-        findings.hasAuthorityKey = MemberPKI.exists(pki.authorityKey)
-        findings.peers = pki.peersState
-        findings.administratorDirectory = administratorDirectory
-        findings.token = try token
+        facts.hasAuthorityKey = MemberPKI.exists(pki.authorityKey)
+        facts.peers = pki.peersState
+        facts.administratorDirectory = administratorDirectory
+        facts.token = try token
         // An enrolled member's store is opened later, by code that can repair it.
-        let stored: StoredMembers? = findings.isEnrolled ? nil : StoredMembers(given.directory)
-        findings.stored = stored.map { Membership(clusterID: 0, memberID: $0.ownID, members: $0.all) }
+        let stored: StoredMembers? = facts.isEnrolled ? nil : StoredMembers(given.directory)
+        facts.stored = stored.map { Membership(clusterID: 0, memberID: $0.ownID, members: $0.all) }
     }
 
     private var administratorDirectory: AuthorityFacts.AdministratorDirectory {
@@ -103,7 +103,7 @@ struct ManagedStart {
     private mutating func makeAuthority() throws {
         try KeyFile.ensure(pki.authorityKey)
         pki.isNew = true
-        let isEmpty: Bool = findings.content == .nothing
+        let isEmpty: Bool = facts.content == .nothing
         logger.log(
             level: isEmpty ? .info : .warning,
             isEmpty
@@ -115,8 +115,8 @@ struct ManagedStart {
     private mutating func showToken(isPatient: Bool) async throws {
         guard let token = given.joinToken else { invariantFailed("the plan shows a token that was not given") }
         let joining = Joining(token: token, configuration: given, renewal: renewal, logger: logger)
-        findings.answer = try await joining.run(isPatient: isPatient)
-        switch (findings.answer, findings.content) {
+        facts.answer = try await joining.run(isPatient: isPatient)
+        switch (facts.answer, facts.content) {
         case (.unanswered(let text), .nothing):
             logger.warning("cannot join, so starting as the member from before", metadata: ["error": "\(text)"])
         case (.unanswered(let text), _), (.refused(let text), .martlet):
@@ -132,7 +132,7 @@ struct ManagedStart {
         configuration.pki = pki
         let own: [String] = given.initialAdvertisePeerURLs.map(\.description)
         let others: [String] = pki.peers.split(separator: ",").map(String.init).filter { !own.contains($0) }
-        if findings.peers == .known, !others.isEmpty {
+        if facts.peers == .known, !others.isEmpty {
             // These settings count only if the store is empty.
             let parts: [String] = own.map { "\(given.name)=\($0)" } + others.map { "\(given.name)-peer=\($0)" }
             configuration.initialCluster = parts.joined(separator: ",")

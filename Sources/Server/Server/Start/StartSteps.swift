@@ -72,7 +72,7 @@ final class StartSteps {
             try note(cluster, countsRepair: false)
         // The same force may be given on the other hosts, and nobody would dial anybody afterwards.
         case .force:
-            let urls: [String] = start.findings.known?.others.flatMap(\.peerURLs) ?? []
+            let urls: [String] = start.facts.known?.others.flatMap(\.peerURLs) ?? []
             try FormerPeers.add(urls, in: configuration.directory.log, SystemFileSystem())
         default: break
         }
@@ -82,10 +82,10 @@ final class StartSteps {
         let (configuration, logger) = (configuration, logger)
         switch step {
         case .settleLayout:
-            start.findings.layout = try EtcdTakeover.settle(configuration, logger: logger)
+            start.facts.layout = try EtcdTakeover.settle(configuration, logger: logger)
         case .convert:
             try StartThread.wait { try await EtcdTakeover.run(configuration, logger: logger) }
-            start.findings.layout = .ours
+            start.facts.layout = .ours
         case .installSnapshot:
             try SnapshotInstall.publish(in: configuration.layout.snap, SystemFileSystem())
             logger.info("applied snapshot", metadata: earlier.snapshotFields)
@@ -131,16 +131,16 @@ final class StartSteps {
 
     private func ask(_ question: StartQuestion) throws {
         let questions: PeerQuestions = questions
-        switch (question, start.findings.peers.proposed, start.findings.known) {
+        switch (question, start.facts.peers.proposed, start.facts.known) {
         case (.namedPeers, _, _):
             let (proposed, answers) = try StartThread.wait { try await questions.askNamedPeers() }
-            start.findings.peers.proposed = proposed
-            start.findings.peers.named = answers
+            start.facts.peers.proposed = proposed
+            start.facts.peers.named = answers
         case (.callers, let proposed?, _):
-            start.findings.peers.callers = try StartThread.wait { try await questions.askCallers(as: proposed) }
+            start.facts.peers.callers = try StartThread.wait { try await questions.askCallers(as: proposed) }
         case (.ownAddress, _, let known?):
             let isTaken: Bool = try StartThread.wait { await questions.isAddressTaken(in: known) }
-            start.findings.peers.ownAddress = isTaken ? .answered : .silent
+            start.facts.peers.ownAddress = isTaken ? .answered : .silent
         case (.callers, nil, _), (.ownAddress, _, nil): invariantFailed("the plan asks \(question) too early")
         }
     }
@@ -178,7 +178,7 @@ final class StartSteps {
         return OpenedMember(
             core: core, backend: directory.backend, options: options, repairAttempt: repairAttempt,
             ancestors: restored.map(\.history) + ended.map(\.history),
-            isBeside: start.findings.disk?.markers.contains(.beside) == true)
+            isBeside: start.facts.disk?.markers.contains(.beside) == true)
     }
 
     // MARK: The log

@@ -33,7 +33,7 @@ package struct MemberFlags: Sendable {
         }
     }
 
-    var findings: StartFacts.Flags {
+    var facts: StartFacts.Flags {
         var flags = StartFacts.Flags()
         flags.name = joiningName ?? proposed.own?.name ?? ""
         if case .joining = cluster { flags.joins = true }
@@ -51,12 +51,12 @@ extension MemberParts {
         _ options: MemberOptions, _ flags: MemberFlags, fileSystem: any FileSystem, backend: any Backend,
         random: inout PRNG
     ) throws(StartError) -> MemberParts {
-        let start = MemberStart(options, flags: flags.findings, after: .none, fileSystem: fileSystem)
-        start.findings.layout = .ours
-        start.findings.peers.proposed = flags.proposed
-        start.findings.peers.named = StartFacts.Responses(flags.findings.joins ? [flags.proposed] : [])
-        start.findings.peers.callers = StartFacts.Responses()
-        start.findings.peers.ownAddress = .silent
+        let start = MemberStart(options, flags: flags.facts, after: .none, fileSystem: fileSystem)
+        start.facts.layout = .ours
+        start.facts.peers.proposed = flags.proposed
+        start.facts.peers.named = StartFacts.Responses(flags.facts.joins ? [flags.proposed] : [])
+        start.facts.peers.callers = StartFacts.Responses()
+        start.facts.peers.ownAddress = .silent
         while true {
             switch start.next() {
             case .serve: return try start.serve(random: &random)

@@ -20,7 +20,7 @@ extension Simulation {
         try machine.fileSystem.createDirectory(Machine.dataDirectory)
         if options.bug == .forceAgain { try machine.markers.clear(.forced) }
         if let outcome = prepareKeys(of: machine) { return outcome }
-        var flags: StartFacts.Flags = machine.flags.findings
+        var flags: StartFacts.Flags = machine.flags.facts
         // The list that a joining member was given has no name for it yet.
         flags.name = machine.flags.joiningName ?? Self.member(machine.index).name
         flags.key = machine.keys?.key
@@ -45,12 +45,12 @@ extension Simulation {
     /// Returns false if the step waits for a peer.
     private func complete(_ step: StartStep, of start: MemberStart, at machine: Machine) throws -> Bool {
         switch step {
-        case .settleLayout: start.findings.layout = .ours
+        case .settleLayout: start.facts.layout = .ours
         case .look:
             try start.inspect(
                 at: .success(machine.openBackend(bug: options.bug)), verifiesAll: machine.needsRepair,
                 noted: machine.note, allowsRepair: true)
-        case .ask(let question): ask(question, for: machine, &start.findings.peers)
+        case .ask(let question): ask(question, for: machine, &start.facts.peers)
         case .fetchStore: return try repair(machine)
         case .moveAside:
             machine.logDamage = nil
@@ -80,7 +80,7 @@ extension Simulation {
         case .namedPeers:
             let proposed: Membership = machine.flags.proposed
             let named: [Machine] = reachable.filter { other in
-                machine.flags.findings.joins || proposed.members.contains { $0.id == other.id }
+                machine.flags.facts.joins || proposed.members.contains { $0.id == other.id }
             }
             peers.proposed = proposed
             peers.named = StartFacts.Responses(named.compactMap { $0.membership(of: machine.id) })

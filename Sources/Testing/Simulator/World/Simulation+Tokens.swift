@@ -24,18 +24,18 @@ struct MachineKeys {
 extension Simulation {
     /// Returns nil if the start goes on.
     func prepareKeys(of machine: Machine) -> StartOutcome? {
-        var findings = AuthorityFacts()
+        var facts = AuthorityFacts()
         while let keys = machine.keys {
-            inspect(at: machine, keys, into: &findings)
-            switch StartPlan.next(findings) {
+            inspect(at: machine, keys, into: &facts)
+            switch StartPlan.next(facts) {
             case .makeKey: machine.keys?.key = MetaKeys.bigEndian(machine.random.next())
             case .makeAuthority: machine.keys?.hasAuthorityKey = true
             case .showToken(let isPatient):
-                findings.answer = showToken(of: machine, key: keys.key)
-                if findings.answer == .admitted { machine.keys?.hasCertificate = true }
-                if isPatient, case .unanswered = findings.answer { return .waits }
+                facts.answer = showToken(of: machine, key: keys.key)
+                if facts.answer == .admitted { machine.keys?.hasCertificate = true }
+                if isPatient, case .unanswered = facts.answer { return .waits }
             case .renewCertificates:
-                findings.certificates = keys.hasCertificate || keys.hasAuthorityKey ? .usable : .lost(file: "peer.crt")
+                facts.certificates = keys.hasCertificate || keys.hasAuthorityKey ? .usable : .lost(file: "peer.crt")
             case .proceed: return nil
             case .refuse(let refusal): return .refuses(refusal)
             }
@@ -43,20 +43,20 @@ extension Simulation {
         return nil
     }
 
-    private func inspect(at machine: Machine, _ keys: MachineKeys, into findings: inout AuthorityFacts) {
-        findings.name = machine.flags.findings.name
-        findings.forces = machine.flags.forceNewCluster
-        findings.token = machine.flags.token == nil ? .absent : .given
-        findings.keyFault = keys.key.isEmpty ? "member.key is missing" : nil
-        findings.hasCertificate = keys.hasCertificate
-        findings.isAddressCertified = keys.hasCertificate
-        findings.hasAuthorityKey = keys.hasAuthorityKey
-        findings.peers = keys.hasCertificate ? .known : .none
+    private func inspect(at machine: Machine, _ keys: MachineKeys, into facts: inout AuthorityFacts) {
+        facts.name = machine.flags.facts.name
+        facts.forces = machine.flags.forceNewCluster
+        facts.token = machine.flags.token == nil ? .absent : .given
+        facts.keyFault = keys.key.isEmpty ? "member.key is missing" : nil
+        facts.hasCertificate = keys.hasCertificate
+        facts.isAddressCertified = keys.hasCertificate
+        facts.hasAuthorityKey = keys.hasAuthorityKey
+        facts.peers = keys.hasCertificate ? .known : .none
         // A read of the disk could use up a fault that is meant for the member, and only a token makes the content count.
-        guard machine.flags.token != nil || !findings.isEnrolled else { return }
+        guard machine.flags.token != nil || !facts.isEnrolled else { return }
         let hasLog: Bool = (try? WriteAheadLog.exists(in: Machine.logDirectory, machine.fileSystem)) == true
-        findings.content = hasLog ? .martlet : .nothing
-        findings.stored = hasLog ? machine.note : nil
+        facts.content = hasLog ? .martlet : .nothing
+        facts.stored = hasLog ? machine.note : nil
     }
 
     /// The leader adds the member that the token names, unless that ID has existed.
