@@ -10,11 +10,11 @@ import Testing
 
         /// Returns whether the entries are stalled afterwards.
         mutating func pass(
-            seconds: Int, commit: UInt64 = 5, durable: UInt64 = 6, leads: Bool = true, isAnswered: Bool = true
+            seconds: Int, commit: UInt64 = 5, durable: UInt64 = 6, leads: Bool = true, hasResponded: Bool = true
         ) -> Bool {
             for _ in 0..<seconds {
                 now += 1_000_000_000
-                if isAnswered { watch.hear(MemberID(2), now: now) }
+                if hasResponded { watch.hear(MemberID(2), now: now) }
                 watch.tick(
                     commit: LogIndex(commit), durable: LogIndex(durable), isLeader: leads, nanoseconds: 1_000_000_000)
             }
@@ -38,8 +38,8 @@ import Testing
         var idle = Leader()
         var alone = Leader()
         let states = [
-            idle.pass(seconds: 60, durable: 5), alone.pass(seconds: 2), alone.pass(seconds: 6, isAnswered: false),
-            alone.pass(seconds: 1), alone.pass(seconds: 10, isAnswered: false),
+            idle.pass(seconds: 60, durable: 5), alone.pass(seconds: 2), alone.pass(seconds: 6, hasResponded: false),
+            alone.pass(seconds: 1), alone.pass(seconds: 10, hasResponded: false),
         ]
         #expect(states == [false, false, false, true, false])
     }

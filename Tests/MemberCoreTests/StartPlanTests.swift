@@ -266,7 +266,7 @@ import Testing
         }
         #expect(step(callers: nil) == .ask(.callers))
         #expect(step(callers: .init([Self.cluster(3)])) == .join(Self.cluster(3), recovers: true))
-        #expect(step(callers: .init()) == .refuse(StartRefusal(.nobodyAnswers(""), member: nil)))
+        #expect(step(callers: .init()) == .refuse(StartRefusal(.nobodyResponds(""), member: nil)))
     }
 
     @Test func anUnreadableNoteFoundsNoCluster() {
@@ -307,7 +307,8 @@ import Testing
         let all: [Remedy] = [
             .restart, .rebuild(own), .restore, .restoreOrRebuild, .allowRepair(own), .keepOrRebuild(nil),
             .chooseCluster(isForceLeftOn: true), .startOthers, .addMember, .nameCluster, .startAsNewMember,
-            .putKeyBack(own), .shrinkFirst, .followRestore(isForceLeftOn: false), .findDataOrFound, .putFileBack(own),
+            .putKeyBack(own), .shrinkFirst, .followRestore(isForceLeftOn: false), .findDataOrBootstrap,
+            .putFileBack(own),
             .followDescendant(isForceLeftOn: false),
         ]
         let refused = hasOwnAuthority ? ["member add", "--initial-cluster"] : ["member replace", "--join"]

@@ -231,7 +231,7 @@ import Testing
 
     @Test func revokedLeaseIsRenewed() throws {
         var checker = LeaseChecker(driftPermille: 0)
-        checker.revocationAnswered(1, now: 10)
+        checker.revocationAcknowledged(1, now: 10)
         // This renewal was requested before the revocation was acknowledged, so it may succeed.
         try checker.checkAlive(1, asked: 9)
         try checker.checkAlive(2, asked: 11)

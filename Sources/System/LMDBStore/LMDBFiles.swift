@@ -12,7 +12,7 @@ import MartletMVCC
 /// The folder is locked while it is in use. A later opening removes the folders of processes that have ended.
 final class LMDBFiles {
     private static let memory = "/dev/shm"
-    private static let folderName = "martlet-readers"
+    private static let directoryName = "martlet-readers"
     private static let freeBytesMin: UInt64 = 1 << 20
 
     private let path: String
@@ -60,7 +60,7 @@ final class LMDBFiles {
         removeStaleDirectories()
         var room: UInt64 = 0
         guard martlet_free_bytes(memory, &room) == 0, room >= freeBytesMin else { return nil }
-        var template = Array("\(memory)/\(folderName)-XXXXXX".utf8CString)
+        var template = Array("\(memory)/\(directoryName)-XXXXXX".utf8CString)
         return template.withUnsafeMutableBufferPointer { name in
             name.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
         }
@@ -76,7 +76,7 @@ final class LMDBFiles {
                     context.assumingMemoryBound(to: [String].self).pointee.append(String(cString: name))
                 }, pointer)
         }
-        for name in names where name.hasPrefix(folderName + "-") {
+        for name in names where name.hasPrefix(directoryName + "-") {
             let place = memory + "/" + name
             var about = stat()
             // A folder that has no lock file yet may be about to be locked.

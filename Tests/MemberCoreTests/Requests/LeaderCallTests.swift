@@ -25,7 +25,7 @@ import Testing
         #expect(call.next(after: .notSent, now: 0) == .retry)
         #expect(call.next(after: .notLeader, now: 0) == .retry)
         #expect(call.next(after: .connectionLost, now: 0) == .fail(.connectionLost))
-        #expect(call.next(after: .refused, now: 0) == .failAsAnswered)
+        #expect(call.next(after: .refused, now: 0) == .failWithResponse)
         #expect(!call.isObsolete(asked: MemberID(2), leader: MemberID(3)))
     }
 

@@ -17,7 +17,7 @@ package struct LeaderCall {
         /// Tell the client that the request has failed.
         case fail(RequestError)
         /// Tell the client the error that the leader answered.
-        case failAsAnswered
+        case failWithResponse
     }
 
     /// The reason why an attempt has brought no answer.
@@ -63,7 +63,7 @@ package struct LeaderCall {
         switch failure {
         case .notSent, .notLeader: return .retry
         case .connectionLost: return isRepeatable ? .retry : .fail(.connectionLost)
-        case .refused: return .failAsAnswered
+        case .refused: return .failWithResponse
         }
     }
 

@@ -16,8 +16,8 @@ package enum Remedy: Sendable, Equatable {
     case followRestore(isForceLeftOn: Bool)
     case followDescendant(isForceLeftOn: Bool)
     /// No member has data.
-    case findDataOrFound
-    case recoverOrFound
+    case findDataOrBootstrap
+    case recoverOrBootstrap
     case keepOrJoin
     case makeAuthority
     case putFileBack(ClusterMember?)
@@ -81,10 +81,10 @@ package struct Remedies: Sendable {
         case .followDescendant(let isForceLeftOn):
             "To serve these files, stop the other members, and here \(forcing(isForceLeftOn)). To return to the cluster "
                 + "instead, which gives up the writes that only this image has, \(rebuilding(nil))"
-        case .findDataOrFound:
+        case .findDataOrBootstrap:
             "If a disk is not mounted, mount it. If you have a backup, restore it. To create a new cluster without the "
                 + "old data, stop all members, on each host \(clearing), and start them again"
-        case .recoverOrFound: "\(text(.restoreOrRebuild)). For a new cluster, move \(dataDirectory)/pki away"
+        case .recoverOrBootstrap: "\(text(.restoreOrRebuild)). For a new cluster, move \(dataDirectory)/pki away"
         case .keepOrJoin: "To keep the data in that directory, remove --join. To join, choose an empty data directory"
         case .makeAuthority:
             "Put the directory back, or start with --cluster-init in place of --join. That creates a new CA, so all "

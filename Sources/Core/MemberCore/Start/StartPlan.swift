@@ -66,7 +66,7 @@ package struct StartPlan {
         guard hasOthers || disk.hasUncommittedChange else { return .ignoreForce(.alone) }
         guard disk.store == .sound, disk.log == .sound, !knowsOfLoss else { return .ignoreForce(.doubt) }
         // A member that was added and has never started has cost the quorum, and has no writes to lose.
-        return disk.mayOthersHaveStarted ? .ignoreForce(.clusterLives) : nil
+        return disk.mayOthersHaveStarted ? .ignoreForce(.clusterMayRun) : nil
     }
 
     // MARK: Whose data is this?
@@ -174,7 +174,7 @@ package struct StartPlan {
         if let cluster = answers.first(where: { $0.own != nil }) { return entering(.join(cluster, recovers: false)) }
         // The flags may name only members that have left.
         if flags.expectsCallers, peers.callers == nil { return .ask(.callers) }
-        guard !peers.named.clusters.isEmpty else { return refuse(.nobodyAnswers(peers.named.trouble)) }
+        guard !peers.named.clusters.isEmpty else { return refuse(.nobodyResponds(peers.named.trouble)) }
         return refuse(.notAdded(peerURLs: proposed.own?.peerURLs ?? []))
     }
 

@@ -21,7 +21,7 @@ package struct StartRefusal: Sendable, Equatable {
         case loss(String, Obstacle)
         case logWithoutStore
         case wiped(MemberID)
-        case nobodyAnswers(String)
+        case nobodyResponds(String)
         case notAdded(peerURLs: [String])
         case added(MemberID)
         case calledByStranger(String)
@@ -69,14 +69,14 @@ package struct StartRefusal: Sendable, Equatable {
         case .tokenOfOtherAuthority, .joinOnData: .keepOrJoin
         case .lostAuthority: .makeAuthority
         case .lostFile: .putFileBack(member)
-        case .lostMember: .recoverOrFound
+        case .lostMember: .recoverOrBootstrap
         case .superseded(let isForceLeftOn): .followRestore(isForceLeftOn: isForceLeftOn)
         case .outgrown(let isForceLeftOn): .followDescendant(isForceLeftOn: isForceLeftOn)
         case .loss(_, .alone), .loss(_, .forced), .nothingToForce, .removedBeforeForce: .restore
         case .loss(_, .unknownPeers), .logWithoutStore, .unreadablePeers: .restoreOrRebuild
         case .loss(_, .unknownMember), .loss(_, .tooOften), .tokenOfOtherHistory: .rebuild(member)
         case .loss(_, .switchedOff), .wiped: .allowRepair(member)
-        case .nobodyAnswers: .startOthers
+        case .nobodyResponds: .startOthers
         case .notAdded: .addMember
         case .added, .calledByStranger, .clusterUnknown: .nameCluster
         case .displaced(let isForceLeftOn): .chooseCluster(isForceLeftOn: isForceLeftOn)
@@ -89,7 +89,7 @@ package struct StartRefusal: Sendable, Equatable {
     /// False if another attempt may succeed with the same files and flags.
     var isFinal: Bool {
         switch cause {
-        case .unusable, .noProgress, .nobodyAnswers: false
+        case .unusable, .noProgress, .nobodyResponds: false
         default: true
         }
     }
@@ -106,7 +106,7 @@ package struct StartRefusal: Sendable, Equatable {
         case .loss(let text, let obstacle): "\(text). It is not repaired, because \(Self.text(obstacle))"
         case .logWithoutStore: "\(directory) contains a member's log, but its store is empty"
         case .wiped(let id): "member \(id) has already been bootstrapped, and its data is gone"
-        case .nobodyAnswers(let text): "--initial-cluster-state existing: no member of the cluster responds: \(text)"
+        case .nobodyResponds(let text): "--initial-cluster-state existing: no member of the cluster responds: \(text)"
         case .notAdded(let urls):
             "--initial-cluster-state existing: the cluster has no member with the peer URLs "
                 + urls.joined(separator: ",")

@@ -16,7 +16,7 @@ package enum StartStep: Sendable, Equatable {
         /// The flag was left on, and there is no other member to remove.
         case alone
         /// The flag was left on, and another member may have started since the last force.
-        case clusterLives
+        case clusterMayRun
         /// The files that would tell whether the flag was left on, or what has happened since, are lost or restored.
         case doubt
     }

@@ -35,7 +35,7 @@ package final class LocalCall {
     private var countsBytes = false
     private let call: RPCCall
     private let dispatcher: any RPCDispatcher
-    private var answerReady: (() -> Void)?
+    private var responseReady: (() -> Void)?
     /// Returns the next message of the request; nil after the last.
     private var nextRequest: (() throws(RPCStatus) -> Bytes?)?
     private var isDelivering = false
@@ -43,7 +43,7 @@ package final class LocalCall {
     private var parts = Deque<Part>()
     private var waitingBytes = 0
     private var isFull = false
-    /// True if the caller has found no part to take and waits for `answerReady`.
+    /// True if the caller has found no part to take and waits for `responseReady`.
     private var isAwaited = true
     private var body: (any SlicedBody)?
     private var bodyBytesLeft = 0
@@ -54,16 +54,16 @@ package final class LocalCall {
     /// - Parameters:
     ///   - metadata: the request's headers, with names in lower case.
     ///   - connection: the connection of the client for whom the call is made.
-    ///   - answerReady: called when a part is available after `next()` returned nil. It is never called from within a
+    ///   - responseReady: called when a part is available after `next()` returned nil. It is never called from within a
     ///     method of this object.
     package init(
         _ method: RPCMethod, to dispatcher: any RPCDispatcher, eventLoop: any EventLoop,
-        metadata: [(name: String, value: String)], connection: ConnectionInfo?, answerReady: @escaping () -> Void
+        metadata: [(name: String, value: String)], connection: ConnectionInfo?, responseReady: @escaping () -> Void
     ) {
         self.dispatcher = dispatcher
         self.connection = connection
         origin = connection
-        self.answerReady = answerReady
+        self.responseReady = responseReady
         call = RPCCall(eventLoop: eventLoop)
         call.method = method
         call.startedAt = eventLoop.now
@@ -153,7 +153,7 @@ package final class LocalCall {
 
     /// Cancels the call. Notifies the service, but not the caller.
     package func cancel() {
-        answerReady = nil
+        responseReady = nil
         cancel(with: RPCStatus(.cancelled, "context canceled"))
         parts = []
     }
@@ -230,16 +230,16 @@ package final class LocalCall {
         notify()
     }
 
-    /// Schedules a call of `answerReady` if the caller waits for a part.
+    /// Schedules a call of `responseReady` if the caller waits for a part.
     func notify() {
         guard isAwaited else { return }
         isAwaited = false
-        call.eventLoop.assumeIsolated().execute { [self] in answerReady?() }
+        call.eventLoop.assumeIsolated().execute { [self] in responseReady?() }
     }
 
     // MARK: The answer, to the caller
 
-    /// Takes the next part of the answer. Returns nil if none is available yet; `answerReady` is called later.
+    /// Takes the next part of the answer. Returns nil if none is available yet; `responseReady` is called later.
     package func next() -> Part? {
         if parts.isEmpty { produce() }
         guard let part = parts.popFirst() else {
@@ -253,7 +253,7 @@ package final class LocalCall {
                 isFull = false
                 call.handler?.writable()
             }
-        case .end: answerReady = nil
+        case .end: responseReady = nil
         }
         return part
     }

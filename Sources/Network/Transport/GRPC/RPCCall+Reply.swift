@@ -179,7 +179,7 @@ extension RPCCall {
     /// Ends the call because it holds too much memory, although the client has not sent or read everything.
     func cut(_ status: RPCStatus) {
         guard let server else { return }
-        let isAnswered = headersSubmitted
+        let hasResponded = headersSubmitted
         server.inboundBufferedBytes -= inbound.count
         inbound.clear(capacityKept: 0)
         dropParts()
@@ -200,7 +200,7 @@ extension RPCCall {
             server.outboundBufferedBytes -= outbound.truncate(to: Self.frameBytesMax)
             submitTrailers()
         }
-        reportCancelled(isAnswered: isAnswered)
+        reportCancelled(hasResponded: hasResponded)
         server.flushSoon()
     }
 

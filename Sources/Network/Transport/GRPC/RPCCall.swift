@@ -164,8 +164,8 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         if let local { return local.cancel(with: RPCStatus(.deadlineExceeded, "context deadline exceeded")) }
         guard isLive, let server else { return }
         server.now = now
-        let isAnswered = headersSubmitted
-        if (isAnswered && bufferedBytes > 0) || bodyBytesLeft > 0 {
+        let hasResponded = headersSubmitted
+        if (hasResponded && bufferedBytes > 0) || bodyBytesLeft > 0 {
             status = RPCStatus(.deadlineExceeded, "context deadline exceeded")
             isFinished = true
             server.reset(streamID: streamID, code: .cancel)
@@ -173,7 +173,7 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         } else {
             fail(RPCStatus(.deadlineExceeded, "context deadline exceeded"))
         }
-        reportCancelled(isAnswered: isAnswered)
+        reportCancelled(hasResponded: hasResponded)
     }
 
     /// Called when the stream has closed. `server` must still be set; the caller clears it afterwards.
@@ -182,21 +182,21 @@ package final class RPCCall: HTTP2Stream, @unchecked Sendable {
         if !isFinished {
             isFinished = true
             status = RPCStatus(.cancelled, "context canceled")
-            reportCancelled(isAnswered: headersSubmitted)
+            reportCancelled(hasResponded: headersSubmitted)
         } else if bodyBytesLeft > 0 || body != nil || source != nil {
             dropProducers()
         }
         handler = nil
     }
 
-    /// Tells the application that the call is over, at most once. `isAnswered` says whether a response had been begun.
+    /// Tells the application that the call is over, at most once. `hasResponded` says whether a response had been begun.
     /// If so, a unary call needs no notification.
-    func reportCancelled(isAnswered: Bool) {
+    func reportCancelled(hasResponded: Bool) {
         dropProducers()
         if let handler {
             self.handler = nil
             handler.cancelled()
-        } else if method.kind == .unary, messageComplete, !isAnswered {
+        } else if method.kind == .unary, messageComplete, !hasResponded {
             server?.loop.dispatcher.unaryCancelled(self)
         }
     }

@@ -323,10 +323,10 @@ final class ServerConnection: HTTP2Session {
     /// Fails all calls. Called when the grace period is over.
     func failAll() {
         for case let call as RPCCall in streams {
-            let isAnswered = call.headersSubmitted
+            let hasResponded = call.headersSubmitted
             guard call.isLive else { continue }
             call.fail(RPCStatus(.unavailable, "the server is shutting down"))
-            call.reportCancelled(isAnswered: isAnswered)
+            call.reportCancelled(hasResponded: hasResponded)
         }
         terminate(code: .noError)
         flush()

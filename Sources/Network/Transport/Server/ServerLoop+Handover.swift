@@ -10,9 +10,9 @@ extension ServerLoop {
                 if call.method.kind == .unary, !call.messageComplete, !call.isPlainHTTP { continue }
                 call.handler?.shuttingDown()
                 guard call.isLive, !call.isPlainHTTP else { continue }
-                let isAnswered = call.headersSubmitted
+                let hasResponded = call.headersSubmitted
                 call.fail(status)
-                call.reportCancelled(isAnswered: isAnswered)
+                call.reportCancelled(hasResponded: hasResponded)
             }
         }
     }

@@ -49,7 +49,7 @@ enum FlagTable {
         .boolean(
             "cluster-init",
             "start a new cluster that issues its own certificates, and that other members join with tokens",
-            \.foundsAuthority),
+            \.createsAuthority),
         .join, .storeOnly, .certificateHosts, .movedMembers,
         .custom("initial-cluster", "NAME=URL,...", "members at first start", default: "this member") {
             (configuration, text) throws(ConfigurationError) in

@@ -15,11 +15,11 @@ extension ServerConfiguration {
         hasGivenPeerURLs = given.contains("initial-advertise-peer-urls")
         // A container without data and token waits later, with advice.
         let isContainer: Bool = storeOnly != nil && !Self.isOfSetUpHost(directory)
-        guard foundsAuthority || joinToken != nil || files.isEnrolled || isContainer else {
+        guard createsAuthority || joinToken != nil || files.isEnrolled || isContainer else {
             if !certificateHosts.isEmpty { notes.append("--tls-san has no effect without --cluster-init or --join") }
             return try refuseLostFiles(in: directory)
         }
-        let cause = foundsAuthority ? "--cluster-init" : joinToken != nil ? "--join" : files.folder
+        let cause = createsAuthority ? "--cluster-init" : joinToken != nil ? "--join" : files.folder
         try refuseConflicts(with: cause)
         func secure(_ flag: String, _ urls: inout [ServerURL]) {
             if !given.contains(flag) {
@@ -43,7 +43,7 @@ extension ServerConfiguration {
         clientCertificateAuth = true
         (peerTLS.certificateFile, peerTLS.keyFile) = (files.peerCertificate, files.key)
         (peerTLS.trustedCAFile, peerTLS.clientCertificateAuth) = (files.peerRoot, true)
-        files.hasOwnPeerURLs = foundsAuthority || hasGivenPeerURLs
+        files.hasOwnPeerURLs = createsAuthority || hasGivenPeerURLs
         pki = files
     }
 
@@ -96,8 +96,8 @@ extension ServerConfiguration {
 
     private func refuseConflicts(with cause: String) throws(ConfigurationError) {
         let conflicts: [(String, Bool)] = [
-            ("--join", foundsAuthority && joinToken != nil),
-            ("--dry-run", isDryRun && (foundsAuthority || joinToken != nil)),
+            ("--join", createsAuthority && joinToken != nil),
+            ("--dry-run", isDryRun && (createsAuthority || joinToken != nil)),
             ("--cert-file", !certificateFile.isEmpty), ("--key-file", !keyFile.isEmpty),
             ("--trusted-ca-file", !trustedCAFile.isEmpty), ("--auto-tls", autoTLS),
             ("--peer-cert-file", !peerTLS.certificateFile.isEmpty), ("--peer-key-file", !peerTLS.keyFile.isEmpty),

@@ -33,7 +33,7 @@ package struct ServerConfiguration: Sendable {
     package var proxy = ProxyFlags()
     var volatile = VolatileSettings()
     /// `--cluster-init` and `--join`.
-    var foundsAuthority = false
+    var createsAuthority = false
     var joinToken: JoinToken?
     var storeOnly: StoreOnlyAddress?
     /// Set if the cluster has a CA of its own.

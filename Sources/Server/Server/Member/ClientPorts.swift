@@ -13,7 +13,7 @@ final class ClientPorts: Sendable {
     let group: MultiThreadedEventLoopGroup
     let server: GRPCServer
     let metrics = ServerMetrics()
-    let carry: CounterCarry
+    let carry: RetainedCounters
     /// In order of loop index.
     let slots: [NIOLoopBound<LoopSlot>]
 
@@ -26,7 +26,7 @@ final class ClientPorts: Sendable {
     init(
         _ configuration: ServerConfiguration, flags: CheckedFlags, group: MultiThreadedEventLoopGroup, logger: Logger
     ) async throws {
-        let carry = CounterCarry()
+        let carry = RetainedCounters()
         var slots: [NIOLoopBound<LoopSlot>] = []
         for loop in group.makeIterator() {
             let slot = loop.submit {

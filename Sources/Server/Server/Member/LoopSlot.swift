@@ -25,7 +25,7 @@ final class LoopSlot: RPCDispatcher {
 
     private let eventLoop: any EventLoop
     private let access: HTTPAccess
-    private let carry: CounterCarry
+    private let carry: RetainedCounters
     /// The time for which a request is held. It equals the timeout of clients' requests.
     private let patience: TimeAmount
     private var makeResponder: Responders?
@@ -35,7 +35,7 @@ final class LoopSlot: RPCDispatcher {
     private var arrivals = 0
     private var heldBytes = 0
 
-    init(eventLoop: any EventLoop, configuration: ServerConfiguration, carry: CounterCarry) {
+    init(eventLoop: any EventLoop, configuration: ServerConfiguration, carry: RetainedCounters) {
         self.eventLoop = eventLoop
         self.carry = carry
         access = HTTPAccess(configuration)

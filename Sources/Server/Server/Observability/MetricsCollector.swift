@@ -18,7 +18,7 @@ protocol MetricsSection: Sendable {
 final class MetricsCollector: Sendable {
     private let sections: [any MetricsSection]
     private let transport: TransportMetrics
-    private let carry: CounterCarry
+    private let carry: RetainedCounters
     private let sources = Mutex<Sources?>(nil)
     private let requests = Mutex(Requests())
 
@@ -38,7 +38,7 @@ final class MetricsCollector: Sendable {
 
     init(
         configuration: ServerConfiguration, stateMachine: StateMachine, peers: PeerNetwork, status: MemberStatus,
-        metrics: ServerMetrics, logQueue: LogQueue, carry: CounterCarry
+        metrics: ServerMetrics, logQueue: LogQueue, carry: RetainedCounters
     ) {
         self.carry = carry
         let member = stateMachine.identity.memberID
@@ -77,7 +77,7 @@ final class MetricsCollector: Sendable {
         }
     }
 
-    /// Makes a page that nobody has asked for, so that `CounterCarry` has the counts of this moment.
+    /// Makes a page that nobody has asked for, so that `RetainedCounters` has the counts of this moment.
     func refresh() async { await withCheckedContinuation { done in collect { _ in done.resume() } } }
 
     /// Waits for the page that is being made. There must be no new requests meanwhile.

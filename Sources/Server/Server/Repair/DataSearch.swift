@@ -41,7 +41,7 @@ struct DataSearch {
             if successor != nil { return context.requestRestart(.nobodyHasData) }
             guard .now() >= nextReport else { continue }
             nextReport = .now() + Self.reportInterval
-            context.logger.error("none of the members has data. \(configuration.remedies.text(.findDataOrFound))")
+            context.logger.error("none of the members has data. \(configuration.remedies.text(.findDataOrBootstrap))")
         }
     }
 }

@@ -87,7 +87,7 @@ final class StoreRepair: AbsentMember {
         return true
     }
 
-    private func fetch(from peers: PeerNetwork, patience: TimeAmount?, _ carry: CounterCarry) async -> Result<
+    private func fetch(from peers: PeerNetwork, patience: TimeAmount?, _ carry: RetainedCounters) async -> Result<
         LogIndex, StartError
     >? {
         let (start, others) = (NIODeadline.now(), note.others)

@@ -77,7 +77,7 @@ final class LeaderRequests {
                 attempt(call, body, then: action)
             }
         case .fail(let error): action(.failure(RPCStatus(error)))
-        case .failAsAnswered: action(.failure(answered ?? RPCStatus(.notLeader)))
+        case .failWithResponse: action(.failure(answered ?? RPCStatus(.notLeader)))
         }
     }
 

@@ -213,7 +213,7 @@ extension StartStep.ReasonToIgnore {
         switch self {
         case .empty: "the data directory is empty"
         case .alone: "the last start had the flag too or was before a restore, and this member is alone"
-        case .clusterLives: "the last start had the flag too or was before a restore, and other members may run"
+        case .clusterMayRun: "the last start had the flag too or was before a restore, and other members may run"
         case .doubt: "the data was restored or damaged, and does not show whether the flag was left on"
         }
     }

@@ -69,7 +69,7 @@ extension ServerConfiguration {
     /// The settings that `--store-only` stands for, except those that are given.
     func settingsOfStoreOnly(besides given: Set<String>) throws(ConfigurationError) -> [Setting] {
         guard let storeOnly else { return [] }
-        guard !foundsAuthority, !forceNewCluster, joinToken?.isStoreOnly != false else {
+        guard !createsAuthority, !forceNewCluster, joinToken?.isStoreOnly != false else {
             throw ConfigurationError(
                 "--store-only needs --join with the code of `martletctl invite --store-only`. It cannot create a "
                     + "cluster, and cannot use the token of a server")

@@ -10,14 +10,14 @@ import Synchronization
 enum VolatileRules {
     /// Each life of a volatile store, from one reboot to the next, has this many revisions to itself. At 1,000 writes
     /// a second they last for three years. The first 90,000 lives stay below 2^53, which JavaScript and jq can count.
-    static let revisionsOfLife: Int64 = 100_000_000_000
+    static let revisionsPerRun: Int64 = 100_000_000_000
 
     /// The revision at which an empty volatile store starts; nil if none is left.
     ///
     /// - Parameter known: the durable store's revision, and every record of an earlier life's first revision.
     static func firstRevision(above known: [Int64]) -> Int64? {
-        let life = max(0, known.max() ?? 0) / revisionsOfLife + 1
-        return life < Int64.max / revisionsOfLife ? life * revisionsOfLife : nil
+        let life = max(0, known.max() ?? 0) / revisionsPerRun + 1
+        return life < Int64.max / revisionsPerRun ? life * revisionsPerRun : nil
     }
 
     /// Why a member must not get a peer; nil if it may.

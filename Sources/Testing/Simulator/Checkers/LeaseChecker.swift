@@ -33,7 +33,7 @@ package struct LeaseChecker {
     package mutating func revoked(_ id: Int64) { promises[id] = nil }
 
     /// Called when a revocation is acknowledged.
-    package mutating func revocationAnswered(_ id: Int64, now: UInt64) { revocations[id] = now }
+    package mutating func revocationAcknowledged(_ id: Int64, now: UInt64) { revocations[id] = now }
 
     /// Checks an answer that shows the lease alive. The client sent its request at `asked`.
     package func checkAlive(_ id: Int64, asked: UInt64) throws(Violation) {

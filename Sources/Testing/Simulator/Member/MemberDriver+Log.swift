@@ -17,7 +17,7 @@ extension MemberDriver {
     }
 
     /// Writes the log within the replica's turn. Returns true if the log has answers for the replica.
-    func answersItself() throws(WALError) -> Bool {
+    func respondsToItself() throws(WALError) -> Bool {
         try write(replicaActions.logItems)
         if logActions.events.isEmpty { try appender.maintainSegments(now: now, into: &logActions) }
         return !logActions.events.isEmpty

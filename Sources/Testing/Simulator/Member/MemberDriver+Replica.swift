@@ -16,7 +16,7 @@ extension MemberDriver {
         replicaInbox.removeFirst(events.count)
         (silentEvents, isWoken) = (0, false)
         step(events)
-        while writesLogItself, try answersItself() { step(logActions.events) }
+        while writesLogItself, try respondsToItself() { step(logActions.events) }
         if bug == .commitByCount { try applyWhatQuorumHas() }
     }
 

@@ -204,10 +204,10 @@ package final class MemberDriver {
     package func deliver(_ event: ReplicaEvent) { replicaInbox.append(event) }
 
     /// True if linearizable reads need no read index.
-    var answersReadsAlone: Bool { raft.servesReadsLocally }
+    var servesReadsAlone: Bool { raft.servesReadsLocally }
 
     package func read(context: UInt64) {
-        if answersReadsAlone {
+        if servesReadsAlone {
             output.readable.append(context)
         } else {
             replicaInbox.append(.read(context: context))

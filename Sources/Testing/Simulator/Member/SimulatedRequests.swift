@@ -48,7 +48,7 @@ struct OwnerPath: RequestPath {
 
     var storeHasRoom: Bool { !driver.core.store.isTailFull }
     var isStopping: Bool { false }
-    var servesReadsLocally: Bool { driver.answersReadsAlone }
+    var servesReadsLocally: Bool { driver.servesReadsAlone }
 
     func send(_ event: ReplicaEvent) -> Bool {
         guard driver.replicaInbox.count - driver.silentEvents < driver.options.replicaEventsMax else { return false }

@@ -64,9 +64,9 @@ struct Network {
 
     mutating func cut(_ links: [(from: Int, to: Int)]) { for link in links { cuts[link.from][link.to] += 1 } }
 
-    mutating func mend(_ links: [(from: Int, to: Int)]) { for link in links { cuts[link.from][link.to] -= 1 } }
+    mutating func heal(_ links: [(from: Int, to: Int)]) { for link in links { cuts[link.from][link.to] -= 1 } }
 
-    mutating func mendAll() {
+    mutating func healAll() {
         for from in cuts.indices {
             for to in cuts.indices {
                 cuts[from][to] = 0

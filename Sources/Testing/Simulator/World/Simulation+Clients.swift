@@ -96,7 +96,7 @@ extension Simulation {
         if let healedAt, asked.askedAt >= healedAt { hasProgressed = true }
         clients[asked.client].learn(answer, of: request, key: key)
         if case .revoke(let lease) = request, answer.result == .done {
-            leases.revocationAnswered(lease, now: now)
+            leases.revocationAcknowledged(lease, now: now)
             clients[asked.client].revoked = lease
             return goOn(asked.client, after: time(1000..<200_000))
         }

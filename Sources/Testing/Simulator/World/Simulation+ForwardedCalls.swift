@@ -148,7 +148,7 @@ extension Simulation {
             guard let next = forwardedCalls[call.id] else { return }
             add(.attempt, of: next, at: now + LeaderCall.retryNanoseconds)
         case .fail(let error): try finish(call, .failure(error))
-        case .failAsAnswered: try finish(call, .failure(answered ?? .notLeader))
+        case .failWithResponse: try finish(call, .failure(answered ?? .notLeader))
         case .answer, .ask: break
         }
     }
@@ -173,7 +173,7 @@ extension Simulation {
         if case .leases(let ids) = call.body {
             do throws(RequestError) {
                 try leaseResponses(driver).begin(
-                    call.call.request, ids, isCorrupt: driver.isCorrupt, isAlone: driver.answersReadsAlone,
+                    call.call.request, ids, isCorrupt: driver.isCorrupt, isAlone: driver.servesReadsAlone,
                     now: driver.now)
             } catch {
                 return respond(to: call, .failure(error), from: machine)
@@ -212,7 +212,7 @@ extension Simulation {
                 )
             } catch { result = .failure(error) }
             respond(to: call, result, from: machine)
-            if driver.answersReadsAlone, leaseResponses(driver).needsReplica {
+            if driver.servesReadsAlone, leaseResponses(driver).needsReplica {
                 driver.isWoken = true
                 schedule(machine)
             }

@@ -132,7 +132,7 @@ extension Simulation {
         trace.note(.heal, time: now, UInt64(fault))
         switch faults[fault].kind {
         case .cut(let links):
-            network.mend(links)
+            network.heal(links)
             noteDeafness()
             for link in links { openLink(from: link.from, to: link.to) }
         case .fullDisk(let member):

@@ -25,7 +25,7 @@ extension Simulation {
         for from in machines.indices {
             for to in machines.indices where network.isCut(from: from, to: to) { openLink(from: from, to: to) }
         }
-        network.mendAll()
+        network.healAll()
         for index in faults.indices { faults[index].isOver = true }
         noteDeafness()
         for machine in machines {

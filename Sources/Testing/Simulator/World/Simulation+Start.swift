@@ -31,7 +31,7 @@ extension Simulation {
             switch step {
             case .serve: return .serves(try start.serve(random: &machine.random))
             case .refuse(let refusal):
-                if case .nobodyAnswers = refusal.cause { return .waits }
+                if case .nobodyResponds = refusal.cause { return .waits }
                 if case .notAdded = refusal.cause { return .waits }
                 return .refuses(refusal)
             case .join(let cluster, recovers: true), .moveAside(let cluster?, _): machine.note = cluster
@@ -57,7 +57,7 @@ extension Simulation {
             machine.replaceStore(by: MemoryBackend())
             forget(machine)
         case .giveWay: counters.foundersDisplaced += 1
-        case .ignoreForce(.clusterLives): counters.forcesIgnored += 1
+        case .ignoreForce(.clusterMayRun): counters.forcesIgnored += 1
         case .force: counters.forcedClusters += 1
         default: break
         }

@@ -44,14 +44,14 @@ final class ServiceClient {
 
     /// Makes a call with these messages.
     ///
-    /// - Parameter answerReady: see `LocalCall`.
-    func open(_ method: MartletWire.RPCMethod, _ messages: [Bytes], answerReady: @escaping () -> Void) -> LocalCall {
+    /// - Parameter responseReady: see `LocalCall`.
+    func open(_ method: MartletWire.RPCMethod, _ messages: [Bytes], responseReady: @escaping () -> Void) -> LocalCall {
         guard let method = method.path.withUnsafeBytes({ dispatcher.resolve(path: $0) }) else {
             invariantFailed("a service of this server is not known to it")
         }
         let call = LocalCall(
             method, to: dispatcher, eventLoop: eventLoop, metadata: metadata, connection: connection,
-            answerReady: answerReady)
+            responseReady: responseReady)
         call.principal = principal
         var rest = messages.makeIterator()
         call.begin { () throws(RPCStatus) -> Bytes? in rest.next() }

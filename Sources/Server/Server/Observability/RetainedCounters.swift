@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// Many parts count for themselves, and a restart makes new parts. Whatever a sample has lost in the first page after
 /// the restart is added to it from then on. Any thread.
-final class CounterCarry: Sendable {
+final class RetainedCounters: Sendable {
     private struct State {
         var lastPage = MetricsPage()
         var isAfterRestart = false
