@@ -83,7 +83,7 @@ final class IdentityMonitor: Sendable {
             var pause: TimeAmount = Self.questionInterval
             while (try? await Task.pause(for: .nanoseconds(pause.nanoseconds))) != nil, !Task.isCancelled {
                 let began: NIODeadline = .now()
-                await visitAll(peers)
+                await meetAll(peers)
                 let isBusy: Bool = began < quietAt || context.metrics.start.suspectsSplit
                 let next: NIODeadline = began + (isBusy ? Self.busyInterval : Self.quietInterval)
                 pause = max(Self.questionInterval, next - .now())
@@ -138,14 +138,14 @@ final class IdentityMonitor: Sendable {
             caller.clusterID == own.cluster.clusterID && own.cluster.others.contains { $0.id == caller.memberID }
         guard !isPeer, own.isAlone || !own.knowsLeader else { return }
         ask(.callers) { [self] in
-            for url in urls where await visit(url, expected: expected) { return }
+            for url in urls where await dial(url, expected: expected) { return }
         }
     }
 
     /// Two processes with one member ID take each other's connections. The one that is not at the recorded address ends.
     func connectionBroke() {
         ask(.ownAddress) { [self] in
-            for url in standing.cluster.own?.peerURLs ?? [] where await visit(url) { return }
+            for url in standing.cluster.own?.peerURLs ?? [] where await dial(url) { return }
         }
     }
 
@@ -177,7 +177,7 @@ final class IdentityMonitor: Sendable {
     // MARK: Visits
 
     /// Meets the peers, whoever is at this member's own URLs, and the members from before a restore or a force.
-    private func visitAll(_ peers: PeerNetwork) async {
+    private func meetAll(_ peers: PeerNetwork) async {
         let cluster: Membership = standing.cluster
         let linked: [MemberID] = peers.statuses().filter(\.isConnected).map(\.member)
         let recorded: [String] = cluster.members.flatMap(\.peerURLs)
@@ -193,21 +193,21 @@ final class IdentityMonitor: Sendable {
             for url in urls where !known.contains(url) {
                 // The default URL is that of every member that expects no peers.
                 guard (try? ServerURL(url))?.isDefaultPeerURL == false else { continue }
-                tasks.addTask { await self.visit(url, isFormer: !recorded.contains(url)) }
+                tasks.addTask { await self.dial(url, isFormer: !recorded.contains(url)) }
             }
         }
     }
 
     private func meet(_ member: ClusterMember, over peers: PeerNetwork) async {
-        let answer: Bytes? = try? await peers.call(
+        let response: Bytes? = try? await peers.call(
             to: member.id, method: PeerCallKind.meet.number, body: standing.encoded, timeout: PeerQuestions.joinTimeout)
-        guard let other = answer.flatMap(MemberIntroduction.init(decoding:)) else { return }
+        guard let other = response.flatMap(MemberIntroduction.init(decoding:)) else { return }
         if met(other, at: member.peerURLs.first ?? "", .called) == .together { learnMembers(of: other) }
     }
 
     /// Returns whether a member has answered.
     @discardableResult
-    private func visit(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
+    private func dial(_ url: String, expected: MemberID = .none, isFormer: Bool = false) async -> Bool {
         let found = await questions.meet(at: url, as: standing, expected: expected, isAnonymous: isFormer)
         guard let (other, contact) = found else { return false }
         if other.process == MemberIntroduction.thisProcess { _ = ownURLs.withLock { $0.insert(url) } }
