@@ -60,7 +60,7 @@ import Testing
         let before = intact.store?.currentRevision
         let read = world.read(intact)
         try world.wait("the intact member finds out") { intact.driver?.contradiction != nil }
-        guard case .otherBootstrap(_, isLeader: true)? = intact.driver?.contradiction else {
+        guard case .otherFounding(_, isLeader: true)? = intact.driver?.contradiction else {
             Issue.record("\(String(describing: intact.driver?.contradiction))")
             return
         }

@@ -12,13 +12,13 @@ package struct RepairRules: Sendable {
     package enum RepairRefusal: Error, Equatable, CustomStringConvertible {
         /// The log begins after the image. A later image may do.
         case tooOld
-        case otherBootstrap
+        case otherFounding
         case otherHistory(LogIndex)
 
         package var description: String {
             switch self {
             case .tooOld: "the snapshot ends before this member's log begins"
-            case .otherBootstrap: "the other members belong to a cluster that was bootstrapped separately"
+            case .otherFounding: "the other members belong to a cluster that was bootstrapped separately"
             case .otherHistory(let index):
                 "the other members have another entry \(index.rawValue) than the one committed here"
             }
@@ -69,7 +69,7 @@ package struct RepairRules: Sendable {
     package func accept(_ meta: inout [MetaChange], last: EntryID, bootstrap: UInt64) -> RepairRefusal? {
         func value(_ key: Bytes) -> Bytes? { meta.first { $0.key == key }?.value }
         let theirs = value(MetaKeys.bootstrap).flatMap(MetaKeys.parseBigEndian) ?? 0
-        if bootstrap != 0, theirs != 0, theirs != bootstrap { return .otherBootstrap }
+        if bootstrap != 0, theirs != 0, theirs != bootstrap { return .otherFounding }
         // An image from before the first request does not show its founding yet.
         if last.index < indexMin || bootstrap != 0 && theirs == 0 { return .tooOld }
         let shared = min(last.index, committed)

@@ -121,7 +121,7 @@ extension Replica {
         } catch {
             // The sender caused this error, so it is not an invariant failure of this process.
             switch error {
-            case .contradictsCommitted, .lostDurableEntries, .wiped, .oldCopy, .otherBootstrap, .implausible:
+            case .contradictsCommitted, .lostDurableEntries, .wiped, .oldCopy, .otherFounding, .implausible:
                 if faults.last != error, faults.count < 16 { faults.append(error) }
             case .unknownSender, .misaddressed, .malformed: break
             }

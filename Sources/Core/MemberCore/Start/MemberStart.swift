@@ -4,7 +4,7 @@ package import MartletPrimitives
 import MartletStateMachine
 import MartletWriteAheadLog
 
-/// One start of a member, in the server and in the simulator alike. It keeps the findings, asks `StartPlan` for the next
+/// One start of a member, in the server and in the simulator alike. It keeps the facts, asks `StartPlan` for the next
 /// step, and carries out what a step does to the log, the markers and an open store.
 ///
 /// The caller holds the lock of the data directory. It does the rest of each step: it converts directories, opens and
@@ -68,7 +68,7 @@ package final class MemberStart {
         facts.disk = disk
     }
 
-    /// Does this type's part of a step, and forgets the findings that the step outdates. For `.installSnapshot` and
+    /// Does this type's part of a step, and forgets the facts that the step outdates. For `.installSnapshot` and
     /// `.fetchStore`, call it first: it closes the store and the log.
     package func execute(_ step: StartStep, random: inout PRNG) throws(StartError) {
         switch step {

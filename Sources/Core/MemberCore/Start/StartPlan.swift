@@ -1,4 +1,4 @@
-// Decides how a member starts: findings go in, and one step comes out. The server and the simulator carry the step out
+// Decides how a member starts: facts go in, and one step comes out. The server and the simulator carry the step out
 // (`MemberStart`), and ask again until the member serves or refuses.
 //
 // In a cluster with join tokens, the steps of StartPlan+Authority.swift come first. Pure; any thread.

@@ -9,7 +9,7 @@ extension RaftError {
 extension RepairRules.RepairRefusal {
     /// A comparison of states can begin a repair before Raft has met the other history. The advice is the same.
     func stopReason(_ remedies: Remedies) -> String {
-        let cause: String = self == .otherBootstrap ? ", which was bootstrapped again with the same members" : ""
+        let cause: String = self == .otherFounding ? ", which was bootstrapped again with the same members" : ""
         return "the store is not repaired, because \(self)\(cause): \(lostWritesAdvice(remedies))"
     }
 }
