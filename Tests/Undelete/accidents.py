@@ -175,7 +175,7 @@ class Release(Accident):
         await_source()
         text = self.run(self.command_for(f"Helm release {name}/{name}, 3 cluster-wide objects", source)
                         + " --yes --settle=2s")
-        self.plane.assertRegex(text, rf"Deleted near it(.*\n)+.*configmap {name}/unwanted")
+        self.plane.assertRegex(text, rf"Deleted at about the same time(.*\n)+.*configmap {name}/unwanted")
         self.plane.assertEqual(self.state(paths), before)
         self.plane.assertIn("STATUS: deployed", self.run(f"{self.helm} status {name}"))
         self.run(f"{self.helm} upgrade {name} {self.chart}")

@@ -50,7 +50,7 @@ class Commands(Case):
         self.member.ctl("del", "--prefix", "/registry/c")
         self.await_backup(self.delete("namespaces/shop"))
         self.member.ctl("snapshot", "save", self.folder / "after")
-        self.assertIn("outside this plan: 1 key\n  clusterroles.", self.shell("martletctl undelete -n shop"))
+        self.assertIn("and not in this plan: 1 key\n  clusterroles.", self.shell("martletctl undelete -n shop"))
         commands = []
         for source, moment in [("", f"revision {number}"), (f" --from {self.folder}/after", f"revision {number}"),
                                (f" --from {self.folder}/before", f"after revision {number - 1}"),
@@ -135,7 +135,7 @@ class Commands(Case):
         number = self.delete("configmaps/shop/first") - 1
         _, text = relayed(self.member.port, ["undelete", f"--deletion={number}", "--yes", "--max-txn-ops=1"],
                           lambda sent: b"first value" in sent, lambda _: service("rival", 30080))
-        self.assertIn("others were faster: 1 key\n  services", text)
+        self.assertIn("another client wrote first: 1 key\n  services", text)
         self.assertIsNone(self.get("services/specs/shop/web"))
 
     def test_volumes_in_danger_are_named_and_no_others(self) -> None:

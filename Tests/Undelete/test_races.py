@@ -27,7 +27,7 @@ class Races(Case):
         status, text = relayed(self.member.port, ["undelete", "-n", "shop", "--yes"],
                                lambda sent: b"old value" in sent, lambda _: self.member.put(ACCOUNT, thing("new")))
         self.assertEqual(status, 0, text)
-        self.assertIn("Wrote 2 keys.\nNot written, because others were faster: 1 key\n  serviceaccounts", text)
+        self.assertIn("Wrote 2 keys.\nNot written, because another client wrote first: 1 key\n  serviceaccounts", text)
         self.assertEqual([self.value(ACCOUNT), self.value(SETTINGS)], [thing("new"), thing("3", "old value")])
 
     def test_a_key_that_is_removed_again_is_reported_and_the_remedy_works(self) -> None:

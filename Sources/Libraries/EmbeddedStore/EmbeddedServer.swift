@@ -8,10 +8,10 @@ import MartletTransport
 import NIOCore
 import RemoteStore
 
-/// A server that runs in this process. The store reaches it through a unix socket in a folder that only this user can
+/// A server that runs in this process. The store reaches it through a unix socket in a directory that only this user can
 /// open, so an embedded store behaves like a remote one.
 final class EmbeddedServer: Sendable {
-    /// The folder with the socket and, for a store in memory, the data. `stop` removes it.
+    /// The directory with the socket and, for a store in memory, the data. `stop` removes it.
     private let temporary: TemporaryDirectory
     var folder: String { temporary.path }
     private let server: RunningMember
@@ -62,7 +62,7 @@ final class EmbeddedServer: Sendable {
                 temporary: temporary, server: server, logs: logs, endpoint: endpoint,
                 clientURLs: bound.map { url, address in Self.url(url, boundTo: address) })
         } catch {
-            throw (error as? ObjectStoreError) ?? ObjectStoreError(.unavailable, "the store does not start: \(error)")
+            throw (error as? ObjectStoreError) ?? ObjectStoreError(.unavailable, "the store failed to start: \(error)")
         }
     }
 
@@ -78,7 +78,7 @@ final class EmbeddedServer: Sendable {
         return url[...colon] + String(port)
     }
 
-    /// The folder for data in memory; nil if the system has none.
+    /// The directory for data in memory; nil if the system has none.
     private static var memoryDirectory: String? {
         let memory = "/dev/shm"
         return FileManager.default.isWritableFile(atPath: memory) ? memory : nil

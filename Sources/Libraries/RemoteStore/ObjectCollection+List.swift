@@ -22,16 +22,16 @@ extension ObjectCollection {
         namespace: String? = nil, limit: Int? = nil, continueToken: String? = nil, version: ReadVersion = .mostRecent
     ) async throws(ObjectStoreError) -> ObjectList<Object> {
         let prefix = try store.layout.prefix(resource, namespace: namespace)
-        if let limit, limit < 1 { throw .invalid("a page has at least one object") }
+        if let limit, limit < 1 { throw .invalid("the limit must be at least 1") }
         var start: String?
         var revision: Int64 = 0
         if let continueToken {
-            guard version == .mostRecent else { throw .invalid("a continue token carries the version already") }
+            guard version == .mostRecent else { throw .invalid("a continue token cannot be used with a version") }
             let token = try ContinueToken(continueToken)
             start = prefix + token.start
             revision = token.revision ?? 0
         } else if case .exact(let version) = version {
-            guard version > 0 else { throw .invalid("an exact version is greater than 0") }
+            guard version > 0 else { throw .invalid("an exact version must be greater than 0") }
             revision = version.rawValue
         }
         let page: StorageClient.Page

@@ -83,6 +83,6 @@ extension ObjectCollection {
             case .differs(let current, _): known = current
             }
         }
-        throw ObjectStoreError(.conflict, "gave up: another write came first every time", key: key)
+        throw ObjectStoreError(.conflict, "gave up: every attempt conflicted with another write", key: key)
     }
 }

@@ -32,7 +32,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
         let key = try store.layout.key(resource, namespace: namespace, name: name)
         var revision: Int64 = 0
         if case .exact(let version) = version {
-            guard version > 0 else { throw .invalid("an exact version is greater than 0") }
+            guard version > 0 else { throw .invalid("an exact version must be greater than 0") }
             revision = version.rawValue
         }
         let (record, current) = try await store.storage.get(
@@ -69,7 +69,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
         let identity = codec.identity(of: object)
         let key = try store.layout.key(resource, namespace: identity.namespace, name: identity.name)
         if identity.resourceVersion != nil {
-            throw ObjectStoreError(.invalid, "an object that is to be created has no resource version", key: key)
+            throw ObjectStoreError(.invalid, "a new object must not have a resource version", key: key)
         }
         var object = object
         codec.prepareForCreation(&object)
@@ -101,7 +101,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
             case .differs(let current, _): known = current
             }
         }
-        throw ObjectStoreError(.conflict, "gave up: another write came first every time", key: key)
+        throw ObjectStoreError(.conflict, "gave up: every attempt conflicted with another write", key: key)
     }
 
     // MARK: Parts
@@ -151,7 +151,7 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
             namespace: place.namespace, name: place.name, resourceVersion: ResourceVersion(rawValue: revision))
         do { return try codec.decode(value, at: identity) } catch {
             let reason = (error as? ObjectStoreError)?.message ?? "\(error)"
-            throw ObjectStoreError(.undecodable, "what is stored cannot be decoded: \(reason)", key: key)
+            throw ObjectStoreError(.undecodable, "the stored value cannot be decoded: \(reason)", key: key)
         }
     }
 

@@ -174,7 +174,7 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                 if session == nil { session = try await open() }
                 guard let answer = try await session?.next() else {
                     // A server that stops ends its streams without a reason.
-                    throw ClientError(.unavailable, "the stream has ended")
+                    throw ClientError(.unavailable, "the server closed the stream")
                 }
                 pause = Self.pauseMin
                 try take(answer)

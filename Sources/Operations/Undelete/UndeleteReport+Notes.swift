@@ -136,21 +136,24 @@ extension UndeleteReport {
         if choice.earlierCount > 0 {
             let remedy =
                 choice.earlierRevision > 0 ? " --to-revision \(choice.earlierRevision) goes one step back." : ""
-            notes.append("\(counted(choice.earlierCount, "more key")) under the prefix went earlier.\(remedy)")
+            notes.append(
+                "\(counted(choice.earlierCount, "more key")) under the prefix had been deleted earlier.\(remedy)")
         }
         if scope.isContainer, choice.reason != .named {
             notes.append(
                 "Objects that were deleted before \(scope.title) are not in this plan. `martletctl deleted` lists them."
             )
         }
-        if choice.mayBeginEarlier { notes.append("Keys that went before the source's oldest revision are not known.") }
+        if choice.mayBeginEarlier { notes.append("Deletions before the source's oldest revision are unknown.") }
         guard let deletion = scope.deletion else { return notes }
         if !deletion.isSeen {
-            notes.append("The plan has all that went in those changes, also on purpose. Bring back less by name.")
+            notes.append(
+                "The plan contains everything that was deleted in those changes, even on purpose. To bring back "
+                    + "less, name the objects.")
         }
         if !deletion.lateKeys.isEmpty {
             notes.append(
-                "These objects were made or changed after the deletion began. For their last versions, undelete them by "
+                "These objects were created or changed after the deletion began. For their last versions, undelete them by "
                     + "name first: \(Self.names(deletion.lateKeys.map(registry.title))).")
         }
         return notes

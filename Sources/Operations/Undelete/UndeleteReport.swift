@@ -58,8 +58,8 @@ package struct UndeleteReport {
                 "\(registry.title(of: removals[0].key))\(removals.count > 1 ? " and \(removals.count - 1) more" : ""): "
                     + text(of: cause)
             }
-            return "\(counted(writes.lost.count, "key")) did not stay. \(causes.joined(separator: " ")) "
-                + "When the cause is gone, \(repetition)"
+            return "\(counted(writes.lost.count, "key")) got deleted again. \(causes.joined(separator: " ")) "
+                + "When the cause is fixed, \(repetition)"
         }
         if !writes.unattached.isEmpty {
             let objects = Self.names(writes.unattached.map(registry.title))
@@ -158,7 +158,8 @@ package struct UndeleteReport {
         case .collector:
             "its owner is back, but the garbage collector remembers that owner as deleted. \(Self.restartAdvice)."
         case .addressWasSwept:
-            "the API server saw the address before its Service, and took it for old. Compare the two machines' clocks."
+            "the API server saw the address before its Service, and removed it as stale. Compare the two "
+                + "machines' clocks."
         case .account(let key): "Kubernetes deletes a token without its account, \(registry.title(of: key))."
         case .request: "a GitOps tool, an operator or a person deleted it through the API server."
         }

@@ -8,7 +8,7 @@ extension YAMLNode {
         package fileprivate(set) var replaced: [YAMLNode] = []
     }
 
-    /// The members of a mapping, each name once, with merge keys (`<<`) carried out. Nil for any other node.
+    /// The members of a mapping, each name once, with merge keys (`<<`) resolved. Nil for any other node.
     ///
     /// Names are compared by their bytes. As in go-yaml v2, the later of two entries wins, also when it comes from a
     /// merge key; in a list of merged mappings the earlier one wins.
@@ -35,7 +35,7 @@ extension YAMLNode {
                 } else if let name = key.scalar?.name {
                     add(Member(name: name, key: key, value: value), isMerged: areMerged)
                 } else {
-                    throw SyntaxError(position: key.position, message: "a key must be a plain text")
+                    throw SyntaxError(position: key.position, message: "a key must be a string")
                 }
             }
         }

@@ -73,7 +73,7 @@ extension ResourceStoreTests {
                 let first = try await store.apply([Sample.ox("b", in: "filled")], options)
                 #expect(first.lines == ["ox.farm.io/b created", "ox.farm.io/a pruned", "namespace/emptied pruned"])
                 #expect(first.warnings.count { $0.contains("still has objects") } == 3)
-                #expect(first.warnings.joined().contains("cannot judge encrypted objects"))
+                #expect(first.warnings.joined().contains("encrypted objects cannot be read"))
                 try await store.apply([kept], options)
                 #expect(
                     try await store.keys() == ["configmaps/default/kept", "namespaces/foreign", "secrets/foreign/s"])

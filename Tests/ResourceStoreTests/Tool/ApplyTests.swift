@@ -153,16 +153,16 @@ extension ResourceStoreTests {
             "all errors are reported at once, with file, line and field",
             arguments: [
                 ("a: [", "b.yaml:"), ("apiVersion: v1\nkind: ConfigMap\n", ":1: metadata: must be given"),
-                ("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: 5\n", ":4: metadata.name: must be a text"),
+                ("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: 5\n", ":4: metadata.name: must be a string"),
                 ("kind: ConfigMap\nmetadata:\n  name: a/b\n", ":3: metadata.name: \"a/b\" cannot be part of a key"),
                 ("kind: ConfigMap\nmetadata: {name: a}\n", ":1: apiVersion: must be given"),
                 (
                     "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  labels:\n    up: true\n",
-                    ":6: metadata.labels.up: must be a text"
+                    ":6: metadata.labels.up: must be a string"
                 ),
                 (
                     "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  labels:\n    b: \"a b\"\n",
-                    ":6: metadata.labels.b: \"a b\" is no label value"
+                    ":6: metadata.labels.b: \"a b\" is not a label value"
                 ),
                 (
                     "apiVersion: v1\nkind: \" ConfigMap\"\nmetadata: {name: a}\n",

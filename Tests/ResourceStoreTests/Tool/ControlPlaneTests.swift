@@ -73,7 +73,7 @@ extension ResourceStoreTests {
                 #expect(try await tool.run("res", "get", "secrets", "-o", "yaml").errors.contains("is encrypted"))
                 for selector in ["app=web", "!app", "app!=web"] {
                     let listed = try await tool.run("res", "get", "secrets", "-l", selector)
-                    #expect(listed.output == "" && listed.errors.contains("cannot judge 1 object"))
+                    #expect(listed.output == "" && listed.errors.contains("cannot read the labels of 1 object"))
                     let deleted = try await tool.run("delete", "secrets", "-l", selector)
                     #expect(deleted.exitStatus == 1 && deleted.errors.contains("default/token is encrypted"))
                 }

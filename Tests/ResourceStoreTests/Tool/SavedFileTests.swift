@@ -62,10 +62,13 @@ extension ResourceStoreTests {
         @Test(
             "a field of the wrong type is refused with its line",
             arguments: [
-                (map + "metadata: {name: a}\ndata:\n  app.port: 8080", ":5: data.app.port: must be a text"),
-                (json("a") + "\n\n" + json("b", ",\n\"data\":{\"on\":true}"), ":4: data.on: must be a text"),
+                (map + "metadata: {name: a}\ndata:\n  app.port: 8080", ":5: data.app.port: must be a string"),
+                (json("a") + "\n\n" + json("b", ",\n\"data\":{\"on\":true}"), ":4: data.on: must be a string"),
                 (json("a") + "\n---\n" + map + "metadata: {name: b}\ndata: [a]", ":6: data: must be a mapping"),
-                ("apiVersion: v1\nkind: Secret\nmetadata: {name: a}\ndata: {a: x y}", ":4: data.a: must be a text in"),
+                (
+                    "apiVersion: v1\nkind: Secret\nmetadata: {name: a}\ndata: {a: x y}",
+                    ":4: data.a: must be a string in"
+                ),
                 (Tool.deployment.replacing("\"2\"", with: "2"), ":15: spec.template.spec.containers[0].env[1].value"),
                 (Tool.deployment.replacing("3", with: "\"3\""), ":7: spec.replicas: must be a whole number"),
             ] as [(String, String)])

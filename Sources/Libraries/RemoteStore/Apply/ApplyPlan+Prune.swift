@@ -42,7 +42,7 @@ extension ApplyPlan {
         }
         if let first = encrypted.first {
             warnings.append(
-                "the selector cannot judge encrypted objects, so they are not pruned (use kubectl): \(first)"
+                "the labels of encrypted objects cannot be read, so they are not pruned (use kubectl): \(first)"
                     + (encrypted.count > 1 ? " and \(encrypted.count - 1) more" : ""))
         }
         return withoutNamesakes(found)

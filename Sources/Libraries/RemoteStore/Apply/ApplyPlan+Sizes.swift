@@ -21,7 +21,7 @@ extension ApplyPlan {
         for (step, bytes) in writes.sorted(by: { $0.bytes > $1.bytes }) {
             guard let refusal = try await refusal(ofBytes: bytes, near: step.change.key) else { break }
             let message =
-                "\(step.change.title) is too large: with the record of its manifest that apply keeps in an "
+                "\(step.change.title) is too large: with the copy of its manifest that apply keeps in an "
                 + "annotation, it needs a --max-request-bytes above \(bytes) (\(refusal))"
             problems.append(step.index.map { manifests[$0].problem("", message) } ?? message)
         }

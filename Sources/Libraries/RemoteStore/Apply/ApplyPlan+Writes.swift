@@ -2,11 +2,11 @@ import FoundationEssentials
 import MartletClient
 import MartletEtcdAPI
 
-/// Carries out a plan. Every write is a compare-and-swap on the version that the plan has read.
+/// Runs a plan. Every write is a compare-and-swap on the version that the plan has read.
 extension ApplyPlan {
     /// The maximum number of attempts to write an object that other clients change concurrently.
     static let attemptsMax = 10
-    static let contention = "gave up: another write came first every time"
+    static let contention = "gave up: every attempt conflicted with another write"
 
     /// Writes the steps one after the other, and stops at the first error. So nothing is pruned after a failed write.
     mutating func write(report: (ApplyEvent) -> Void) async throws {

@@ -177,7 +177,7 @@ struct ApplyPlan: Sendable {
         guard let stored = live.object else {
             let form =
                 Encryption(live.value)?.description
-                ?? (ObjectHeader.isProtobuf(live.value) ? "as protobuf, by an API server" : "in a form not known here")
+                ?? (ObjectHeader.isProtobuf(live.value) ? "as protobuf, by an API server" : "in an unknown format")
             refusals.append(manifest.problem("", "\(live.key) is stored \(form): apply does not change it"))
             return nil
         }

@@ -17,8 +17,8 @@ enum FieldTypes {
 
         var requirement: String {
             switch self {
-            case .text: "must be a text: put it in quotes"
-            case .base64: "must be a text in base64"
+            case .text: "must be a string: put it in quotes"
+            case .base64: "must be a string in base64"
             case .integer: "must be a whole number, without quotes"
             case .bool: "must be true or false, without quotes"
             case .list: "must be a list"

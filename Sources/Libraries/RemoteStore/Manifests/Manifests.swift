@@ -125,7 +125,7 @@ public struct Manifests: Sendable {
     private mutating func files(_ path: String) throws(ManifestError) -> [String] {
         var isDirectory = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
-            throw .unreadable("\(path): no such file or folder")
+            throw .unreadable("\(path): no such file or directory")
         }
         guard isDirectory else { return [path] }
         // The listing follows no symlink, not even the path itself.
@@ -147,7 +147,7 @@ public struct Manifests: Sendable {
                 warnings.append("\(file): is a symlink to a directory, and is not read")
             }
         }
-        if files.isEmpty { throw .unreadable("\(path): no .yaml, .yml or .json file in the folder") }
+        if files.isEmpty { throw .unreadable("\(path): no .yaml, .yml or .json file in the directory") }
         return files
     }
 

@@ -9,15 +9,15 @@ enum ObjectRules {
         func wrong(_ field: String, _ message: String) { problems.append(manifest.problem(field, message)) }
 
         for field in ["apiVersion", "kind"] {
-            if (object[field]?.string ?? "").isEmpty { wrong(field, "must be given, as a text") }
+            if (object[field]?.string ?? "").isEmpty { wrong(field, "must be given, as a string") }
         }
         if object.apiVersion.split(separator: "/", omittingEmptySubsequences: false).count > 2 {
-            wrong("apiVersion", "is VERSION or GROUP/VERSION")
+            wrong("apiVersion", "must be VERSION or GROUP/VERSION")
         }
         // Both become part of the key.
         for (field, text, marks) in [("apiVersion", object.apiVersion, "-./"), ("kind", object.kind, "-")] {
             if text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || marks.contains($0)) }) { continue }
-            wrong(field, "\"\(text)\" may have only ASCII letters, digits and \(marks)")
+            wrong(field, "\"\(text)\" may contain only ASCII letters, digits and \(marks)")
         }
         guard let metadata = object["metadata"]?.object else {
             wrong("metadata", "must be given, with the object's name")
@@ -31,16 +31,18 @@ enum ObjectRules {
         for (field, isLabel) in [("labels", true), ("annotations", false)] {
             guard let value = metadata[field], value != .null else { continue }
             guard let entries = value.object else {
-                wrong("metadata.\(field)", "must be a mapping of texts")
+                wrong("metadata.\(field)", "must be a mapping of strings")
                 continue
             }
             for (key, value) in entries.sortedMembers where value != .null {
                 guard let text = value.string else {
-                    wrong("metadata.\(field).\(key)", "must be a text: put it in quotes")
+                    wrong("metadata.\(field).\(key)", "must be a string: put it in quotes")
                     continue
                 }
                 if isLabel, !isLabelValue(text) {
-                    wrong("metadata.\(field).\(key)", "\"\(text)\" is no label value (letters, digits, - _ . up to 63)")
+                    wrong(
+                        "metadata.\(field).\(key)", "\"\(text)\" is not a label value (up to 63 letters, digits, - _ .)"
+                    )
                 }
             }
         }
@@ -52,7 +54,7 @@ enum ObjectRules {
 
     private static func reasonAgainst(name: JSONValue?, isFreeText: Bool = false) -> String? {
         guard let name, name != .null else { return "must be given" }
-        guard let text = name.string else { return "must be a text: put it in quotes" }
+        guard let text = name.string else { return "must be a string: put it in quotes" }
         if text.isEmpty { return "must not be empty" }
         if text.utf8.count > nameBytesMax { return "is longer than \(nameBytesMax) bytes" }
         // Only characters that cannot be part of a key are rejected. RBAC names may also have blanks and accents.

@@ -34,7 +34,7 @@ public enum ObjectFormat: Sendable, Hashable {
     /// Parses stored bytes, which are JSON or YAML.
     static func parse(_ bytes: [UInt8]) throws(ObjectStoreError) -> [String: JSONValue] {
         if ObjectHeader.isProtobuf(bytes) {
-            throw ObjectStoreError(.undecodable, "the object is stored as protobuf, which only OpaqueCodec carries")
+            throw ObjectStoreError(.undecodable, "the object is stored as protobuf, which only OpaqueCodec accepts")
         }
         if let encryption = Encryption(bytes) {
             throw ObjectStoreError(.undecodable, "the object is \(encryption), which only an API server can read")
@@ -48,7 +48,7 @@ public enum ObjectFormat: Sendable, Hashable {
                 value = try YAMLDocument.single(String(decoding: bytes, as: UTF8.self)).value
             } catch { throw .invalid(error.description) }
         }
-        guard case .object(let fields) = value else { throw .invalid("what is stored is not an object") }
+        guard case .object(let fields) = value else { throw .invalid("the stored value is not an object") }
         return fields
     }
 

@@ -23,7 +23,7 @@ actor LeasePool {
     func lease(for timeToLive: Duration) async throws(ObjectStoreError) -> Int64 {
         let (seconds, attoseconds) = timeToLive.components
         let ttl = seconds + (attoseconds > 0 ? 1 : 0)
-        guard ttl > 0 else { throw .invalid("a time to live is longer than nothing") }
+        guard ttl > 0 else { throw .invalid("a time to live must be positive") }
         if var lease = leases[ttl], lease.objects < Self.objectsMax, ContinuousClock.now < lease.joinDeadline {
             lease.objects += 1
             leases[ttl] = lease

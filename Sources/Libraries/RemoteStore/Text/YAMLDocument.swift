@@ -183,7 +183,7 @@ package struct YAMLDocument: Sendable {
             case .float(let value):
                 if value.isFinite { return .number(value) }
                 // The message omits the text, which can be a password.
-                throw failure(node.position, "infinity and NaN cannot be represented in JSON: put a text in quotes")
+                throw failure(node.position, "infinity and NaN cannot be represented in JSON: put a string in quotes")
             }
         }
 

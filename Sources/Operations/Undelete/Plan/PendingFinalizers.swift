@@ -42,7 +42,7 @@ struct PendingFinalizers {
             "\(registry.title(of: first.key)) is terminating and waits for the finalizer "
             + "\(Self.foreign(of: first)[0].element)\(others). If its operator is among the workloads that would come "
             + "back (\(UndeleteReport.names(woken.map { registry.title(of: $0.key) }))), it would erase what the "
-            + "object stands for. \(precaution)Let the deletion end without the operator, and then repeat this "
+            + "object stands for. \(precaution)Let the deletion finish without the operator, and then repeat this "
             + "command. The objects of the deletion come back as they were before it:"
         return .failure(([text] + objects.map { "  " + Self.removal(from: $0) }).joined(separator: "\n"))
     }

@@ -53,6 +53,6 @@ package struct RevertPlan {
     static func change(of title: String, at revision: Int64?) -> UndeleteError {
         .failure(
             "\(title) was \(revision.map { "changed at revision \($0)" } ?? "deleted"), after the plan. Nothing was "
-                + "written: look at the object, and make a new plan")
+                + "written: check the object, and run the command without --yes and --if-revision for a new plan")
     }
 }

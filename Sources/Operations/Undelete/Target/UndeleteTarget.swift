@@ -222,7 +222,7 @@ package struct UndeleteTarget {
             }
             guard try body(response) else { return }
         }
-        throw UndeleteError.failure("the store ended the watch of its history")
+        throw UndeleteError.failure("the store closed the watch of its history")
     }
 
     private static func reading(_ key: Bytes) -> Etcdserverpb_RequestOp {

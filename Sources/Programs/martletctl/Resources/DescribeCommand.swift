@@ -8,7 +8,7 @@ import RemoteStore
 /// Prints an object and the metadata of its record.
 struct DescribeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "describe", abstract: "Show an object and the record that stores it",
+        commandName: "describe", abstract: "Show an object with its key, size and revisions",
         usage: "martletctl describe KIND NAME [<options>]")
 
     @Argument(help: ArgumentHelp("The kind and names, or KIND/NAME.", valueName: "kind"))

@@ -22,7 +22,7 @@ struct ObjectChoice {
         unjudged += 1
         if unjudged <= Self.namedObjectsMax {
             let name = [object.identity.namespace, object.identity.name].compactMap { $0 }.joined(separator: "/")
-            examples.append("\(name) is \(Encryption(object.bytes)?.description ?? "in an unknown form")")
+            examples.append("\(name) is \(Encryption(object.bytes)?.description ?? "in an unknown format")")
         }
         return false
     }
@@ -32,7 +32,7 @@ struct ObjectChoice {
         defer { (unjudged, examples) = (0, []) }
         guard unjudged > 0 else { return nil }
         return TerminalText.line(
-            "the selector cannot judge \(unjudged) object\(unjudged == 1 ? "" : "s"), left out here (use kubectl): "
+            "cannot read the labels of \(unjudged) object\(unjudged == 1 ? "" : "s"), skipped (use kubectl): "
                 + examples.joined(separator: "; "))
     }
 }

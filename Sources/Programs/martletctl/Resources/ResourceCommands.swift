@@ -64,7 +64,7 @@ extension OptionNames {
 struct ManifestOptions: ParsableArguments {
     @Option(
         name: [.customShort("f", allowingJoined: true), .long],
-        help: "A file, a folder, or - for standard input; may be repeated.", completion: .file())
+        help: "A file, a directory, or - for standard input; may be repeated.", completion: .file())
     var filename: [String] = []
 
     init() {}

@@ -51,10 +51,10 @@ struct ResourceGetCommand: AsyncParsableCommand {
             throw CommandError.badFeature("-w is for keys; objects are printed in the format of -o")
         }
         let (word, names) = try ObjectWords.parse(words, resource: options.resource)
-        guard chunkSize > 0 else { throw CommandError.badArguments("--chunk-size is at least 1") }
+        guard chunkSize > 0 else { throw CommandError.badArguments("--chunk-size must be at least 1") }
         if let rev {
             guard watch else { throw CommandError.badArguments("--rev needs --watch") }
-            guard rev > 0 else { throw CommandError.badArguments("--rev is at least 1") }
+            guard rev > 0 else { throw CommandError.badArguments("--rev must be at least 1") }
         }
         if !names.isEmpty {
             for (flag, isGiven) in [

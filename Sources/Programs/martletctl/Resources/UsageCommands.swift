@@ -27,7 +27,7 @@ struct DuCommand: AsyncParsableCommand {
         commandName: "du", abstract: "Show keys, bytes and writes by resource",
         discussion: """
             HISTORY is the size of the old versions that a compaction removes. WRITES counts the writes of the live \
-            keys since their creation. WATCHERS counts those of the member that answers, not of the cluster. \
+            keys since their creation. WATCHERS counts those of the member that responds, not of the cluster. \
             With etcd, HISTORY and WATCHERS are unknown, and BYTES with ~ are estimates.
             """)
 
@@ -48,7 +48,7 @@ struct ResourceTopCommand: AsyncParsableCommand {
     @Flag(help: "Required: show keys, bytes and writes by resource.")
     var keys = false
 
-    @Option(help: "Number of tables to print; 0 for no end.")
+    @Option(help: "Number of tables to print; 0 for no limit.")
     var iterations = 0
 
     @OptionGroup var usage: UsageOptions

@@ -41,12 +41,12 @@ struct UsageTable {
         }
     }
 
-    /// The member that answers the client.
+    /// The member that responds to the client.
     private static func member(_ client: EtcdClient) async -> String {
         let endpoints = client.configuration.endpoints
         // A single endpoint may be a metrics URL, which has no status call.
         if endpoints.count == 1 { return "the member at \(endpoints[0])" }
-        guard let status = try? await client.status() else { return "the member that answered" }
+        guard let status = try? await client.status() else { return "the member that responded" }
         return "member \(status.header.memberID.hex())"
     }
 

@@ -9,10 +9,10 @@ struct DeletedCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "deleted", abstract: "List what was deleted, and the commands that bring it back",
         discussion: """
-            Each line stands for the Kubernetes objects that went together, such as those of one `kubectl delete -f` or \
-            `helm uninstall`. The newest comes first. What controllers delete in their ordinary work is left out. Only \
-            backups have times; other sources show revisions. On a host that `setup` has made, the list goes on with the \
-            last day of its backups. The command writes nothing.
+            Each line shows Kubernetes objects that were deleted together, for example by one `kubectl delete -f` or \
+            `helm uninstall`. The newest comes first. Routine deletions by controllers are left out. Only backups \
+            have times; other sources show revisions. On a host that was configured by `setup`, the list continues \
+            with the last day of its backups. The command writes nothing.
             """)
 
     @Option(
@@ -23,8 +23,8 @@ struct DeletedCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Without --from, go on in these backups where the store's history ends; the host's unless given, and none "
-                + "if empty.", valueName: "location"), completion: .directory)
+            "Without --from, also search these backups, which reach further back than the store. The default is the "
+                + "host's backup location; an empty value means none.", valueName: "location"), completion: .directory)
     var backups = ""
 
     @Option(help: "The prefix of all keys of objects.")
@@ -133,10 +133,10 @@ struct DeletedCommand: AsyncParsableCommand {
         let span = since.map { " since \(UTCTime.text($0))" } ?? ""
         var advice = since == nil ? "" : " --since goes further back."
         if case .history = source.origin {
-            advice = " It ends at the last compaction; --from reads backups or a snapshot."
+            advice = " It reaches back to the last compaction; --from reads backups or a snapshot."
         }
         guard !deletions.isEmpty else {
-            return "No object was deleted\(span) in \(source.title), routine aside.\(advice)\n"
+            return "No object was deleted\(span) in \(source.title), except routinely by controllers.\(advice)\n"
         }
         return lines(deletions, flags: source.flags).map { $0 + "\n" }.joined()
     }

@@ -6,7 +6,7 @@ import RemoteStore
 
 /// The flags that `undelete` and `revert` share.
 struct RecoveryOptions: ParsableArguments {
-    @Flag(name: [.customShort("y"), .long], help: "Carry out the plan; without it nothing is written.")
+    @Flag(name: [.customShort("y"), .long], help: "Run the plan; without this flag, nothing is written.")
     var yes = false
 
     @Flag(help: "Write values that the API server may be unable to read.")
@@ -15,7 +15,7 @@ struct RecoveryOptions: ParsableArguments {
     @Flag(help: "Accept a source that belongs to another Kubernetes cluster.")
     var allowOtherCluster = false
 
-    @Option(help: "How long to wait for Kubernetes' controllers before checking that the written objects have stayed.")
+    @Option(help: "How long to wait for Kubernetes' controllers before checking that the written objects still exist.")
     var settle = GoDuration.seconds(5)
 
     /// Runs `body` on the store at the endpoints.

@@ -10,7 +10,7 @@ struct RevertCommand: AsyncParsableCommand {
         commandName: "revert", abstract: "Give an object the value that it had earlier",
         usage: "martletctl revert KIND NAME --to-revision REVISION|--to-time TIME [<options>]",
         discussion: """
-            The command prints a plan, and --yes carries it out. It writes only if the object is unchanged since the \
+            The command prints a plan, and --yes runs it. It writes only if the object is unchanged since the \
             plan, and refuses a version with another UID. The write bypasses the API server and its admission.
             """)
 
@@ -30,7 +30,7 @@ struct RevertCommand: AsyncParsableCommand {
     func run() async throws {
         // "The version before" would be another one at each run.
         guard moment.toRevision != nil || moment.toTime != nil else {
-            throw CommandError.badArguments("name the moment with --to-revision or --to-time")
+            throw CommandError.badArguments("specify the version with --to-revision or --to-time")
         }
         try moment.check(origin)
         let isJSON = try global.wantsJSON()
@@ -57,7 +57,7 @@ struct RevertCommand: AsyncParsableCommand {
     private static func result(_ plan: RevertPlan, _ written: Int64?, isKept: Bool) -> String {
         guard plan.isNeeded else { return "" }
         guard let written else {
-            return "Nothing was written. Add --yes --if-revision \(plan.live.revision) to carry out this plan.\n"
+            return "Nothing was written. Add --yes --if-revision \(plan.live.revision) to run this plan.\n"
         }
         return "Wrote it as revision \(written). "
             + (isKept

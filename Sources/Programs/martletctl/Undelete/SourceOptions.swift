@@ -9,7 +9,7 @@ import MartletUndelete
 struct OriginOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "A folder or s3://BUCKET/PREFIX with backups, or a snapshot of Martlet or etcd; the store's own history "
+            "A directory or s3://BUCKET/PREFIX with backups, or a snapshot of Martlet or etcd; the store's own history "
                 + "unless given.", valueName: "source"), completion: .file())
     var from: String?
 
@@ -44,8 +44,8 @@ struct OriginOptions: ParsableArguments {
         }
         guard isLocation || !needsTimes && place.chain == nil && place.history == nil else {
             throw .badArguments(
-                "--to-time, --chain and --history need --from with a folder or a bucket. A store and a snapshot have no times: "
-                    + "use --to-revision")
+                "--to-time, --chain and --history need --from with a directory or a bucket. A store and a snapshot "
+                    + "have no times: use --to-revision")
         }
     }
 

@@ -16,9 +16,9 @@ struct UndeleteCommand: AsyncParsableCommand {
             martletctl undelete --exact KEY [<options>]
             """,
         discussion: """
-            --deletion undoes a whole accident from the list of `martletctl deleted`. The other forms find the latest \
+            --deletion undoes a whole deletion from the list of `martletctl deleted`. The other forms find the latest \
             deletion of what they name. The command prints a plan to write the keys as they were before it began. \
-            --yes carries out the plan. No existing key is overwritten. If the object was already gone or terminating at \
+            --yes runs the plan. No existing key is overwritten. If the object was already gone or terminating at \
             --to-revision or --to-time, the deletion before that moment is undone.
 
             The writes bypass the API server and its admission. With --from, the command needs room for a temporary \
@@ -73,7 +73,7 @@ struct UndeleteCommand: AsyncParsableCommand {
         guard prefix != "", exact != "" else { throw .badArguments("the key or prefix is empty") }
         guard deletion ?? 1 > 0 else { throw .badArguments("--deletion must be positive") }
         guard deletion == nil || moment.toRevision == nil && moment.toTime == nil else {
-            throw .badArguments("--deletion names the moment itself: leave out --to-revision and --to-time")
+            throw .badArguments("--deletion implies the point in time: leave out --to-revision and --to-time")
         }
         guard maxTxnOps > 0 else { throw .badArguments("--max-txn-ops must be positive") }
         try moment.check(origin)

@@ -29,11 +29,11 @@ extension UndeleteReport {
         }
         if let rest {
             lines +=
-                ["", "Went with it, and is outside this plan: \(counted(rest.keys.count, "key"))"] + rows(rest.keys)
+                ["", "Deleted with it, and not in this plan: \(counted(rest.keys.count, "key"))"] + rows(rest.keys)
             if let command = rest.command { lines.append("  This brings back all of it: \(command)") }
         }
         if !neighbours.isEmpty {
-            lines += ["", "Deleted near it, and not in this plan:"]
+            lines += ["", "Deleted at about the same time, and not in this plan:"]
             lines += DeletedCommand.lines(neighbours, flags: source.flags).map { "  " + $0 }
         }
         if case let notes = notes, !notes.isEmpty { lines += ["", "Note:"] + notes.map { "  " + $0 } }
@@ -44,11 +44,11 @@ extension UndeleteReport {
         guard let writes else {
             if problem != nil { return "" }
             return !hasWork
-                ? "\nThere is nothing to write.\n" : "\nNothing was written. Add --yes to carry out this plan.\n"
+                ? "\nThere is nothing to write.\n" : "\nNothing was written. Add --yes to run this plan.\n"
         }
         var lines = ["", "Wrote \(counted(writes.written.count, "key"))."]
         if !writes.dropped.isEmpty {
-            lines += ["Not written, because others were faster: \(counted(writes.dropped.count, "key"))"]
+            lines += ["Not written, because another client wrote first: \(counted(writes.dropped.count, "key"))"]
             lines += rows(writes.dropped)
         }
         if !writes.attached.isEmpty {
