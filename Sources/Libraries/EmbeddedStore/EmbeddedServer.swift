@@ -13,7 +13,7 @@ import RemoteStore
 final class EmbeddedServer: Sendable {
     /// The directory with the socket and, for a store in memory, the data. `stop` removes it.
     private let temporary: TemporaryDirectory
-    var folder: String { temporary.path }
+    var directory: String { temporary.path }
     private let server: RunningMember
     private let logs: LogQueue
     let endpoint: Endpoint
@@ -33,17 +33,17 @@ final class EmbeddedServer: Sendable {
     static func start(_ options: EmbeddedOptions) async throws(ObjectStoreError) -> EmbeddedServer {
         do {
             let temporary = try TemporaryDirectory(in: options.storage == .memory ? memoryDirectory : nil)
-            let folder = temporary.path
+            let directory = temporary.path
             var configuration = MartletServer.ServerConfiguration()
             configuration.servesConsole = false
             switch options.storage {
             case .memory:
-                configuration.dataDirectory = folder + "/data"
+                configuration.dataDirectory = directory + "/data"
                 // The data do not outlive the process, so they need no sync.
                 configuration.unsafeNoFsync = true
             case .directory(let path): configuration.dataDirectory = path
             }
-            let socket = folder + "/client.sock"
+            let socket = directory + "/client.sock"
             configuration.listenClientURLs = [try ServerURL("unix://\(socket)")]
             for url in options.clientURLs { configuration.listenClientURLs.append(try ServerURL(url)) }
             configuration.advertiseClientURLs = configuration.listenClientURLs

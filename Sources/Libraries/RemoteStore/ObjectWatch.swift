@@ -172,12 +172,12 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
         private mutating func receive() async throws(ObjectStoreError) {
             do throws(ClientError) {
                 if session == nil { session = try await open() }
-                guard let answer = try await session?.next() else {
+                guard let response = try await session?.next() else {
                     // A server that stops ends its streams without a reason.
                     throw ClientError(.unavailable, "the server closed the stream")
                 }
                 pause = Self.pauseMin
-                try take(answer)
+                try take(response)
             } catch {
                 session = nil
                 if watch.collection.store.isClosed { throw ObjectStoreError(.cancelled, "the store is closed") }
@@ -215,33 +215,33 @@ public struct ObjectWatch<Codec: ObjectCodec>: AsyncSequence, Sendable {
                 bookmarkInterval: watch.bookmarkInterval)
         }
 
-        private mutating func take(_ answer: Etcdserverpb_WatchResponse) throws(ClientError) {
-            if answer.canceled {
-                if answer.compactRevision > 0 {
+        private mutating func take(_ response: Etcdserverpb_WatchResponse) throws(ClientError) {
+            if response.canceled {
+                if response.compactRevision > 0 {
                     throw ClientError(
                         .outOfRange, "etcdserver: mvcc: required revision has been compacted")
                 }
-                let reason = answer.cancelReason.isEmpty ? "the watch was cancelled" : answer.cancelReason
+                let reason = response.cancelReason.isEmpty ? "the watch was cancelled" : response.cancelReason
                 // A member without a leader cancels its watches. Another member may serve them.
                 throw ClientError(reason.contains("no leader") ? .unavailable : .failedPrecondition, reason)
             }
-            if answer.created { return }
-            if answer.events.isEmpty {
-                guard answer.header.revision >= revision else { return }
-                revision = answer.header.revision
+            if response.created { return }
+            if response.events.isEmpty {
+                guard response.header.revision >= revision else { return }
+                revision = response.header.revision
                 pending.append(.bookmark(ResourceVersion(rawValue: revision)))
                 return
             }
             var events: [Element] = []
-            events.reserveCapacity(answer.events.count)
-            for event in answer.events {
+            events.reserveCapacity(response.events.count)
+            for event in response.events {
                 do throws(ObjectStoreError) { events.append(try element(event)) } catch {
                     phase = .failing(error)
                     break
                 }
             }
             pending = events[...]
-            revision = answer.events.last?.kv.modRevision ?? revision
+            revision = response.events.last?.kv.modRevision ?? revision
         }
 
         private func element(_ event: Mvccpb_Event) throws(ObjectStoreError) -> Element {

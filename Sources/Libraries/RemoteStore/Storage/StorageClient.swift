@@ -46,8 +46,8 @@ package struct StorageClient: Sendable {
         request.limit = 1
         request.serializable = isSerializable
         request.revision = revision
-        let answer = try await range(request, key: key)
-        return (answer.records.first, answer.revision)
+        let response = try await range(request, key: key)
+        return (response.records.first, response.revision)
     }
 
     /// The records from `start` (or `prefix` itself) to the prefix's end, in order of keys.
@@ -152,22 +152,22 @@ package struct StorageClient: Sendable {
         _ operation: Etcdserverpb_RequestOp, _ key: String, expected: Int64
     ) async throws(ObjectStoreError) -> Outcome {
         let request = Self.request(operation, key, expected: expected)
-        let answer: Etcdserverpb_TxnResponse
-        do throws(ClientError) { answer = try await client.txn(request) } catch {
+        let response: Etcdserverpb_TxnResponse
+        do throws(ClientError) { response = try await client.txn(request) } catch {
             throw ObjectStoreError(error, key: key)
         }
-        if answer.succeeded { return .done(revision: answer.header.revision) }
-        let record = answer.responses.first?.responseRange.kvs.first.map { Record($0) }
-        return .differs(record, revision: answer.header.revision)
+        if response.succeeded { return .done(revision: response.header.revision) }
+        let record = response.responses.first?.responseRange.kvs.first.map { Record($0) }
+        return .differs(record, revision: response.header.revision)
     }
 
     private func range(
         _ request: Etcdserverpb_RangeRequest, key: String
     ) async throws(ObjectStoreError) -> Page {
         do throws(ClientError) {
-            let answer = try await client.range(request)
+            let response = try await client.range(request)
             return Page(
-                records: answer.kvs.map { Record($0) }, count: answer.count, revision: answer.header.revision)
+                records: response.kvs.map { Record($0) }, count: response.count, revision: response.header.revision)
         } catch {
             throw ObjectStoreError(error, key: key)
         }

@@ -74,8 +74,8 @@ package struct UndeleteTarget {
         request.key = Data(prefix.array)
         request.rangeEnd = Data(KeyRange.prefixEnd(prefix.array))
         request.minModRevision = revision + 1
-        let answer = try await client.range(request)
-        return (answer.kvs.map { StoredObject(KeyRecord($0), in: registry) }, answer.header.revision)
+        let response = try await client.range(request)
+        return (response.kvs.map { StoredObject(KeyRecord($0), in: registry) }, response.header.revision)
     }
 
     /// The addresses in use, as far as these objects could have them too.
@@ -125,8 +125,8 @@ package struct UndeleteTarget {
             request.success.append(put)
             request.failure.append(Self.reading(object.key))
         }
-        let answer = try await client.txn(request)
-        return answer.succeeded ? .written(revision: answer.header.revision) : .refused(objects(in: answer))
+        let response = try await client.txn(request)
+        return response.succeeded ? .written(revision: response.header.revision) : .refused(objects(in: response))
     }
 
     /// Reads as many of the target's objects as it takes to judge the formats of these.
@@ -231,8 +231,8 @@ package struct UndeleteTarget {
         return operation
     }
 
-    private func objects(in answer: Etcdserverpb_TxnResponse) -> [StoredObject] {
-        answer.responses.flatMap(\.responseRange.kvs).map { StoredObject(KeyRecord($0), in: registry) }
+    private func objects(in response: Etcdserverpb_TxnResponse) -> [StoredObject] {
+        response.responses.flatMap(\.responseRange.kvs).map { StoredObject(KeyRecord($0), in: registry) }
     }
 }
 

@@ -117,8 +117,8 @@ struct UsageCount {
         }
         defer { end.cancel() }
         do {
-            for try await answer in stream {
-                for event in answer.events {
+            for try await response in stream {
+                for event in response.events {
                     rows[Self.prefix(of: event.kv.key, root: root), default: Row()].writes += 1
                 }
             }
