@@ -120,10 +120,10 @@ enum LineDiff {
 
     /// The longest sequence of lines that each text has once, and in the same order (patience sorting).
     private static func anchors(_ left: [Int], _ right: [Int]) -> [(old: Int, new: Int)] {
-        func uniquePlaces(_ lines: [Int]) -> [Int: Int] {
+        func uniqueIndices(_ lines: [Int]) -> [Int: Int] {
             Dictionary(zip(lines, lines.indices)) { _, _ in -1 }.filter { $0.value >= 0 }
         }
-        let (inLeft, inRight) = (uniquePlaces(left), uniquePlaces(right))
+        let (inLeft, inRight) = (uniqueIndices(left), uniqueIndices(right))
         var pairs: [(old: Int, new: Int, previous: Int?)] = []
         // For each length, the pair that ends a sequence of this length earliest.
         var ends: [Int] = []

@@ -19,9 +19,9 @@ package struct YAMLDocument: Sendable {
     }
 
     /// The position of a value, and the places of its parts by their steps of a path: `.name` or `[0]`.
-    private struct Place {
+    private struct PositionTree {
         var position: Position
-        var parts: [String: Place] = [:]
+        var parts: [String: PositionTree] = [:]
     }
 
     package private(set) var value: JSONValue
@@ -29,25 +29,25 @@ package struct YAMLDocument: Sendable {
     package let repeatedKeys: [Failure]
     /// Set if the document, or an item of a list, has the fields of two objects.
     private(set) var missingSeparator: Failure?
-    private let place: Place
-    /// The number of lines before the part of the text that `place` describes.
+    private let positions: PositionTree
+    /// The number of lines before the part of the text that `positions` describes.
     private var linesBefore = 0
 
     /// The position of a field such as `spec.ports[0].name`, or of the nearest enclosing field that the text has.
     package func position(of field: String) -> Position {
-        var (place, rest) = (place, Array(("." + field).utf8)[...])
+        var (positions, rest) = (positions, Array(("." + field).utf8)[...])
         // A name can contain dots, so every end of a step is tried, the last one first.
         search: while !rest.isEmpty {
             for end in (rest.startIndex + 1...min(rest.endIndex, rest.startIndex + FieldPath.stepBytesMax)).reversed() {
                 guard end == rest.endIndex || ".[".utf8.contains(rest[end]),
-                    let part = place.parts[String(decoding: rest[..<end], as: UTF8.self)]
+                    let part = positions.parts[String(decoding: rest[..<end], as: UTF8.self)]
                 else { continue }
-                (place, rest) = (part, rest[end...])
+                (positions, rest) = (part, rest[end...])
                 continue search
             }
             break
         }
-        return Position(line: place.position.line + linesBefore, column: place.position.column)
+        return Position(line: positions.position.line + linesBefore, column: positions.position.column)
     }
 
     /// All documents of a text, without those that are empty. JSON objects at its beginning are read as JSON, which has
@@ -57,7 +57,7 @@ package struct YAMLDocument: Sendable {
         var (rest, lines) = (Array(text.utf8)[...], 0)
         while let object = firstObject(in: rest), let value = try? JSONValue(parsing: object, allowsRepeats: true) {
             lines += rest[..<object.startIndex].count { $0 == 0x0a }
-            let blank = YAMLDocument(value: .null, repeatedKeys: [], place: Place(position: .start))
+            let blank = YAMLDocument(value: .null, repeatedKeys: [], positions: PositionTree(position: .start))
             var document = (try? yaml(String(decoding: object, as: UTF8.self), linesBefore: lines))?.first ?? blank
             (document.value, document.linesBefore) = (value, lines)
             documents.append(document)
@@ -108,11 +108,11 @@ package struct YAMLDocument: Sendable {
         var documents: [YAMLDocument] = []
         for node in nodes where !node.isNull {
             var builder = Builder(linesBefore: linesBefore)
-            let (value, place) = try builder.read(node)
+            let (value, positions) = try builder.read(node)
             documents.append(
                 YAMLDocument(
                     value: value, repeatedKeys: builder.repeatedKeys, missingSeparator: builder.missingSeparator,
-                    place: place, linesBefore: linesBefore))
+                    positions: positions, linesBefore: linesBefore))
         }
         return documents
     }
@@ -127,15 +127,15 @@ package struct YAMLDocument: Sendable {
         /// The path of the current node.
         var steps: [String] = []
 
-        mutating func read(_ node: YAMLNode) throws(Failure) -> (value: JSONValue, place: Place) {
-            var place = Place(position: node.position)
-            if let scalar = node.scalar { return (try value(of: scalar, node), place) }
+        mutating func read(_ node: YAMLNode) throws(Failure) -> (value: JSONValue, positions: PositionTree) {
+            var positions = PositionTree(position: node.position)
+            if let scalar = node.scalar { return (try value(of: scalar, node), positions) }
             if let nodes = node.elements {
                 var elements: [JSONValue] = []
                 for (index, element) in nodes.enumerated() {
-                    elements.append(try read(element, "[\(index)]", at: element.position, into: &place))
+                    elements.append(try read(element, "[\(index)]", at: element.position, into: &positions))
                 }
-                return (.array(elements), place)
+                return (.array(elements), positions)
             }
             let entries: [YAMLNode.Member]
             do { entries = try node.members() ?? [] } catch { throw failure(error.position, error.message) }
@@ -148,9 +148,9 @@ package struct YAMLDocument: Sendable {
                     repeatedKeys.append(failure(entry.key.position, "is given twice; the later value counts"))
                     steps.removeLast()
                 }
-                members.append((entry.name, try read(entry.value, step, at: entry.key.position, into: &place)))
+                members.append((entry.name, try read(entry.value, step, at: entry.key.position, into: &positions)))
             }
-            return (.object(Dictionary(members: members)), place)
+            return (.object(Dictionary(members: members)), positions)
         }
 
         private mutating func noteSecondObject(in entries: [YAMLNode.Member]) {
@@ -165,12 +165,12 @@ package struct YAMLDocument: Sendable {
         }
 
         private mutating func read(
-            _ node: YAMLNode, _ step: String, at position: Position, into parent: inout Place
+            _ node: YAMLNode, _ step: String, at position: Position, into parent: inout PositionTree
         ) throws(Failure) -> JSONValue {
             steps.append(step)
             defer { steps.removeLast() }
             let part = try read(node)
-            parent.parts[step] = Place(position: position, parts: part.place.parts)
+            parent.parts[step] = PositionTree(position: position, parts: part.positions.parts)
             return part.value
         }
 
