@@ -144,11 +144,11 @@ public struct ObjectCollection<Codec: ObjectCodec>: Sendable {
     }
 
     func decode(_ key: String, _ value: [UInt8], _ revision: Int64) throws(ObjectStoreError) -> Object {
-        guard let place = store.layout.split(key, resource) else {
+        guard let location = store.layout.split(key, resource) else {
             throw ObjectStoreError(.undecodable, "the key is not one of \(resource.fullName)", key: key)
         }
         let identity = ObjectIdentity(
-            namespace: place.namespace, name: place.name, resourceVersion: ResourceVersion(rawValue: revision))
+            namespace: location.namespace, name: location.name, resourceVersion: ResourceVersion(rawValue: revision))
         do { return try codec.decode(value, at: identity) } catch {
             let reason = (error as? ObjectStoreError)?.message ?? "\(error)"
             throw ObjectStoreError(.undecodable, "the stored value cannot be decoded: \(reason)", key: key)

@@ -2,7 +2,7 @@ package import MartletPrimitives
 package import RemoteStore
 
 /// The place of an object, as its key tells it.
-package struct ObjectPlace {
+package struct ObjectLocation {
     package let resource: Resource
     let isCustom: Bool
     package let namespace: String?
@@ -30,7 +30,7 @@ package struct Registry {
     var systemNamespaceKey: Bytes { Bytes(utf8: namespaces + "kube-system") }
 
     /// Returns nil for a key of another form.
-    package func place(of key: Bytes) -> ObjectPlace? {
+    package func location(of key: Bytes) -> ObjectLocation? {
         guard key.array.starts(with: root.utf8) else { return nil }
         let parts = key.array.dropFirst(root.utf8.count)
             .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
@@ -44,19 +44,19 @@ package struct Registry {
         let known = KubernetesKinds.kind(path: path)?.resource
         let other = Resource(
             group: hasGroup ? parts[0] : "", name: parts[depth - 1], isNamespaced: names.count == 2, path: path)
-        return ObjectPlace(
+        return ObjectLocation(
             resource: known ?? other, isCustom: known == nil && hasGroup,
             namespace: names.count == 2 ? names.first : nil, name: name)
     }
 
     /// The keys of the namespace and of the definition, without which an object cannot exist.
-    func containers(of place: ObjectPlace?) -> [Bytes] {
-        guard let place else { return [] }
-        return [place.namespace.map { Bytes(utf8: namespaces + $0) }, definition(of: place)].compactMap { $0 }
+    func containers(of location: ObjectLocation?) -> [Bytes] {
+        guard let location else { return [] }
+        return [location.namespace.map { Bytes(utf8: namespaces + $0) }, definition(of: location)].compactMap { $0 }
     }
 
-    func definition(of place: ObjectPlace) -> Bytes? {
-        place.isCustom ? Bytes(utf8: definitions + place.resource.fullName) : nil
+    func definition(of location: ObjectLocation) -> Bytes? {
+        location.isCustom ? Bytes(utf8: definitions + location.resource.fullName) : nil
     }
 
     /// - Parameter fullName: `NAMESPACE/NAME`.
@@ -69,8 +69,9 @@ package struct Registry {
 
     /// Names a key for people: `deployments.apps shop/web`.
     package func title(of key: Bytes) -> String {
-        guard let place = place(of: key) else { return key.description }
-        if place.isNamespace { return "namespace \(place.name)" }
-        return place.isDefinition ? "definition \(place.name)" : "\(place.resource.fullName) \(place.fullName)"
+        guard let location = location(of: key) else { return key.description }
+        if location.isNamespace { return "namespace \(location.name)" }
+        return location.isDefinition
+            ? "definition \(location.name)" : "\(location.resource.fullName) \(location.fullName)"
     }
 }

@@ -10,7 +10,7 @@ package struct StoredObject {
     package let revision: Int64
     let createRevision: Int64
     let hasLease: Bool
-    let place: ObjectPlace?
+    let location: ObjectLocation?
     let form: StoredForm
     /// Nil if the value cannot be read, or if the key is not that of an object.
     let relations: ObjectRelations?
@@ -23,23 +23,23 @@ package struct StoredObject {
         revision = record.revision
         createRevision = record.createRevision
         hasLease = record.hasLease
-        place = registry.place(of: key)
+        location = registry.location(of: key)
         let bytes = record.value?.array ?? []
-        form = place == nil ? .plain : StoredForm(bytes)
-        relations = place == nil ? nil : ObjectRelations(bytes)
+        form = location == nil ? .plain : StoredForm(bytes)
+        relations = location == nil ? nil : ObjectRelations(bytes)
     }
 
     var isTerminating: Bool { relations?.isTerminating == true }
     /// True for an object whose value is encrypted or in an unknown format.
     var isOpaque: Bool { form != .plain }
-    var isVolume: Bool { place?.builtInName == "persistentvolumes" }
-    var isClaim: Bool { place?.builtInName == "persistentvolumeclaims" }
+    var isVolume: Bool { location?.builtInName == "persistentvolumes" }
+    var isClaim: Bool { location?.builtInName == "persistentvolumeclaims" }
     /// True for Helm's record of a release that it is removing, or has removed.
     var isUninstalled: Bool { relations?.helmStatus == "uninstalling" || relations?.helmStatus == "uninstalled" }
 
     /// True if a controller makes an equivalent object under the same name.
     var isMadeByControllers: Bool {
-        switch (place?.builtInName ?? "", place?.name ?? "") {
+        switch (location?.builtInName ?? "", location?.name ?? "") {
         case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): true
         case ("endpoints", _), ("ipaddresses", _), ("pods", _): true
         case ("replicasets", _), ("controllerrevisions", _): relations?.hasController == true
@@ -49,10 +49,10 @@ package struct StoredObject {
 
     /// The reason why this key never comes back; nil for most keys.
     var transience: Omission? {
-        if place?.builtInName == "events" { return .event }
-        if place?.builtInName == "leases" { return .lease }
+        if location?.builtInName == "events" { return .event }
+        if location?.builtInName == "leases" { return .lease }
         if hasLease { return .expires }
-        return place?.builtInName == "pods" && relations?.hasController == true ? .controlledPod : nil
+        return location?.builtInName == "pods" && relations?.hasController == true ? .controlledPod : nil
     }
 
     /// A hash of the UID, or of the whole value if that cannot be read.
@@ -68,7 +68,7 @@ package struct StoredObject {
 
     /// The key of the ServiceAccount, for a Secret with a token.
     func accountKey(in registry: Registry) -> Bytes? {
-        guard let name = relations?.account, let namespace = place?.namespace else { return nil }
+        guard let name = relations?.account, let namespace = location?.namespace else { return nil }
         return Bytes(utf8: registry.root + "serviceaccounts/\(namespace)/\(name)")
     }
 

@@ -27,7 +27,7 @@ extension UndeleteReport {
 
     /// Returns nothing if there are no objects.
     private static func note(_ text: String, _ objects: [StoredObject]) -> [String] {
-        objects.isEmpty ? [] : ["\(text): \(names(objects.map { $0.place?.fullName ?? "\($0.key)" }))."]
+        objects.isEmpty ? [] : ["\(text): \(names(objects.map { $0.location?.fullName ?? "\($0.key)" }))."]
     }
 
     private func notes(onVolumesIn written: [StoredObject]) -> [String] {
@@ -39,7 +39,7 @@ extension UndeleteReport {
     }
 
     private var notesOnReplacements: [String] {
-        let replaced = plan.objects(.replaced).filter { !$0.isMadeByControllers && $0.place?.isContainer != true }
+        let replaced = plan.objects(.replaced).filter { !$0.isMadeByControllers && $0.location?.isContainer != true }
         return replaced.filter(\.isClaim).map(note(onReplacedClaim:))
             + Self.note(
                 "To get a replaced object back, delete the present one with `kubectl delete --cascade=orphan`, and "
@@ -60,10 +60,10 @@ extension UndeleteReport {
         }
         steps += [
             "stop the pods of the present claim and what creates it (scale a StatefulSet to 0)",
-            "run `kubectl delete pvc \(claim.place?.name ?? "") -n \(claim.place?.namespace ?? "")`",
+            "run `kubectl delete pvc \(claim.location?.name ?? "") -n \(claim.location?.namespace ?? "")`",
             "and \(repetition)",
         ]
-        return "The claim \(claim.place?.fullName ?? "") is a new one, without the data of the deleted claim. "
+        return "The claim \(claim.location?.fullName ?? "") is a new one, without the data of the deleted claim. "
             + "To get the old one back: \(steps.joined(separator: "; "))."
     }
 
@@ -71,18 +71,18 @@ extension UndeleteReport {
         let active = written.filter { $0.relations?.isFinished != true && $0.relations?.isSuspended != true }
         return Self.note(
             "These Jobs had not finished in the source, and will run again",
-            active.filter { $0.place?.builtInName == "jobs" })
+            active.filter { $0.location?.builtInName == "jobs" })
             + Self.note(
                 "These CronJobs may at once start the last run that was due since the source's moment",
-                active.filter { $0.place?.builtInName == "cronjobs" })
+                active.filter { $0.location?.builtInName == "cronjobs" })
     }
 
     private func notes(onHelmIn written: [StoredObject]) -> [String] {
-        let records = written.filter { ReleaseRecord($0.place) != nil }
+        let records = written.filter { ReleaseRecord($0.location) != nil }
         var notes = Self.note(
             "Helm had begun to uninstall these releases, and the source has no earlier version. `helm rollback` makes "
                 + "them deployed", records.filter(\.isUninstalled))
-        let opaque = Set(records.filter(\.isOpaque).compactMap { ReleaseRecord($0.place)?.release }).sorted()
+        let opaque = Set(records.filter(\.isOpaque).compactMap { ReleaseRecord($0.location)?.release }).sorted()
         if !opaque.isEmpty {
             notes.append(
                 "Helm's records cannot be read here. If `helm status` shows a release as uninstalling, run "
@@ -90,10 +90,10 @@ extension UndeleteReport {
         }
         for record in plan.objects(.exists) where !record.isUninstalled && plan.live[record.key]?.isUninstalled == true
         {
-            guard let place = record.place, let release = ReleaseRecord(place)?.release else { continue }
+            guard let location = record.location, let release = ReleaseRecord(location)?.release else { continue }
             notes.append(
                 "Helm has kept its record of \(release), as uninstalled. Afterwards run `martletctl revert "
-                    + "\(place.resource.name) \(place.name) -n \(place.namespace ?? "")\(source.flags) "
+                    + "\(location.resource.name) \(location.name) -n \(location.namespace ?? "")\(source.flags) "
                     + "--to-revision \(source.revision) --yes`.")
         }
         return notes

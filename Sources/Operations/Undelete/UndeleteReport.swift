@@ -111,10 +111,10 @@ package struct UndeleteReport {
 
     private func text(of reason: Omission) -> String {
         func remedy(_ key: Bytes) -> String {
-            guard let place = registry.place(of: key) else { return "" }
-            let kind = place.isNamespace ? "--namespace" : place.isDefinition ? "crd" : "pvc"
+            guard let location = registry.location(of: key) else { return "" }
+            let kind = location.isNamespace ? "--namespace" : location.isDefinition ? "crd" : "pvc"
             return
-                "martletctl undelete \(kind) \(place.name)\(place.namespace.map { " -n " + $0 } ?? "")\(source.flags)"
+                "martletctl undelete \(kind) \(location.name)\(location.namespace.map { " -n " + $0 } ?? "")\(source.flags)"
         }
         switch reason {
         case .controlledPod: return "Pods that have a controller, which makes new ones."
@@ -129,16 +129,18 @@ package struct UndeleteReport {
             return "Objects of the missing \(registry.title(of: key)). Run `\(remedy(key))` first, then this command."
         case .containerIsTerminating(let key): return "Objects of the terminating \(registry.title(of: key))."
         case .addressIsTaken(let key):
-            return "A Service whose address \(registry.place(of: key)?.name ?? "") is in use. Create it with kubectl."
+            return
+                "A Service whose address \(registry.location(of: key)?.name ?? "") is in use. Create it with kubectl."
         case .addressIsInUse(let address, let holder):
             return
                 "Its \(address) is in use by \(registry.title(of: holder)). Free it, or create the object with kubectl."
         case .volumeIsGone(let key):
-            return "A claim whose volume \(registry.place(of: key)?.name ?? "") is missing, and cannot come back from "
+            return
+                "A claim whose volume \(registry.location(of: key)?.name ?? "") is missing, and cannot come back from "
                 + "this moment. The claim would be lost."
         case .volumeIsTaken(let key):
             return
-                "A claim whose volume \(registry.place(of: key)?.name ?? "") is terminating, or belongs to another claim."
+                "A claim whose volume \(registry.location(of: key)?.name ?? "") is terminating, or belongs to another claim."
         case .claimIsGone(let key):
             let isAdvised = !key.isEmpty && [nil, .leftOut(.terminating)].contains(plan.fate(of: key))
             return "A volume whose claim is gone or was replaced. Kubernetes would release it."

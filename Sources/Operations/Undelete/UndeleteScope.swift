@@ -7,7 +7,7 @@ package struct UndeleteScope {
     let key: Bytes
     let isPrefix: Bool
     /// The place of the key; for a prefix, that of an object whose key begins with it.
-    private let place: ObjectPlace?
+    private let location: ObjectLocation?
     /// Limits the prefix of all objects to those of one deletion.
     private(set) var deletion: Deletion?
     private var members: Set<Bytes> = []
@@ -16,7 +16,7 @@ package struct UndeleteScope {
         self.registry = registry
         self.key = key
         self.isPrefix = isPrefix
-        place = registry.place(of: isPrefix ? Bytes(key.array + "*".utf8) : key)
+        location = registry.location(of: isPrefix ? Bytes(key.array + "*".utf8) : key)
     }
 
     init(_ deletion: Deletion, in registry: Registry) {
@@ -27,16 +27,18 @@ package struct UndeleteScope {
 
     var title: String { deletion?.summary ?? (isPrefix ? "keys under \(key)" : registry.title(of: key)) }
 
-    var isNamespace: Bool { isContainer && place?.isNamespace == true }
+    var isNamespace: Bool { isContainer && location?.isNamespace == true }
 
     /// True for a namespace or a definition.
-    var isContainer: Bool { !isPrefix && (place?.isNamespace == true || place?.isDefinition == true) }
+    var isContainer: Bool { !isPrefix && (location?.isNamespace == true || location?.isDefinition == true) }
 
     /// The namespace that is named, or that all keys of the scope lie in.
-    package var namespace: String? { isContainer && place?.isNamespace == true ? place?.name : place?.namespace }
+    package var namespace: String? {
+        isContainer && location?.isNamespace == true ? location?.name : location?.namespace
+    }
 
     /// The namespace and the definition that all keys of the scope lie in.
-    var containers: [Bytes] { registry.containers(of: place) }
+    var containers: [Bytes] { registry.containers(of: location) }
 
     /// The prefix of all keys that may matter: owners and dependents can be of any kind.
     var area: Bytes { isInRegistry ? Bytes(utf8: registry.root) : key }
@@ -59,13 +61,13 @@ package struct UndeleteScope {
     }
 
     /// True also for the objects of a namespace or a definition.
-    func contains(_ other: Bytes, at place: ObjectPlace?) -> Bool {
-        names(other) || isContainer && registry.containers(of: place).contains(key)
+    func contains(_ other: Bytes, at location: ObjectLocation?) -> Bool {
+        names(other) || isContainer && registry.containers(of: location).contains(key)
     }
 
     /// False for the objects of other namespaces, which can be neither owners nor dependents.
     func concerns(_ other: Bytes) -> Bool {
-        guard let namespace, let others = registry.place(of: other)?.namespace else { return true }
+        guard let namespace, let others = registry.location(of: other)?.namespace else { return true }
         return others == namespace
     }
 

@@ -7,7 +7,7 @@ extension Undeletion {
     /// - Parameter ifRevision: The mod revision that the user has seen; nil for any.
     package func planRevert(of key: Bytes, ifRevision: Int64?) async throws -> (RevertPlan, SourceState) {
         let title = registry.title(of: key)
-        let guarded = registry.containers(of: registry.place(of: key)) + [key]
+        let guarded = registry.containers(of: registry.location(of: key)) + [key]
         let live = try await target.read(guarded + [registry.systemNamespaceKey])
         guard let current = live[key] else {
             throw UndeleteError.failure("\(title) does not exist: `martletctl undelete` brings back a deleted object")

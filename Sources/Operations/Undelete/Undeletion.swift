@@ -156,7 +156,7 @@ package struct Undeletion {
     ) async throws -> UndeleteReport {
         var objects = found
         for (index, object) in found.enumerated()
-        where object.isUninstalled && !object.isInTarget && scope.contains(object.key, at: object.place) {
+        where object.isUninstalled && !object.isInTarget && scope.contains(object.key, at: object.location) {
             objects[index] = await beforeUninstall(object, through: revision)
         }
         let selection = UndeleteSelection(scope, objects: objects)

@@ -220,7 +220,7 @@ import Testing
         func isInDoubt(_ path: String, _ value: Bytes, live: [StoredObject]) -> Bool {
             var readability = Readability(of: [Samples.object(path, value)], in: Samples.registry)
             for path in readability.paths {
-                for object in live where object.place?.resource.path == path && readability.wantsMore(of: path) {
+                for object in live where object.location?.resource.path == path && readability.wantsMore(of: path) {
                     readability.add(object)
                 }
             }

@@ -10,22 +10,23 @@ extension ApplyPlan {
             let resource = definition.kind.resource
             // A definition that claims the place of a built-in kind must not rearrange its objects.
             guard resource.group.contains("."), KubernetesKinds.kind(path: resource.path) == nil else { continue }
-            for place in try await store.misplacedObjects(of: definition.kind) where !handled.contains(place.key) {
-                guard let live = try await store.storage.get(place.key).record,
+            for location in try await store.misplacedObjects(of: definition.kind) where !handled.contains(location.key)
+            {
+                guard let live = try await store.storage.get(location.key).record,
                     live.object?.kind == definition.kind.name
                 else { continue }
-                let namespace = resource.isNamespaced ? place.namespace ?? options.namespace ?? "default" : nil
-                let key = try store.key(resource, namespace: namespace, name: place.name)
+                let namespace = resource.isNamespaced ? location.namespace ?? options.namespace ?? "default" : nil
+                let key = try store.key(resource, namespace: namespace, name: location.name)
                 let isTaken = try await store.storage.get(key).record != nil
                 if isTaken || handled.contains(key) {
                     let rival = steps.first { $0.change.key == key }?.change.previousKey
                     refuseMove(of: live, to: key, rival: rival ?? key)
                     continue
                 }
-                handled.formUnion([key, place.key])
+                handled.formUnion([key, location.key])
                 let change = ObjectChange(
                     action: .moved, kind: definition.kind.name, resource: resource, namespace: namespace,
-                    name: place.name, key: key, previousKey: place.key)
+                    name: location.name, key: key, previousKey: location.key)
                 if let move = Self.move(live, change) { steps.append(move) }
             }
             if step.live?.object.flatMap(KindDefinition.init)?.versions != definition.versions {

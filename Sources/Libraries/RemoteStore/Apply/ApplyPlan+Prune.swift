@@ -78,10 +78,11 @@ extension ApplyPlan {
         guard let selector = options.prune?.selector, let header = ObjectHeader(record.value),
             selector.matches(header.labels), options.namespace == nil || options.namespace == header.namespace,
             LastApplied.isRecorded(in: header),
-            let place = ObjectPlacement(key: record.key, header: header, root: store.root)
+            let location = ObjectPlacement(key: record.key, header: header, root: store.root)
         else { return nil }
         let change = ObjectChange(
-            action: .pruned, kind: header.kind, resource: place.resource, namespace: place.namespace, name: place.name,
+            action: .pruned, kind: header.kind, resource: location.resource, namespace: location.namespace,
+            name: location.name,
             key: record.key, previousKey: nil)
         return Step(change: change, index: nil, live: record, value: nil)
     }

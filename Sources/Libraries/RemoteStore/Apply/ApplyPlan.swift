@@ -80,9 +80,10 @@ struct ApplyPlan: Sendable {
             seen[Array(key.utf8)] = index
             var live = try await store.storage.get(key).record
             if batch.kind.source == .defined {
-                for place in try await misplaced.find(batch.kind, name: object.name, namespace: object.namespace)
-                where moving.insert(place.key).inserted {
-                    guard let record = try await store.storage.get(place.key).record, record.object?.kind == object.kind
+                for location in try await misplaced.find(batch.kind, name: object.name, namespace: object.namespace)
+                where moving.insert(location.key).inserted {
+                    guard let record = try await store.storage.get(location.key).record,
+                        record.object?.kind == object.kind
                     else { continue }
                     if let live { refuseMove(of: record, to: key, rival: live.key) } else { live = record }
                 }

@@ -42,14 +42,14 @@ extension KindResolver {
             return Self.remark(on: definition, apiVersion: apiVersion)
         }
         let scope = kind.resource.isNamespaced ? "namespaced" : "cluster-scoped"
-        let place =
+        let location =
             kind.source == .guessed
             ? "its scope and plural are guessed (\(scope), \(kind.resource.name))"
             : "it is stored as \(kind.resource.fullName) (\(scope))"
         let outlook = group.contains(".") ? " without one" : ""
         return .warning(
             "kind",
-            "\(kind.name) of \(apiVersion) is not built in and has no definition, so \(place). An API server will "
+            "\(kind.name) of \(apiVersion) is not built in and has no definition, so \(location). An API server will "
                 + "not serve it\(outlook)\(hint.map { ". Kubernetes' own " + $0 } ?? "")")
     }
 

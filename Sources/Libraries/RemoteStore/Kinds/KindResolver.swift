@@ -75,8 +75,8 @@ package struct KindResolver: Sendable {
         if let definition = definitions["\(group)/\(name)"] { return definition.kind }
         if let override { return ObjectKind(name: name, resource: override, source: .given) }
         let guess = Resource(apiVersion: object.apiVersion, kind: name)
-        let places = stored.filter { $0.name == name && $0.resource.group == group }
-        if let place = places.first, !places.contains(where: { $0.resource == guess }) { return place }
+        let locations = stored.filter { $0.name == name && $0.resource.group == group }
+        if let location = locations.first, !locations.contains(where: { $0.resource == guess }) { return location }
         return ObjectKind(name: name, resource: guess, source: .guessed)
     }
 

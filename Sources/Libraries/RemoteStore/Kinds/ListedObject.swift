@@ -39,10 +39,10 @@ extension ObjectStore {
             }
             token = page.continueToken
         } while token != nil
-        for place in try await misplacedObjects(of: kind) {
-            let isListed = namespace == nil && place.resource.path == kind.resource.path
-            guard !isListed, namespace == nil || place.namespace == nil || place.namespace == namespace,
-                let listed = try await listed(place), isIncluded(listed.object)
+        for location in try await misplacedObjects(of: kind) {
+            let isListed = namespace == nil && location.resource.path == kind.resource.path
+            guard !isListed, namespace == nil || location.namespace == nil || location.namespace == namespace,
+                let listed = try await listed(location), isIncluded(listed.object)
             else { continue }
             found.append(listed)
         }
@@ -64,8 +64,8 @@ extension ObjectStore {
                 found.append(ListedObject(object: object, resource: kind.resource, wrongKey: nil))
             } catch {
                 guard error.code == .notFound,
-                    let place = try await misplaced.only(kind, name: name, namespace: own ?? namespace),
-                    let listed = try await listed(place)
+                    let location = try await misplaced.only(kind, name: name, namespace: own ?? namespace),
+                    let listed = try await listed(location)
                 else { throw error }
                 found.append(listed)
             }
@@ -73,9 +73,9 @@ extension ObjectStore {
         return found
     }
 
-    private func listed(_ place: ObjectPlacement) async throws(ObjectStoreError) -> ListedObject? {
-        guard let record = try await storage.get(place.key).record else { return nil }
-        let object = try objects(place.resource, codec: OpaqueCodec()).decode(record)
-        return ListedObject(object: object, resource: place.resource, wrongKey: place.key)
+    private func listed(_ location: ObjectPlacement) async throws(ObjectStoreError) -> ListedObject? {
+        guard let record = try await storage.get(location.key).record else { return nil }
+        let object = try objects(location.resource, codec: OpaqueCodec()).decode(record)
+        return ListedObject(object: object, resource: location.resource, wrongKey: location.key)
     }
 }

@@ -74,7 +74,7 @@ extension ObjectStore {
     func misplacedObjects(of kind: ObjectKind) async throws(ObjectStoreError) -> [ObjectPlacement] {
         guard kind.source != .given, kind.source != .guessed else { return [] }
         var found: [ObjectPlacement] = []
-        func place(_ key: String, in resource: Resource) -> ObjectPlacement? {
+        func location(_ key: String, in resource: Resource) -> ObjectPlacement? {
             guard let (namespace, name) = layout.split(key, resource), !name.utf8.contains(UInt8(ascii: "/")) else {
                 return nil
             }
@@ -85,16 +85,17 @@ extension ObjectStore {
             // A guess always has a namespace, so the many objects of such built-in kinds need no search.
             if kind.source != .builtIn || !kind.resource.isNamespaced {
                 try await storage.forEach(root + kind.resource.path + "/", keysOnly: true) { record in
-                    guard let place = place(record.key, in: kind.resource), place.resource != kind.resource else {
+                    guard let location = location(record.key, in: kind.resource), location.resource != kind.resource
+                    else {
                         return
                     }
-                    found.append(place)
+                    found.append(location)
                 }
             }
             for resource in try await guessedResources(of: kind) {
                 try await storage.forEach(root + resource.path + "/") { record in
                     guard ObjectHeader(record.value)?.kind.lowercased() == kind.name.lowercased() else { return }
-                    if let place = place(record.key, in: resource) { found.append(place) }
+                    if let location = location(record.key, in: resource) { found.append(location) }
                 }
             }
         } catch {
@@ -147,11 +148,11 @@ package struct MisplacedObjects {
     package mutating func only(
         _ kind: ObjectKind, name: String, namespace: String?
     ) async throws(ObjectStoreError) -> ObjectPlacement? {
-        var places = try await find(kind, name: name, namespace: namespace)
+        var locations = try await find(kind, name: name, namespace: namespace)
         // A namespace that the user names tells apart the objects of a kind that should have none.
-        if namespace != nil { places.removeAll { $0.namespace != nil && $0.namespace != namespace } }
-        guard places.count > 1 else { return places.first }
-        let keys = places.map(\.key).joined(separator: ", ")
+        if namespace != nil { locations.removeAll { $0.namespace != nil && $0.namespace != namespace } }
+        guard locations.count > 1 else { return locations.first }
+        let keys = locations.map(\.key).joined(separator: ", ")
         throw .invalid("several misplaced objects are named \(name) (\(keys)): add their namespace or their group")
     }
 }

@@ -91,25 +91,26 @@ package struct Deletion {
     }
 
     private static func summary(of group: DeletionGrouping.Group, _ causes: DeletionCauses) -> String {
-        func places(_ indices: [Int]) -> [ObjectPlace] { indices.compactMap { causes.places[$0] } }
+        func locations(_ indices: [Int]) -> [ObjectLocation] { indices.compactMap { causes.locations[$0] } }
         let shown = group.members.filter {
             !causes.contained.contains($0) && (causes.endings[$0].service == nil || causes.roots[$0] == $0)
         }
-        let releases = places(shown.filter(causes.uninstalls.contains)).compactMap { ReleaseRecord($0)?.release }
-        var rest = places(shown).filter { releases.isEmpty || ReleaseRecord($0) == nil }
+        let releases = locations(shown.filter(causes.uninstalls.contains)).compactMap { ReleaseRecord($0)?.release }
+        var rest = locations(shown).filter { releases.isEmpty || ReleaseRecord($0) == nil }
         var parts = named(releases, "Helm release")
         parts += named(rest.filter(\.isNamespace).map(\.name), "namespace")
         parts += named(rest.filter(\.isDefinition).map(\.name), "definition")
         rest.removeAll(where: \.isContainer)
         // Definitions alone do not tell which installation went. A workload's name does.
-        let roots = places(group.roots).filter { !$0.isContainer }
+        let roots = locations(group.roots).filter { !$0.isContainer }
         let workloads = roots.filter(PendingFinalizers.isWorkload)
-        let hasTitle = !releases.isEmpty || places(shown).contains(where: \.isNamespace)
+        let hasTitle = !releases.isEmpty || locations(shown).contains(where: \.isNamespace)
         if parts.isEmpty || !hasTitle && !workloads.isEmpty {
             let candidates = workloads + roots.filter { !PendingFinalizers.isWorkload($0) }
             let first = candidates.prefix(parts.isEmpty ? 2 : 1)
             parts += first.map { "\($0.kindName) \($0.fullName)" }
-            rest.removeAll { place in first.contains { $0.resource == place.resource && $0.fullName == place.fullName }
+            rest.removeAll { location in
+                first.contains { $0.resource == location.resource && $0.fullName == location.fullName }
             }
             let kinds = Set(rest.map(\.pluralKind)).sorted()
             if group.roots.count == 1, !kinds.isEmpty {
@@ -157,7 +158,7 @@ struct DeletionList {
     }
 }
 
-extension ObjectPlace {
+extension ObjectLocation {
     private var kind: String? { isCustom ? nil : KubernetesKinds.kind(path: resource.path)?.kind }
 
     /// A word that `undelete` takes for the kind.

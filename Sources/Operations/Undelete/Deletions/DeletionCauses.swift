@@ -5,7 +5,7 @@ import RemoteStore
 struct DeletionCauses {
     /// In the order of their beginnings.
     let endings: [ObjectLife]
-    let places: [ObjectPlace?]
+    let locations: [ObjectLocation?]
     /// For each ending: the one that it follows from in the end, or itself.
     private(set) var roots: [Int] = []
     /// The newest records of the releases that `helm uninstall` removed. Such an ending spans the whole command.
@@ -23,11 +23,11 @@ struct DeletionCauses {
         registry = log.registry
         superseded = log.supersededRecords
         endings = Self.withOpaqueUninstalls(log)
-        places = endings.map { log.registry.place(of: $0.id.key) }
+        locations = endings.map { log.registry.location(of: $0.id.key) }
         for (index, ending) in endings.enumerated() {
             byKey[ending.id.key, default: []].append(index)
             if let uid = ending.uid { byUID[uid, default: []].append(index) }
-            guard let record = ReleaseRecord(places[index]), ending.start.revision != ending.finished?.revision
+            guard let record = ReleaseRecord(locations[index]), ending.start.revision != ending.finished?.revision
             else { continue }
             uninstalls.insert(index)
             uninstallsByRelease[record.release.hashValue, default: []].append(index)
@@ -47,13 +47,13 @@ struct DeletionCauses {
     /// The `helm uninstall` that was removing the release of an object or of an older record.
     func uninstall(of index: Int) -> Int? {
         guard !uninstalls.contains(index),
-            let release = endings[index].release ?? ReleaseRecord(places[index])?.release.hashValue
+            let release = endings[index].release ?? ReleaseRecord(locations[index])?.release.hashValue
         else { return nil }
         return uninstallsByRelease[release]?.last { endings[$0].isEnding(at: endings[index].start.revision) }
     }
 
     private func container(of index: Int) -> Int? {
-        registry.containers(of: places[index]).flatMap { byKey[$0] ?? [] }
+        registry.containers(of: locations[index]).flatMap { byKey[$0] ?? [] }
             .filter { endings[$0].isEnding(at: endings[index].start.revision) }.min()
     }
 
@@ -81,7 +81,7 @@ struct DeletionCauses {
         var endings = log.endings
         for (index, ending) in endings.enumerated() where ending.isSeen && !log.supersededRecords.contains(ending.id) {
             guard let all = log.opaqueRecordChanges[ending.id],
-                let release = ReleaseRecord(log.registry.place(of: ending.id.key))?.release.hashValue
+                let release = ReleaseRecord(log.registry.location(of: ending.id.key))?.release.hashValue
             else { continue }
             let objects = endings.filter { $0.release == release && $0.start.revision < ending.start.revision }
             let last = objects.last?.start.revision ?? 0
@@ -104,7 +104,7 @@ struct DeletionCauses {
     }
 
     private static func isInEndingNamespace(_ ending: ObjectLife, _ registry: Registry, _ all: [ObjectLife]) -> Bool {
-        let containers = registry.containers(of: registry.place(of: ending.id.key))
+        let containers = registry.containers(of: registry.location(of: ending.id.key))
         return all.contains { containers.contains($0.id.key) && $0.isEnding(at: ending.start.revision) }
     }
 }

@@ -41,7 +41,7 @@ struct DeletionGrouping {
             }
             guard let group = groupOfRoot[causes.roots[index]] else { continue }
             groups[group].members.append(index)
-            let isLate = timeline.isPause(from: groups[group].latest, to: ending.start, beside: causes.places[index])
+            let isLate = timeline.isPause(from: groups[group].latest, to: ending.start, beside: causes.locations[index])
             if causes.uninstall(of: index) != nil || !isLate { groups[group].latest = ending.start }
         }
     }
@@ -59,12 +59,12 @@ struct DeletionGrouping {
             candidates.last { groups[$0].began.revision == ending.start.revision }
             ?? candidates.first { belongs(index, to: groups[$0]) }
         if found == nil { groups.append(Group(began: ending.start, latest: ending.start)) }
-        let place = found ?? groups.count - 1
-        groups[place].roots.append(index)
-        groups[place].latest = ending.start
-        if let end = ending.finished, end.revision > ending.start.revision { groups[place].lateEnds.append(end) }
-        if let application = ending.application { groups[place].applications.insert(application) }
-        return place
+        let location = found ?? groups.count - 1
+        groups[location].roots.append(index)
+        groups[location].latest = ending.start
+        if let end = ending.finished, end.revision > ending.start.revision { groups[location].lateEnds.append(end) }
+        if let application = ending.application { groups[location].applications.insert(application) }
+        return location
     }
 
     private func belongs(_ index: Int, to group: Group) -> Bool {
@@ -74,12 +74,12 @@ struct DeletionGrouping {
         guard ending.isSeen, ending.id.createRevision < group.began.revision else { return false }
         let isRelated = ending.application.map(group.applications.contains) ?? false
         let follows = !timeline.isPause(
-            from: group.latest, to: ending.start, beside: isRelated ? nil : causes.places[index])
+            from: group.latest, to: ending.start, beside: isRelated ? nil : causes.locations[index])
         if causes.uninstalls.contains(index) {
             // The mark is the first thing that Helm does, unless an operator runs Helm for an object that is being deleted.
             return follows
                 && group.roots.contains {
-                    causes.places[$0]?.isCustom == true && causes.endings[$0].isEnding(at: revision)
+                    causes.locations[$0]?.isCustom == true && causes.endings[$0].isEnding(at: revision)
                 }
         }
         if causes.uninstalls.contains(group.roots[0]) {
@@ -87,16 +87,16 @@ struct DeletionGrouping {
             let isRunning = causes.endings[record].isEnding(at: revision)
             // An encrypted object does not show its release or its owner.
             if ending.isOpaque {
-                return follows || isRunning && causes.places[index]?.namespace == causes.places[record]?.namespace
+                return follows || isRunning && causes.locations[index]?.namespace == causes.locations[record]?.namespace
             }
             let hasGoneOn =
-                group.roots.count > 1 && causes.places[group.roots[group.roots.count - 1]]?.isContainer == true
+                group.roots.count > 1 && causes.locations[group.roots[group.roots.count - 1]]?.isContainer == true
             return follows && ending.release == nil
-                && (isRunning || hasGoneOn || causes.places[index]?.isContainer == true)
+                && (isRunning || hasGoneOn || causes.locations[index]?.isContainer == true)
         }
         // Without any clock, a change of the object is the only sign that it was still wanted.
         if ending.start.seconds == nil, !timeline.hasClock, ending.lastChange > group.began.revision, !isRelated,
-            causes.places[index]?.builtInName != "persistentvolumes"
+            causes.locations[index]?.builtInName != "persistentvolumes"
         {
             return false
         }

@@ -46,14 +46,14 @@ struct DeletionLog {
     }
 
     mutating func add(_ record: KeyRecord) {
-        guard let place = registry.place(of: record.key), place.builtInName != "events" else { return }
-        if place.builtInName == "leases" { return timeline.addLease(record) }
+        guard let location = registry.location(of: record.key), location.builtInName != "events" else { return }
+        if location.builtInName == "leases" { return timeline.addLease(record) }
         var now = Moment(revision: record.revision, seconds: record.seconds)
         guard record.value != nil else {
             guard var life = open.removeValue(forKey: record.key) else { return }
             life.began = life.began ?? now
             life.finished = life.finished ?? now
-            if let release = ReleaseRecord(place)?.release, newestRecords[release]?.id == life.id {
+            if let release = ReleaseRecord(location)?.release, newestRecords[release]?.id == life.id {
                 newestRecords[release] = nil
             }
             return close(life)
@@ -64,7 +64,7 @@ struct DeletionLog {
         let known = open.removeValue(forKey: record.key)
         guard object.transience == nil else { return }
         var life = known ?? ObjectLife(.init(key: record.key, createRevision: record.createRevision))
-        life.update(object, at: place)
+        life.update(object, at: location)
         if object.isTerminating || object.isUninstalled {
             now.stamp = object.relations?.deletionSeconds
             life.began = life.began ?? now
@@ -79,7 +79,7 @@ struct DeletionLog {
             life.lastChange = record.revision
         }
         open[record.key] = life
-        if let release = ReleaseRecord(place) { note(release, life, at: now) }
+        if let release = ReleaseRecord(location) { note(release, life, at: now) }
         if record.revision == record.createRevision { noteCreation(of: object, life, isNew: isNew) }
     }
 
@@ -135,8 +135,8 @@ struct DeletionLog {
             uninstallHooks.append(object.revision)
         }
         guard isNew, !life.isRoutine, !life.isOpaque, life.holders.isEmpty,
-            !Self.madeByControllers.contains(object.place?.builtInName ?? "")
+            !Self.madeByControllers.contains(object.location?.builtInName ?? "")
         else { return }
-        timeline.addCreation(at: object.revision, in: object.place?.namespace)
+        timeline.addCreation(at: object.revision, in: object.location?.namespace)
     }
 }

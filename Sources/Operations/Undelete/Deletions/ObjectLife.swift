@@ -52,13 +52,13 @@ struct ObjectLife {
     func isEnding(at revision: Int64) -> Bool { start.revision <= revision && revision <= finished?.revision ?? .max }
 
     /// Takes the traits of the newest version.
-    mutating func update(_ object: StoredObject, at place: ObjectPlace) {
+    mutating func update(_ object: StoredObject, at location: ObjectLocation) {
         isOpaque = object.isOpaque
         identity = object.isMadeByControllers ? nil : object.identity
-        isRoutine = Self.records.contains(place.builtInName)
+        isRoutine = Self.records.contains(location.builtInName)
         // `martletctl setup` tests k3s with such an object.
-        if place.builtInName == "configmaps", place.name.hasPrefix("martlet-check-") { isRoutine = true }
-        if place.builtInName == "endpoints" { service = place.fullName }
+        if location.builtInName == "configmaps", location.name.hasPrefix("martlet-check-") { isRoutine = true }
+        if location.builtInName == "endpoints" { service = location.fullName }
         guard let relations = object.relations else { return }
         uid = relations.uid.hashValue
         holders = relations.ownerUIDs.map(\.hashValue)
@@ -66,7 +66,7 @@ struct ObjectLife {
         service = relations.service ?? service
         application = (relations.helmRelease ?? relations.application)?.hashValue
         release = relations.helmRelease?.hashValue
-        let isDisposable = place.isCustom || Self.disposableDependents.contains(place.builtInName)
+        let isDisposable = location.isCustom || Self.disposableDependents.contains(location.builtInName)
         if relations.hasController && isDisposable { isRoutine = true }
         if relations.ownerKinds.contains(where: { $0 == "Pod" || $0 == "Job" }) { isRoutine = true }
         if relations.isDisposable || relations.helmHook != nil { isRoutine = true }
@@ -81,11 +81,11 @@ struct ReleaseRecord {
     let release: String
     let version: Int
 
-    init?(_ place: ObjectPlace?) {
-        guard let place, let namespace = place.namespace, place.name.hasPrefix(Self.namePrefix),
-            ["secrets", "configmaps"].contains(place.builtInName)
+    init?(_ location: ObjectLocation?) {
+        guard let location, let namespace = location.namespace, location.name.hasPrefix(Self.namePrefix),
+            ["secrets", "configmaps"].contains(location.builtInName)
         else { return nil }
-        let rest = place.name.dropFirst(Self.namePrefix.count)
+        let rest = location.name.dropFirst(Self.namePrefix.count)
         guard let dot = rest.lastIndex(of: "."), let version = Int(rest[dot...].dropFirst(2)) else { return nil }
         self.release = "\(namespace)/\(rest[..<dot])"
         self.version = version

@@ -58,14 +58,14 @@ struct Timeline {
 
     /// - Parameter place: That of the object that went later. Without any clock, a creation in its namespace counts as a
     ///   pause. Nil if the deleted objects belong to one application, because only time separates those.
-    func isPause(from earlier: Moment, to later: Moment, beside place: ObjectPlace? = nil) -> Bool {
+    func isPause(from earlier: Moment, to later: Moment, beside location: ObjectLocation? = nil) -> Bool {
         guard earlier.revision < later.revision else { return false }
         if let first = earlier.seconds, let second = later.seconds {
             return abs(second - first) >= Self.pauseSeconds
         }
         if let first = earlier.stamp, let second = later.stamp, abs(second - first) >= Self.pauseSeconds { return true }
         guard hasClock else {
-            let near = place.flatMap { creations[$0.namespace] } ?? []
+            let near = location.flatMap { creations[$0.namespace] } ?? []
             let next = near.dropFirst(Self.count(of: near) { $0 <= earlier.revision }).first
             return next ?? .max < later.revision || later.revision - earlier.revision > Self.pauseRevisions
         }

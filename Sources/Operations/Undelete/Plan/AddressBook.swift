@@ -31,7 +31,7 @@ struct AddressBook {
     /// The prefixes of the target's objects that may have an address of these.
     static func prefixes(for objects: [StoredObject], in registry: Registry) -> [Bytes] {
         let paths = objects.filter { !names(of: $0).isEmpty || $0.relations?.podRanges.isEmpty == false }
-            .compactMap { $0.place?.resource.path }
+            .compactMap { $0.location?.resource.path }
         return Set(paths).sorted().map { Bytes(utf8: registry.root + $0 + "/") }
     }
 

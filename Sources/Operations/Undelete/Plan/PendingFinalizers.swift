@@ -19,7 +19,7 @@ struct PendingFinalizers {
     }
 
     /// True for an object that makes pods run.
-    static func isWorkload(_ place: ObjectPlace?) -> Bool { workloads.contains(place?.builtInName ?? "") }
+    static func isWorkload(_ location: ObjectLocation?) -> Bool { workloads.contains(location?.builtInName ?? "") }
 
     /// Kubernetes' own finalizers protect data or free resources, and their controllers never go with an accident.
     static func isOfKubernetes(_ finalizer: String) -> Bool {
@@ -34,7 +34,7 @@ struct PendingFinalizers {
     func refusal(of plan: UndeletePlan, precaution: String) -> UndeleteError? {
         // A namespace that holds a waiting object never ends by itself, so its workloads count too.
         let held = plan.omissions.filter { if case .containerIsTerminating = $0.reason { true } else { false } }
-        let woken = (plan.objects(.comesBack) + held.flatMap(\.objects)).filter { Self.isWorkload($0.place) }
+        let woken = (plan.objects(.comesBack) + held.flatMap(\.objects)).filter { Self.isWorkload($0.location) }
         guard !woken.isEmpty, let first = objects.first else { return nil }
         let registry = plan.selection.scope.registry
         let others = objects.count > 1 ? ", and \(objects.count - 1) more wait likewise" : ""
@@ -58,8 +58,8 @@ struct PendingFinalizers {
             return [["op": "test", "path": path, "value": .string(name)], ["op": "remove", "path": path]]
         }
         let patch = String(decoding: JSONValue.array(operations).bytes, as: UTF8.self)
-        let namespace = object.place?.namespace.map { ["-n", $0] } ?? []
-        let words = [object.place?.resource.fullName ?? "", object.place?.name ?? ""] + namespace
+        let namespace = object.location?.namespace.map { ["-n", $0] } ?? []
+        let words = [object.location?.resource.fullName ?? "", object.location?.name ?? ""] + namespace
         return "kubectl patch \(words.map(shellWord).joined(separator: " ")) --type=json -p \(shellWord(patch))"
     }
 }

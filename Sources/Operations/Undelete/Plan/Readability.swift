@@ -13,7 +13,7 @@ struct Readability {
 
         init(_ object: StoredObject) {
             form = object.form
-            apiVersion = object.place?.isCustom == true ? "" : object.relations?.apiVersion ?? ""
+            apiVersion = object.location?.isCustom == true ? "" : object.relations?.apiVersion ?? ""
         }
 
         var description: String { apiVersion.isEmpty ? "\(form)" : "stored as plain \(apiVersion)" }
@@ -32,7 +32,7 @@ struct Readability {
         self.registry = registry
         self.objects = objects
         for object in objects {
-            if let path = object.place?.resource.path { needed[path, default: []].insert(Format(object)) }
+            if let path = object.location?.resource.path { needed[path, default: []].insert(Format(object)) }
         }
     }
 
@@ -48,7 +48,7 @@ struct Readability {
 
     /// Adds an object of the target.
     mutating func add(_ object: StoredObject) {
-        if let path = object.place?.resource.path { seen[path, default: []].insert(Format(object)) }
+        if let path = object.location?.resource.path { seen[path, default: []].insert(Format(object)) }
     }
 
     /// The objects that the API server may be unable to read, each with the reason.
@@ -56,18 +56,19 @@ struct Readability {
     /// - Parameter live: Has the target's definitions.
     func doubts(live: [Bytes: StoredObject], fault: Undeletion.Fault?) -> [(key: Bytes, reason: String)] {
         objects.compactMap { object in
-            guard let place = object.place else { return nil }
-            if let value = object.value, let reason = fault?(value.array, place.resource) {
+            guard let location = object.location else { return nil }
+            if let value = object.value, let reason = fault?(value.array, location.resource) {
                 return (object.key, reason)
             }
-            guard isProven(Format(object), place.resource.path) else {
+            guard isProven(Format(object), location.resource.path) else {
                 let format = Format(object)
                 let lacksVersion =
-                    format.apiVersion.isEmpty && seen[place.resource.path]?.contains { $0.form == format.form } == true
+                    format.apiVersion.isEmpty
+                    && seen[location.resource.path]?.contains { $0.form == format.form } == true
                 let trait = lacksVersion ? "has no readable apiVersion" : "is \(format)"
-                return (object.key, "\(trait), unlike all \(place.resource.fullName) in the store")
+                return (object.key, "\(trait), unlike all \(location.resource.fullName) in the store")
             }
-            guard let versions = registry.definition(of: place).flatMap({ live[$0] })?.relations?.versions,
+            guard let versions = registry.definition(of: location).flatMap({ live[$0] })?.relations?.versions,
                 let version = object.relations?.apiVersion.split(separator: "/").last,
                 !versions.isEmpty, !versions.contains(String(version))
             else { return nil }

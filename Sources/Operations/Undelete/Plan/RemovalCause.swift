@@ -30,7 +30,7 @@ extension UndeletePlan {
         func stays(_ other: Int) -> Bool {
             now[selection.objects[other].key]?.continues(selection.objects[other]) == true
         }
-        let name = object.place?.builtInName ?? ""
+        let name = object.location?.builtInName ?? ""
         if ["endpoints", "endpointslices", "certificatesigningrequests"].contains(name) { return .ordinary }
         if object.relations?.isDisposable == true { return .ordinary }
         let containers = selection.containers(of: index).map { selection.objects[$0].key }

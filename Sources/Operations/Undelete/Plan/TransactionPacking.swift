@@ -63,7 +63,7 @@ struct TransactionPacking {
             count <= limits.operationsMax && bytes + Self.headerBytes <= limits.bytesMax
         }
         var waiting = Self.trees(among: members, selection).reversed().map { (tree: $0, isWhole: true) }
-        func paths(_ tree: [Int]) -> [String] { tree.compactMap { objects[$0].place?.resource.path } }
+        func paths(_ tree: [Int]) -> [String] { tree.compactMap { objects[$0].location?.resource.path } }
         let numerous = Set(Dictionary(grouping: paths(members)) { $0 }.filter { $1.count > Self.burstMax }.keys)
         var bytes = 0
         while let (tree, isWhole) = waiting.popLast() {
@@ -103,7 +103,7 @@ struct TransactionPacking {
                 next += 1
             }
             let ranks = tree.map { rank(of: selection.objects[$0]) }
-            let hasAccount = tree.contains { selection.objects[$0].place?.builtInName == "serviceaccounts" }
+            let hasAccount = tree.contains { selection.objects[$0].location?.builtInName == "serviceaccounts" }
             let last = min(ranks.max() ?? .configuration, hasAccount ? .custom : .workload)
             trees.append((ranks.contains(.container) ? .container : last, ownersFirst(tree.sorted(), selection)))
         }
@@ -128,14 +128,14 @@ struct TransactionPacking {
     }
 
     private static func rank(of object: StoredObject) -> Rank {
-        guard let place = object.place else { return .configuration }
-        if place.isNamespace || place.isDefinition { return .container }
-        switch (place.builtInName, place.name) {
+        guard let location = object.location else { return .configuration }
+        if location.isNamespace || location.isDefinition { return .container }
+        switch (location.builtInName, location.name) {
         case ("serviceaccounts", "default"), ("configmaps", "kube-root-ca.crt"): return .madeAnew
         case ("serviceaccounts", _): return .account
         case ("secrets", _) where object.relations?.account != nil: return .dependent
         case (let name, _) where workloads.contains(name): return .workload
-        default: return place.isCustom ? .custom : object.isOpaque ? .dependent : .configuration
+        default: return location.isCustom ? .custom : object.isOpaque ? .dependent : .configuration
         }
     }
 }

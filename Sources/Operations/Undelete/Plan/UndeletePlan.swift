@@ -194,7 +194,7 @@ struct UndeletePlan {
         if object.isTerminating, object.relations?.claimUID == nil { return .leftOut(.terminating) }
         if object.isVolume, object.isOpaque, !circumstances.allowsUnreadable { return .leftOut(.opaqueVolume) }
         let isNamed = !selection.scope.isPrefix && selection.scope.key == object.key
-        if object.isOpaque, object.place?.builtInName == "pods", !isNamed { return .leftOut(.opaquePod) }
+        if object.isOpaque, object.location?.builtInName == "pods", !isNamed { return .leftOut(.opaquePod) }
         for child in selection.children[index].map({ selection.objects[$0] }) {
             guard let service = child.relations?.service, let now = live[child.key], now.relations?.service != service
             else { continue }
@@ -208,7 +208,7 @@ struct UndeletePlan {
 
     /// A store that had no key for the namespace or the definition does not need one now.
     private func containerOmission(of index: Int) -> Omission? {
-        for key in selection.scope.registry.containers(of: selection.objects[index].place) {
+        for key in selection.scope.registry.containers(of: selection.objects[index].location) {
             if let now = live[key] {
                 if now.isTerminating { return .containerIsTerminating(key) }
             } else if let container = selection.index(of: key), fates[container] != .comesBack {
@@ -244,7 +244,7 @@ struct UndeletePlan {
         guard let volume = partner else { return .volumeIsGone(key) }
         let isOwn =
             object.mayHave(uid: volume.relations?.claimUID)
-            && [nil, object.place?.fullName].contains(volume.relations?.claim)
+            && [nil, object.location?.fullName].contains(volume.relations?.claim)
         return isOwn && !isLeaving ? nil : .volumeIsTaken(key)
     }
 
@@ -257,11 +257,11 @@ struct UndeletePlan {
         let parents = selection.parents[index]
         let isMiddle = selection.children[index].contains { fates[$0] == .comesBack && hasOwners($0) }
         if isMiddle, parents.contains(where: hasReturned) { return true }
-        let isNamespaced = selection.objects[index].place?.namespace != nil
+        let isNamespaced = selection.objects[index].location?.namespace != nil
         return parents.contains { parent in
-            guard fates[parent] == .comesBack, let place = selection.objects[parent].place else { return false }
-            let definition = selection.scope.registry.definition(of: place)
-            return isNamespaced && place.namespace == nil || definition.flatMap(fate(of:)) == .comesBack
+            guard fates[parent] == .comesBack, let location = selection.objects[parent].location else { return false }
+            let definition = selection.scope.registry.definition(of: location)
+            return isNamespaced && location.namespace == nil || definition.flatMap(fate(of:)) == .comesBack
         }
     }
 

@@ -27,7 +27,7 @@ struct UndeleteSelection {
 
     /// The namespace and the definition of an object, if the source has them.
     func containers(of index: Int) -> [Int] {
-        scope.registry.containers(of: objects[index].place).compactMap { byKey[$0] }
+        scope.registry.containers(of: objects[index].location).compactMap { byKey[$0] }
     }
 
     /// The key of the volume that a claim is bound to, or of the claim that a volume is bound to.
@@ -45,7 +45,7 @@ struct UndeleteSelection {
         for index in chosen {
             keys.insert(objects[index].key)
             keys.formUnion(parents[index].map { objects[$0].key })
-            keys.formUnion(scope.registry.containers(of: objects[index].place))
+            keys.formUnion(scope.registry.containers(of: objects[index].location))
             keys.formUnion([partnerKey(of: index), objects[index].accountKey(in: scope.registry)].compactMap { $0 })
         }
         return keys.sorted()
@@ -68,12 +68,12 @@ struct UndeleteSelection {
     }
 
     private mutating func choose() {
-        var waiting = objects.indices.filter { scope.contains(objects[$0].key, at: objects[$0].place) }
+        var waiting = objects.indices.filter { scope.contains(objects[$0].key, at: objects[$0].location) }
         var found = Set(waiting)
         // The objects under a prefix mean nothing without their definition.
         let hasDefinitions = scope.isPrefix && scope.deletion == nil
         let definitions =
-            hasDefinitions ? waiting.flatMap(containers).filter { objects[$0].place?.isDefinition == true } : []
+            hasDefinitions ? waiting.flatMap(containers).filter { objects[$0].location?.isDefinition == true } : []
         while let index = waiting.popLast() {
             // A volume that names a claim without its UID, or names none, is no child of the claim that names it.
             let partner = [partnerKey(of: index).flatMap { byKey[$0] }].compactMap { $0 }

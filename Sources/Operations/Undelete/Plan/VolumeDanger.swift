@@ -33,7 +33,7 @@ struct VolumeDanger {
         }
         guard !doomed.isEmpty else { return nil }
         let commands = doomed.map {
-            "  \(Self.retainCommand($0.place?.name ?? ""))  # claim \($0.relations?.claim ?? "")"
+            "  \(Self.retainCommand($0.location?.name ?? ""))  # claim \($0.relations?.claim ?? "")"
         }
         let heading =
             "Kubernetes erases the data of \(counted(doomed.count, "volume")) as soon as the claim is gone. "
@@ -57,13 +57,13 @@ struct VolumeDanger {
             holders(of: volume).first.flatMap { live[$0]?.relations?.ownerUIDs.isEmpty } == false
         }
         guard !owned.isEmpty else { return "" }
-        let commands = owned.map { "  \(Self.retainCommand($0.place?.name ?? ""))\n" }
+        let commands = owned.map { "  \(Self.retainCommand($0.location?.name ?? ""))\n" }
         return "A claim goes with its owner, so keep the volumes of the claims that have one:\n" + commands.joined()
     }
 
     /// The claim, and then its namespace.
     private func holders(of volume: StoredObject) -> [Bytes] {
         guard let key = volume.relations?.claim.map(registry.claimKey) else { return [] }
-        return [key] + registry.containers(of: registry.place(of: key))
+        return [key] + registry.containers(of: registry.location(of: key))
     }
 }

@@ -205,7 +205,7 @@ struct DeletionSearch {
 
     /// The ending of the namespace or definition that took a key with it; the earlier one if both did.
     private func container(of ending: Ending, among all: [Bytes: [Ending]]) -> Ending? {
-        scope.registry.containers(of: scope.registry.place(of: ending.id.key)).flatMap { all[$0] ?? [] }
+        scope.registry.containers(of: scope.registry.location(of: ending.id.key)).flatMap { all[$0] ?? [] }
             .filter { $0.began < ending.began && ending.began <= $0.finished }.min { $0.began < $1.began }
     }
 

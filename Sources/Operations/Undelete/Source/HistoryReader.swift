@@ -114,8 +114,8 @@ struct KindReader: HistoryReader {
     }
 
     mutating func add(_ record: KeyRecord) {
-        guard found == nil, let value = record.value, let place = registry.place(of: record.key) else { return }
-        found = place.isDefinition ? match(value.array) : place.resource
+        guard found == nil, let value = record.value, let location = registry.location(of: record.key) else { return }
+        found = location.isDefinition ? match(value.array) : location.resource
     }
 
     func endPart(_ revisions: ClosedRange<Int64>, startSeconds: Int?) {}

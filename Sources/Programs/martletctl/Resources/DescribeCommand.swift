@@ -27,21 +27,21 @@ struct DescribeCommand: AsyncParsableCommand {
             let kind = try await options.resolve(word, store)
             for (index, name) in names.enumerated() {
                 for found in try await store.listing(of: kind, names: [name], namespace: options.namespace) {
-                    let place = ObjectIdentity(namespace: found.object.identity.namespace, name: name)
-                    let key = try store.key(found.resource, namespace: place.namespace, name: name)
+                    let location = ObjectIdentity(namespace: found.object.identity.namespace, name: name)
+                    let key = try store.key(found.resource, namespace: location.namespace, name: name)
                     var request = Etcdserverpb_RangeRequest()
                     request.key = Data(key.utf8)
                     guard let record = try await client.range(request).kvs.first else {
                         throw CommandError.failure("\(key): there is no such object")
                     }
-                    Output.write(text: (index > 0 ? "\n" : "") + describe(record, key, place, found.resource))
+                    Output.write(text: (index > 0 ? "\n" : "") + describe(record, key, location, found.resource))
                 }
             }
         }
     }
 
     private func describe(
-        _ record: Mvccpb_KeyValue, _ key: String, _ place: ObjectIdentity, _ resource: Resource
+        _ record: Mvccpb_KeyValue, _ key: String, _ location: ObjectIdentity, _ resource: Resource
     ) -> String {
         let bytes = Array(record.value)
         let (header, encryption) = (ObjectHeader(bytes), Encryption(bytes))
@@ -55,8 +55,8 @@ struct DescribeCommand: AsyncParsableCommand {
         func field(_ text: String) -> String { encryption == nil ? text : "<encrypted>" }
         let line = TerminalText.line
         var lines: [(String, String)] = [
-            ("Name", line(header?.name ?? place.name)),
-            ("Namespace", line((header == nil ? place.namespace : header?.namespace) ?? "<none>")),
+            ("Name", line(header?.name ?? location.name)),
+            ("Namespace", line((header == nil ? location.namespace : header?.namespace) ?? "<none>")),
             ("Kind", line(header?.kind ?? resource.builtInKind ?? "?")),
             ("API Version", field(line(header?.apiVersion ?? "?"))), ("UID", field(line(header?.uid ?? "<none>"))),
         ]

@@ -85,11 +85,11 @@ struct ResourceDeleteCommand: AsyncParsableCommand {
         do { return try await delete(target, in: store, guards) } catch let error as ObjectStoreError {
             // A selector has chosen exact keys.
             guard error.code == .notFound, selector == nil,
-                let place = try await misplaced.only(
+                let location = try await misplaced.only(
                     target.kind, name: target.name, namespace: target.namespace ?? options.namespace)
             else { throw error }
             var target = target
-            (target.resource, target.namespace) = (place.resource, place.namespace)
+            (target.resource, target.namespace) = (location.resource, location.namespace)
             return try await delete(target, in: store, guards)
         }
     }

@@ -107,11 +107,11 @@ struct ResourceGetCommand: AsyncParsableCommand {
                 var chosen = try await matching(at: version, objects, namespace, &choice)
                 for try await event in objects.watch(namespace: namespace, from: version) {
                     guard let object = event.object else { continue }
-                    let place = ObjectIdentity(namespace: object.identity.namespace, name: object.identity.name)
+                    let location = ObjectIdentity(namespace: object.identity.namespace, name: object.identity.name)
                     var isChosen = choice.includes(object)
                     if let warning = choice.takeWarning() { Output.error("Warning: " + warning) }
                     if case .deleted = event { isChosen = false }
-                    var wasChosen = isChosen ? !chosen.insert(place).inserted : chosen.remove(place) != nil
+                    var wasChosen = isChosen ? !chosen.insert(location).inserted : chosen.remove(location) != nil
                     if selector == nil { wasChosen = if case .added = event { false } else { true } }
                     switch (wasChosen, isChosen) {
                     case (false, true): try printer.print(object, event: "ADDED")

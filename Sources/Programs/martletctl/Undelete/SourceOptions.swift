@@ -16,24 +16,24 @@ struct OriginOptions: ParsableArguments {
     @Flag(help: "Accept a snapshot without its hash, such as a copy of a member's data file.")
     var skipHashCheck = false
 
-    @OptionGroup var place: LocationOptions
+    @OptionGroup var location: LocationOptions
 
     private var isLocation: Bool {
-        from.map { place.settings($0).isURL || (try? SystemFileSystem().isDirectory($0)) == true } ?? false
+        from.map { location.settings($0).isURL || (try? SystemFileSystem().isDirectory($0)) == true } ?? false
     }
 
     /// The flags that were given, for a command that a shell reads. Each has a space before it.
     private var words: String {
         guard let from else { return "" }
         var options: [(name: String, value: String?)] = [("from", from)]
-        for file in place.keys.identity { options.append(("identity", file)) }
+        for file in location.keys.identity { options.append(("identity", file)) }
         options += [
-            ("chain", place.chain), ("history", place.history), ("backup-s3-endpoint", place.endpoint),
-            ("backup-s3-region", place.region), ("backup-s3-ca-file", place.caFile),
-            ("backup-s3-credentials-file", place.credentialsFile),
+            ("chain", location.chain), ("history", location.history), ("backup-s3-endpoint", location.endpoint),
+            ("backup-s3-region", location.region), ("backup-s3-ca-file", location.caFile),
+            ("backup-s3-credentials-file", location.credentialsFile),
         ]
         let given = options.compactMap { option in option.value.map { " --\(option.name) \(shellWord($0))" } }
-        return given.joined() + (place.usesVirtualHost ? " --backup-s3-virtual-host" : "")
+        return given.joined() + (location.usesVirtualHost ? " --backup-s3-virtual-host" : "")
             + (skipHashCheck ? " --skip-hash-check" : "")
     }
 
@@ -42,7 +42,7 @@ struct OriginOptions: ParsableArguments {
         if let from, !isLocation, (try? SystemFileSystem().exists(from)) == false {
             throw .failure("\(from) does not exist")
         }
-        guard isLocation || !needsTimes && place.chain == nil && place.history == nil else {
+        guard isLocation || !needsTimes && location.chain == nil && location.history == nil else {
             throw .badArguments(
                 "--to-time, --chain and --history need --from with a directory or a bucket. A store and a snapshot "
                     + "have no times: use --to-revision")
@@ -53,13 +53,13 @@ struct OriginOptions: ParsableArguments {
     func open(_ progress: ProgressDisplay, relativeTime: String?) throws(CommandError) -> UndeleteSource {
         guard let from else { return UndeleteSource(.history, flags: words) }
         guard isLocation else {
-            let identities = try place.keys.read()
+            let identities = try location.keys.read()
             return UndeleteSource(
                 .snapshot(path: from, identities: identities, checksHash: !skipHashCheck), flags: words)
         }
-        let archive = try place.open(from)
+        let archive = try location.open(from)
         archive.progress = progress.transfer
-        if place.keys.identity.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }),
+        if location.keys.identity.isEmpty, archive.chains.allSatisfy({ $0.snapshots.allSatisfy(\.isEncrypted) }),
             archive.chains.contains(where: { !$0.snapshots.isEmpty })
         {
             throw .failure("the backups are encrypted: name the private key with --identity")

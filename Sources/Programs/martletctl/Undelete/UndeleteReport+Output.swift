@@ -109,9 +109,9 @@ extension UndeleteReport {
     private func rows(_ keys: [Bytes]) -> [String] {
         var groups: [String: [String]] = [:]
         for key in keys {
-            let place = registry.place(of: key)
-            let name = place.map { $0.namespace == scope.namespace ? $0.name : $0.fullName }
-            groups[place?.resource.fullName ?? "keys", default: []].append(name ?? key.description)
+            let location = registry.location(of: key)
+            let name = location.map { $0.namespace == scope.namespace ? $0.name : $0.fullName }
+            groups[location?.resource.fullName ?? "keys", default: []].append(name ?? key.description)
         }
         let width = groups.map { $0.key.count + String($0.value.count).count }.max() ?? 0
         return groups.sorted { $0.key < $1.key }.map { resource, names in
