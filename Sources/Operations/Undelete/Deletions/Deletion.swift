@@ -45,8 +45,8 @@ package struct Deletion {
             + group.roots.filter { causes.endings[$0].lastChange > began }.map { causes.endings[$0].id.key }
         let all = group.members.map { causes.endings[$0] }
         unfinishedKeys = all.filter { live[$0.id.key] == $0.id.createRevision }.map(\.id.key)
-        for life in wanted where live[life.id.key] != nil && identities[life.id.key] == nil {
-            identities[life.id.key] = life.identity
+        for lifetime in wanted where live[lifetime.id.key] != nil && identities[lifetime.id.key] == nil {
+            identities[lifetime.id.key] = lifetime.identity
         }
     }
 

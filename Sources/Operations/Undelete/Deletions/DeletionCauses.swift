@@ -4,7 +4,7 @@ import RemoteStore
 /// Tells which deletions follow from others. Endings are named by their place in `endings`.
 struct DeletionCauses {
     /// In the order of their beginnings.
-    let endings: [ObjectLife]
+    let endings: [ObjectLifetime]
     let locations: [ObjectLocation?]
     /// For each ending: the one that it follows from in the end, or itself.
     private(set) var roots: [Int] = []
@@ -14,7 +14,7 @@ struct DeletionCauses {
     private(set) var contained: Set<Int> = []
 
     private let registry: Registry
-    private let superseded: Set<ObjectLife.ID>
+    private let superseded: Set<ObjectLifetime.ID>
     private var byKey: [Bytes: [Int]] = [:]
     private var byUID: [Int: [Int]] = [:]
     private var uninstallsByRelease: [Int: [Int]] = [:]
@@ -77,7 +77,7 @@ struct DeletionCauses {
 
     /// Helm marks its record as "uninstalling", and then deletes the release's objects. In an encrypted record the mark is
     /// the change right before those deletions, or right before the hooks that precede them.
-    private static func withOpaqueUninstalls(_ log: DeletionLog) -> [ObjectLife] {
+    private static func withOpaqueUninstalls(_ log: DeletionLog) -> [ObjectLifetime] {
         var endings = log.endings
         for (index, ending) in endings.enumerated() where ending.isSeen && !log.supersededRecords.contains(ending.id) {
             guard let all = log.opaqueRecordChanges[ending.id],
@@ -103,7 +103,9 @@ struct DeletionCauses {
         return endings.sorted { ($0.start.revision, $0.id.key) < ($1.start.revision, $1.id.key) }
     }
 
-    private static func isInEndingNamespace(_ ending: ObjectLife, _ registry: Registry, _ all: [ObjectLife]) -> Bool {
+    private static func isInEndingNamespace(_ ending: ObjectLifetime, _ registry: Registry, _ all: [ObjectLifetime])
+        -> Bool
+    {
         let containers = registry.containers(of: registry.location(of: ending.id.key))
         return all.contains { containers.contains($0.id.key) && $0.isEnding(at: ending.start.revision) }
     }

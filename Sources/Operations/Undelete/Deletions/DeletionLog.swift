@@ -11,23 +11,23 @@ struct DeletionLog {
     let registry: Registry
     private(set) var timeline = Timeline()
     /// The changes of Helm's records that cannot be read.
-    private(set) var opaqueRecordChanges: [ObjectLife.ID: [Moment]] = [:]
+    private(set) var opaqueRecordChanges: [ObjectLifetime.ID: [Moment]] = [:]
     /// The revisions at which Helm created hooks that run before it uninstalls.
     private(set) var uninstallHooks: [Int64] = []
     /// Helm's records that a newer version of their release has followed.
-    private(set) var supersededRecords: Set<ObjectLife.ID> = []
+    private(set) var supersededRecords: Set<ObjectLifetime.ID> = []
 
-    private var ended: [ObjectLife.ID: ObjectLife] = [:]
+    private var ended: [ObjectLifetime.ID: ObjectLifetime] = [:]
     /// Deletions that were called off while the key stayed, as when Helm's record is reverted.
-    private var calledOff: [ObjectLife] = []
+    private var calledOff: [ObjectLifetime] = []
     private var parts: [ClosedRange<Int64>] = []
     /// The create revisions of the keys where the newer part began; at first those of the target.
     private var newer: [Bytes: Int64]
 
     // The current part.
-    private var open: [Bytes: ObjectLife] = [:]
+    private var open: [Bytes: ObjectLifetime] = [:]
     private var firstCreated: [Bytes: Int64] = [:]
-    private var newestRecords: [String: (version: Int, id: ObjectLife.ID)] = [:]
+    private var newestRecords: [String: (version: Int, id: ObjectLifetime.ID)] = [:]
 
     /// - Parameter live: The create revisions of the target's keys. They show the deletions after the source's end.
     init(_ registry: Registry, live: [Bytes: Int64]) {
@@ -36,7 +36,7 @@ struct DeletionLog {
     }
 
     /// The objects whose deletion has begun, in that order.
-    var endings: [ObjectLife] {
+    var endings: [ObjectLifetime] {
         (Array(ended.values) + calledOff).sorted { ($0.start.revision, $0.id.key) < ($1.start.revision, $1.id.key) }
     }
 
@@ -50,52 +50,52 @@ struct DeletionLog {
         if location.builtInName == "leases" { return timeline.addLease(record) }
         var now = Moment(revision: record.revision, seconds: record.seconds)
         guard record.value != nil else {
-            guard var life = open.removeValue(forKey: record.key) else { return }
-            life.began = life.began ?? now
-            life.finished = life.finished ?? now
-            if let release = ReleaseRecord(location)?.release, newestRecords[release]?.id == life.id {
+            guard var lifetime = open.removeValue(forKey: record.key) else { return }
+            lifetime.began = lifetime.began ?? now
+            lifetime.finished = lifetime.finished ?? now
+            if let release = ReleaseRecord(location)?.release, newestRecords[release]?.id == lifetime.id {
                 newestRecords[release] = nil
             }
-            return close(life)
+            return close(lifetime)
         }
         let isNew = firstCreated[record.key] == nil
         if isNew { firstCreated[record.key] = record.createRevision }
         let object = StoredObject(record, in: registry)
         let known = open.removeValue(forKey: record.key)
         guard object.transience == nil else { return }
-        var life = known ?? ObjectLife(.init(key: record.key, createRevision: record.createRevision))
-        life.update(object, at: location)
+        var lifetime = known ?? ObjectLifetime(.init(key: record.key, createRevision: record.createRevision))
+        lifetime.update(object, at: location)
         if object.isTerminating || object.isUninstalled {
             now.stamp = object.relations?.deletionSeconds
-            life.began = life.began ?? now
-            if object.relations?.helmStatus == "uninstalled" { life.finished = life.finished ?? now }
+            lifetime.began = lifetime.began ?? now
+            if object.relations?.helmStatus == "uninstalled" { lifetime.finished = lifetime.finished ?? now }
         } else {
-            if life.began != nil {
-                life.finished = life.finished ?? now
-                calledOff.append(life)
-                life.began = nil
-                life.finished = nil
+            if lifetime.began != nil {
+                lifetime.finished = lifetime.finished ?? now
+                calledOff.append(lifetime)
+                lifetime.began = nil
+                lifetime.finished = nil
             }
-            life.lastChange = record.revision
+            lifetime.lastChange = record.revision
         }
-        open[record.key] = life
-        if let release = ReleaseRecord(location) { note(release, life, at: now) }
-        if record.revision == record.createRevision { noteCreation(of: object, life, isNew: isNew) }
+        open[record.key] = lifetime
+        if let release = ReleaseRecord(location) { note(release, lifetime, at: now) }
+        if record.revision == record.createRevision { noteCreation(of: object, lifetime, isNew: isNew) }
     }
 
     mutating func endPart(_ revisions: ClosedRange<Int64>) {
         let unseen = Moment(revision: revisions.upperBound + 1)
         let gapEnd = parts.last?.lowerBound ?? .max
-        for var life in open.values {
+        for var lifetime in open.values {
             // A key that is missing or terminating where the newer part begins went in between.
-            let isGone = newer[life.id.key] != life.id.createRevision
-            let isGoing = ended[life.id].map { $0.start.revision <= gapEnd } ?? false
+            let isGone = newer[lifetime.id.key] != lifetime.id.createRevision
+            let isGoing = ended[lifetime.id].map { $0.start.revision <= gapEnd } ?? false
             if revisions.upperBound < gapEnd, isGone || isGoing {
-                life.isSeen = life.began != nil
-                life.began = life.began ?? unseen
-                if isGone { life.finished = life.finished ?? unseen }
+                lifetime.isSeen = lifetime.began != nil
+                lifetime.began = lifetime.began ?? unseen
+                if isGone { lifetime.finished = lifetime.finished ?? unseen }
             }
-            if life.began != nil { close(life) }
+            if lifetime.began != nil { close(lifetime) }
         }
         parts.append(revisions)
         timeline.endPart()
@@ -106,35 +106,35 @@ struct DeletionLog {
     }
 
     /// An older part knows the beginning better, and a newer part the end.
-    private mutating func close(_ life: ObjectLife) {
-        guard var known = ended[life.id] else {
-            ended[life.id] = life
+    private mutating func close(_ lifetime: ObjectLifetime) {
+        guard var known = ended[lifetime.id] else {
+            ended[lifetime.id] = lifetime
             return
         }
-        if life.start.revision <= known.start.revision {
-            known.began = life.began
-            known.isSeen = life.isSeen
+        if lifetime.start.revision <= known.start.revision {
+            known.began = lifetime.began
+            known.isSeen = lifetime.isSeen
         }
-        known.lastChange = max(known.lastChange, life.lastChange)
-        known.finished = life.finished ?? known.finished
-        ended[life.id] = known
+        known.lastChange = max(known.lastChange, lifetime.lastChange)
+        known.finished = lifetime.finished ?? known.finished
+        ended[lifetime.id] = known
     }
 
-    private mutating func note(_ record: ReleaseRecord, _ life: ObjectLife, at now: Moment) {
-        if life.isOpaque { opaqueRecordChanges[life.id, default: []].append(now) }
-        if let newest = newestRecords[record.release], newest.id != life.id {
-            supersededRecords.insert(newest.version > record.version ? life.id : newest.id)
+    private mutating func note(_ record: ReleaseRecord, _ lifetime: ObjectLifetime, at now: Moment) {
+        if lifetime.isOpaque { opaqueRecordChanges[lifetime.id, default: []].append(now) }
+        if let newest = newestRecords[record.release], newest.id != lifetime.id {
+            supersededRecords.insert(newest.version > record.version ? lifetime.id : newest.id)
             if newest.version > record.version { return }
         }
-        newestRecords[record.release] = (record.version, life.id)
+        newestRecords[record.release] = (record.version, lifetime.id)
     }
 
     /// - Parameter isNew: False if the key existed before. A controller may then have made it again.
-    private mutating func noteCreation(of object: StoredObject, _ life: ObjectLife, isNew: Bool) {
+    private mutating func noteCreation(of object: StoredObject, _ lifetime: ObjectLifetime, isNew: Bool) {
         if object.relations?.helmHook?.split(separator: ",").contains("pre-delete") == true {
             uninstallHooks.append(object.revision)
         }
-        guard isNew, !life.isRoutine, !life.isOpaque, life.holders.isEmpty,
+        guard isNew, !lifetime.isRoutine, !lifetime.isOpaque, lifetime.holders.isEmpty,
             !Self.madeByControllers.contains(object.location?.builtInName ?? "")
         else { return }
         timeline.addCreation(at: object.revision, in: object.location?.namespace)

@@ -32,13 +32,13 @@ struct DeletionSearch {
     /// Deletions under a prefix that are further apart than this are not the same accident.
     private static let pauseSecondsMax = 60
 
-    private struct LifeID: Hashable {
+    private struct LifetimeID: Hashable {
         let key: Bytes
         let createRevision: Int64
     }
 
     /// A key from its creation to its deletion.
-    private struct Life {
+    private struct Lifetime {
         /// The last version that was not terminating.
         var lastChange: Int64 = 0
         /// The first version that was terminating, or else the deletion.
@@ -51,8 +51,8 @@ struct DeletionSearch {
     }
 
     private struct Ending {
-        let id: LifeID
-        let life: Life
+        let id: LifetimeID
+        let lifetime: Lifetime
         let began: Int64
         let finished: Int64
     }
@@ -62,7 +62,7 @@ struct DeletionSearch {
     let limit: Int64?
     /// The create revisions of the target's keys. They show the deletions after the end of the source.
     private let live: [Bytes: Int64]
-    private var lives: [LifeID: Life] = [:]
+    private var lifetimes: [LifetimeID: Lifetime] = [:]
     /// The create revisions of the keys that exist at the current point of the current part.
     private var open: [Bytes: Int64] = [:]
     private var parts: [ClosedRange<Int64>] = []
@@ -79,23 +79,23 @@ struct DeletionSearch {
         guard scope.isPrefix || record.key == scope.key || scope.containers.contains(record.key) else { return }
         guard record.value != nil else {
             guard let created = open.removeValue(forKey: record.key) else { return }
-            let id = LifeID(key: record.key, createRevision: created)
-            lives[id]?.deleted = record.revision
+            let id = LifetimeID(key: record.key, createRevision: created)
+            lifetimes[id]?.deleted = record.revision
             return noteEnding(of: id, at: record.revision, seconds: record.seconds)
         }
-        let id = LifeID(key: record.key, createRevision: record.createRevision)
+        let id = LifetimeID(key: record.key, createRevision: record.createRevision)
         let object = StoredObject(record, in: scope.registry)
         // Such keys go all the time, and would hide the accident.
         if scope.isPrefix, object.transience != nil {
-            lives[id] = nil
+            lifetimes[id] = nil
             open[record.key] = nil
             return
         }
         open[record.key] = record.createRevision
-        var life = lives[id] ?? Life()
-        life.isOpaque = object.isOpaque
-        if !object.isTerminating { life.lastChange = max(life.lastChange, record.revision) }
-        lives[id] = life
+        var lifetime = lifetimes[id] ?? Lifetime()
+        lifetime.isOpaque = object.isOpaque
+        if !object.isTerminating { lifetime.lastChange = max(lifetime.lastChange, record.revision) }
+        lifetimes[id] = lifetime
         if object.isTerminating {
             noteEnding(of: id, at: record.revision, seconds: record.seconds ?? object.relations?.deletionSeconds)
         }
@@ -106,9 +106,9 @@ struct DeletionSearch {
     /// - Parameter startSeconds: The time of the first of them, if it is known.
     mutating func endPart(_ revisions: ClosedRange<Int64>, startSeconds: Int? = nil) {
         for (key, created) in open {
-            let id = LifeID(key: key, createRevision: created)
-            let seen = lives[id]?.seenThrough ?? 0
-            lives[id]?.seenThrough = max(seen, revisions.upperBound)
+            let id = LifetimeID(key: key, createRevision: created)
+            let seen = lifetimes[id]?.seenThrough ?? 0
+            lifetimes[id]?.seenThrough = max(seen, revisions.upperBound)
         }
         open = [:]
         parts.append(revisions)
@@ -122,7 +122,7 @@ struct DeletionSearch {
             guard readable(through: limit) == limit else { return nil }
             if scope.isPrefix || existsWhole(at: limit) { return SourceChoice(revision: limit, reason: .named) }
         }
-        let all = lives.compactMap { ending(of: $0.key, $0.value) }
+        let all = lifetimes.compactMap { ending(of: $0.key, $0.value) }
             .sorted { ($0.began, $0.id.key) > ($1.began, $1.id.key) }
         let own = all.filter { scope.names($0.id.key) }
         guard !own.isEmpty else { return nil }
@@ -132,7 +132,7 @@ struct DeletionSearch {
         let loose = own.prefix { container(of: $0, among: byKey) == nil }
         let count = scope.isPrefix && around == nil ? Self.latestRun(in: Array(loose)) : 1
         let first = own[count - 1]
-        if scope.isContainer, first.life.isOpaque, first.life.deleted != nil {
+        if scope.isContainer, first.lifetime.isOpaque, first.lifetime.deleted != nil {
             throw .failure(
                 "\(scope.title) was gone at revision \(first.finished), but its value cannot be read, so it is unknown "
                     + "when its deletion began: name a moment before that with --to-revision or --to-time")
@@ -140,9 +140,9 @@ struct DeletionSearch {
         let start = around ?? first
         guard let revision = readable(through: start.began - 1) else { return nil }
         guard scope.isPrefix || revision >= first.id.createRevision else { return nil }
-        let isSeen = start.life.began == revision + 1
+        let isSeen = start.lifetime.began == revision + 1
         var choice = SourceChoice(
-            revision: revision, reason: isSeen ? .deletion(seconds: start.life.beganSeconds) : .unseenDeletion)
+            revision: revision, reason: isSeen ? .deletion(seconds: start.lifetime.beganSeconds) : .unseenDeletion)
         guard scope.isPrefix else { return choice }
         let earlier = own.filter { $0.began <= revision && live[$0.id.key] == nil }
         choice.earlierCount = Set(earlier.map(\.id.key)).count
@@ -161,7 +161,7 @@ struct DeletionSearch {
         if let limit, readable(through: limit) != limit {
             return .failure("\(source) lacks revision \(limit); the last one before it is \(newest)")
         }
-        if lives.contains(where: { scope.names($0.key.key) && ending(of: $0.key, $0.value) != nil }) {
+        if lifetimes.contains(where: { scope.names($0.key.key) && ending(of: $0.key, $0.value) != nil }) {
             return .failure("\(source) has no state of \(scope.title) from before the deletion began. \(advice)")
         }
         let hasObjects = scope.isContainer && live[scope.key] != nil
@@ -172,11 +172,11 @@ struct DeletionSearch {
                     : advice))
     }
 
-    private mutating func noteEnding(of id: LifeID, at revision: Int64, seconds: Int?) {
-        guard var life = lives[id], revision <= life.began ?? .max else { return }
-        life.beganSeconds = seconds ?? (revision == life.began ? life.beganSeconds : nil)
-        life.began = revision
-        lives[id] = life
+    private mutating func noteEnding(of id: LifetimeID, at revision: Int64, seconds: Int?) {
+        guard var lifetime = lifetimes[id], revision <= lifetime.began ?? .max else { return }
+        lifetime.beganSeconds = seconds ?? (revision == lifetime.began ? lifetime.beganSeconds : nil)
+        lifetime.began = revision
+        lifetimes[id] = lifetime
     }
 
     /// The newest revision up to this one whose state can be read.
@@ -186,21 +186,21 @@ struct DeletionSearch {
 
     /// True if the scope's key exists at the newest revision, and neither it nor a container is terminating.
     private func existsWhole(at newest: Int64) -> Bool {
-        let existing = lives.filter { $0.value.seenThrough == newest }
+        let existing = lifetimes.filter { $0.value.seenThrough == newest }
         return existing.contains { $0.key.key == scope.key } && existing.allSatisfy { $0.value.began == nil }
     }
 
     /// Returns nil for a key that is still there.
-    private func ending(of id: LifeID, _ life: Life) -> Ending? {
-        var finished = life.deleted
+    private func ending(of id: LifetimeID, _ lifetime: Lifetime) -> Ending? {
+        var finished = lifetime.deleted
         if finished == nil {
             // A key that is missing in the next part, or in the target, went in between.
-            let next = parts.filter { $0.upperBound > life.seenThrough }.map(\.lowerBound).min()
+            let next = parts.filter { $0.upperBound > lifetime.seenThrough }.map(\.lowerBound).min()
             let isGone = next != nil || limit == nil && live[id.key] != id.createRevision
-            if isGone { finished = max(next ?? 0, life.seenThrough + 1) }
+            if isGone { finished = max(next ?? 0, lifetime.seenThrough + 1) }
         }
-        guard let began = life.began ?? finished else { return nil }
-        return Ending(id: id, life: life, began: began, finished: finished ?? .max)
+        guard let began = lifetime.began ?? finished else { return nil }
+        return Ending(id: id, lifetime: lifetime, began: began, finished: finished ?? .max)
     }
 
     /// The ending of the namespace or definition that took a key with it; the earlier one if both did.
@@ -216,15 +216,15 @@ struct DeletionSearch {
     /// - Parameter endings: At least one, the latest first.
     private static func latestRun(in endings: [Ending]) -> Int {
         let together = endings.prefix { $0.began == endings[0].began }.count
-        if together > 1 || endings[0].life.began == nil { return together }
-        var lastChange = endings[0].life.lastChange
+        if together > 1 || endings[0].lifetime.began == nil { return together }
+        var lastChange = endings[0].lifetime.lastChange
         for index in endings.indices.dropFirst() {
             let ending = endings[index]
-            let isSingle = ending.life.began != nil && endings.dropFirst(index + 1).first?.began != ending.began
+            let isSingle = ending.lifetime.began != nil && endings.dropFirst(index + 1).first?.began != ending.began
             guard isSingle, ending.began > lastChange,
-                !isPause(from: ending.life.beganSeconds, to: endings[index - 1].life.beganSeconds)
+                !isPause(from: ending.lifetime.beganSeconds, to: endings[index - 1].lifetime.beganSeconds)
             else { return index }
-            lastChange = max(lastChange, ending.life.lastChange)
+            lastChange = max(lastChange, ending.lifetime.lastChange)
         }
         return endings.count
     }
@@ -232,9 +232,9 @@ struct DeletionSearch {
     /// True if nothing separates a run of single deletions from the history before the oldest part.
     private func reachesOldestPart(_ run: [Ending]) -> Bool {
         let oldest = parts.map(\.lowerBound).min() ?? 1
-        return oldest > 1 && run.allSatisfy { $0.life.lastChange <= oldest }
+        return oldest > 1 && run.allSatisfy { $0.lifetime.lastChange <= oldest }
             && Set(run.map(\.began)).count == run.count
-            && !Self.isPause(from: oldestSeconds, to: run.last?.life.beganSeconds)
+            && !Self.isPause(from: oldestSeconds, to: run.last?.lifetime.beganSeconds)
     }
 
     private static func isPause(from earlier: Int?, to later: Int?) -> Bool {

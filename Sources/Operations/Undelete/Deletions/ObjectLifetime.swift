@@ -4,7 +4,7 @@ import RemoteStore
 /// An object from its creation to its deletion, with what it takes to tell why it went.
 ///
 /// There is one for each object of a store, so it keeps hashes in the place of UIDs and names.
-struct ObjectLife {
+struct ObjectLifetime {
     struct ID: Hashable {
         let key: Bytes
         let createRevision: Int64
