@@ -46,9 +46,9 @@ import Testing
     @Test("a server in memory removes its folder when it stops")
     func folder() async throws {
         let server = try await EmbeddedServer.start(EmbeddedOptions())
-        #expect(FileManager.default.fileExists(atPath: server.folder))
+        #expect(FileManager.default.fileExists(atPath: server.directory))
         await server.stop()
-        #expect(!FileManager.default.fileExists(atPath: server.folder))
+        #expect(!FileManager.default.fileExists(atPath: server.directory))
     }
 
     @Test("other programs reach the store at its client URLs")

@@ -8,8 +8,8 @@ import MartletTransport
 import NIOCore
 import RemoteStore
 
-/// A server that runs in this process. The store reaches it through a unix socket in a directory that only this user can
-/// open, so an embedded store behaves like a remote one.
+/// A server that runs in this process. The store reaches it through a unix socket in a directory that only this user
+/// can open, so an embedded store behaves like a remote one.
 final class EmbeddedServer: Sendable {
     /// The directory with the socket and, for a store in memory, the data. `stop` removes it.
     private let temporary: TemporaryDirectory

@@ -153,8 +153,8 @@ extension UndeleteReport {
         }
         if !deletion.lateKeys.isEmpty {
             notes.append(
-                "These objects were created or changed after the deletion began. For their last versions, undelete them by "
-                    + "name first: \(Self.names(deletion.lateKeys.map(registry.title))).")
+                "These objects were created or changed after the deletion began. For their last versions, "
+                    + "undelete them by name first: \(Self.names(deletion.lateKeys.map(registry.title))).")
         }
         return notes
     }

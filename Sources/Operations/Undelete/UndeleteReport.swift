@@ -114,7 +114,8 @@ package struct UndeleteReport {
             guard let location = registry.location(of: key) else { return "" }
             let kind = location.isNamespace ? "--namespace" : location.isDefinition ? "crd" : "pvc"
             return
-                "martletctl undelete \(kind) \(location.name)\(location.namespace.map { " -n " + $0 } ?? "")\(source.flags)"
+                "martletctl undelete \(kind) \(location.name)"
+                + "\(location.namespace.map { " -n " + $0 } ?? "")\(source.flags)"
         }
         switch reason {
         case .controlledPod: return "Pods that have a controller, which makes new ones."
@@ -140,7 +141,8 @@ package struct UndeleteReport {
                 + "this moment. The claim would be lost."
         case .volumeIsTaken(let key):
             return
-                "A claim whose volume \(registry.location(of: key)?.name ?? "") is terminating, or belongs to another claim."
+                "A claim whose volume \(registry.location(of: key)?.name ?? "") is terminating, or belongs to "
+                + "another claim."
         case .claimIsGone(let key):
             let isAdvised = !key.isEmpty && [nil, .leftOut(.terminating)].contains(plan.fate(of: key))
             return "A volume whose claim is gone or was replaced. Kubernetes would release it."

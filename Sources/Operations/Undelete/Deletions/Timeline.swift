@@ -56,7 +56,7 @@ struct Timeline {
         creations = creations.mapValues { $0.sorted() }
     }
 
-    /// - Parameter place: That of the object that went later. Without any clock, a creation in its namespace counts as a
+    /// - Parameter location: That of the later deletion. Without any clock, a creation in its namespace counts as a
     ///   pause. Nil if the deleted objects belong to one application, because only time separates those.
     func isPause(from earlier: Moment, to later: Moment, beside location: ObjectLocation? = nil) -> Bool {
         guard earlier.revision < later.revision else { return false }
