@@ -4,7 +4,7 @@
 martlet: []
 kine:
   - case: kubernetes/progress-every-100-ms
-    reason: Under load, kine 0.16.4 can answer a progress request while older events are still on their way to the watch. An API server can then serve a consistent list that lacks them.
+    reason: Under load, kine 0.16.4 can respond to a progress request while older events are still on their way to the watch. An API server can then serve a consistent list that lacks them.
     failure: progress was told up to
 etcd-3.5.1:
   - case: auth/denials[nested]
@@ -21,7 +21,7 @@ etcd-3.5.1:
   - case: guarantees/etcd-13766-killed-under-load
     reason: A bug of this version, etcd#13766, fixed in 3.5.3.
   - case: guarantees/etcd-17780-killed-while-compacting
-    reason: A bug of this version, etcd#14370, fixed in 3.5.5; the only member answers before its log is synced, and a kill between the two loses what it acknowledged.
+    reason: A bug of this version, etcd#14370, fixed in 3.5.5; the only member responds before its log is synced, and a kill between the two loses what it acknowledged.
     failure: "was acknowledged"
   - case: guarantees/prev-kv-under-compaction
     reason: etcd reads the old pair when it sends the event and leaves it out if it is compacted by then (rpc.proto, prev_kv); Kubernetes ends such a watch (k8s#76675).

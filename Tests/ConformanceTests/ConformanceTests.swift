@@ -6,12 +6,12 @@ import Testing
 /// The tests start real servers: the reference etcd from `MARTLET_REFERENCE` and Martlet from `MARTLET_BIN`, which
 /// `make test-servers` sets. Each test has its own servers, because cases expect exact revisions.
 @Suite("Conformance", .timeLimit(.minutes(15))) struct ConformanceTests {
-    /// The repository's folder of case files.
+    /// The repository's directory of case files.
     static let casesFolder =
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().path + "/conformance/cases"
 
-    /// The path of a program in a folder that an environment variable names. A missing program fails the test instead
+    /// The path of a program in a directory that an environment variable names. A missing program fails the test instead
     /// of skipping it.
     static func program(_ name: String, in variable: String) throws -> String {
         guard let folder = ProcessInfo.processInfo.environment[variable], !folder.isEmpty else {

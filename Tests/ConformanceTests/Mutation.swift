@@ -4,10 +4,10 @@ import MartletTransport
 import SwiftProtobuf
 import Synchronization
 
-/// A falsification: a change of requests, responses, errors or streams.
+/// A mutation: a change of requests, responses, errors or streams.
 struct Mutation: Sendable {
     let name: String
-    /// The areas in which a case must detect the falsification.
+    /// The areas in which a case must detect the mutation.
     let areas: Set<String>
     var onRequest: @Sendable (String, [UInt8]) -> [UInt8]? = { _, _ in nil }
     var onReply: @Sendable (String, [UInt8], [UInt8]) -> [UInt8]? = { _, _, _ in nil }
@@ -82,7 +82,7 @@ struct Mutation: Sendable {
     }
 }
 
-/// The state of a falsification on one stream. Owner: one task.
+/// The state of a mutation on one stream. Owner: one task.
 struct StreamMutation: Sendable {
     let method: String
     let watch: (@Sendable (Etcdserverpb_WatchResponse) -> [Etcdserverpb_WatchResponse])?
@@ -104,7 +104,7 @@ struct StreamMutation: Sendable {
     }
 }
 
-/// Counts calls, for falsifications that only affect some of them.
+/// Counts calls, for mutations that only affect some of them.
 final class Counter: Sendable {
     private let value = Mutex(0)
 

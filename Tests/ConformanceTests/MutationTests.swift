@@ -5,9 +5,9 @@ import Testing
 @testable import MartletConformance
 
 extension ConformanceTests {
-    /// Runs the suite through a proxy that falsifies a real server's responses. Each falsification must fail a case.
+    /// Runs the suite through a proxy that falsifies a real server's responses. Each mutation must fail a case.
     @Suite("mutations", .serialized) struct MutationTests {
-        /// The cases that detected each falsification when the table was written.
+        /// The cases that detected each mutation when the table was written.
         private static func table() throws -> [String: [String]] {
             let text = try String(contentsOfFile: ConformanceTests.casesFolder + "/../mutations.md", encoding: .utf8)
             var rows: [String: [String]] = [:]
@@ -20,7 +20,7 @@ extension ConformanceTests {
         }
 
         /// Runs cases through a proxy with `mutation` and returns the failed ones. Without `ids` it runs all cases of
-        /// the falsification's areas.
+        /// the mutation's areas.
         private func failures(
             _ mutation: Mutation, _ server: PrivateServer, of suite: [Case], only ids: [String]? = nil, first: Bool,
             patience: Duration = .zero
@@ -33,7 +33,7 @@ extension ConformanceTests {
             options.level = .v35
             options.stopsAtFirstFailure = first
             options.patience = patience
-            // Cases that wait a long time are left out. Other cases detect the same falsifications sooner.
+            // Cases that wait a long time are left out. Other cases detect the same mutations sooner.
             let cases = suite.filter { item in
                 ids.map { $0.contains(item.id) } ?? !["expir", "kept-alive"].contains { item.id.contains($0) }
             }
@@ -43,7 +43,7 @@ extension ConformanceTests {
             return report.results.compactMap { if case .failed = $0.outcome { $0.id } else { nil } }
         }
 
-        /// The settings for a run of all falsifications.
+        /// The settings for a run of all mutations.
         private struct Plan: Sendable {
             let suite: [Case]
             /// The file for a new table; nil to keep the old one.
@@ -52,7 +52,7 @@ extension ConformanceTests {
             let known: [String: [String]]
         }
 
-        /// Finds the cases that detect some falsifications. Uses a server of its own.
+        /// Finds the cases that detect some mutations. Uses a server of its own.
         private func caught(_ numbers: [Int], _ plan: Plan, _ launcher: ServerLauncher) async throws -> [Int: [String]]
         {
             let server = try await launcher.start()
@@ -73,10 +73,10 @@ extension ConformanceTests {
             return result
         }
 
-        /// First runs the cases that the table names. If they miss a falsification that only affects some calls, all
+        /// First runs the cases that the table names. If they miss a mutation that only affects some calls, all
         /// cases of its areas run. `MARTLET_MUTATION_TABLE` writes a new table to that file. `MARTLET_MUTATION_ALL`
-        /// also finds all cases that detect a falsification.
-        @Test("every falsification is detected")
+        /// also finds all cases that detect a mutation.
+        @Test("every mutation is detected")
         func all() async throws {
             let launcher = try ServerLauncher(command: try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE"))
             defer { launcher.discard() }
@@ -95,7 +95,7 @@ extension ConformanceTests {
                 for try await some in group { all.merge(some) { first, _ in first } }
             }
             guard let output = plan.output else { return }
-            var table = "| falsification | caught by |\n|---|---|\n"
+            var table = "| mutation | caught by |\n|---|---|\n"
             for (number, mutation) in Mutation.all.enumerated() {
                 let caught = all[number] ?? []
                 let more = caught.count > 3 ? " and \(caught.count - 3) more" : ""
@@ -105,7 +105,7 @@ extension ConformanceTests {
             try table.write(toFile: output, atomically: true, encoding: .utf8)
         }
 
-        @Test("the proxy without a falsification fails no case")
+        @Test("the proxy without a mutation fails no case")
         func identity() async throws {
             let launcher = try ServerLauncher(command: try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE"))
             defer { launcher.discard() }

@@ -4,7 +4,7 @@ import MartletTransport
 import SwiftProtobuf
 
 extension Mutation {
-    /// All falsifications that the suite must detect.
+    /// All mutations that the suite must detect.
     static let all: [Mutation] = reads + writes + errors + watches + others
 
     private static let put = "/etcdserverpb.KV/Put"
@@ -20,7 +20,7 @@ extension Mutation {
                 if asked.limit > 0 { answer.count = Int64(answer.kvs.count) }
             }
         },
-        Mutation("more is never said", in: "range") { $0.ranges { _, answer in answer.more = false } },
+        Mutation("more is never set", in: "range") { $0.ranges { _, answer in answer.more = false } },
         Mutation("stale read", in: "kv", "concurrency") { mutation in
             let memory = Memory<[UInt8]>()
             mutation.onReply = { method, request, reply in
@@ -129,7 +129,7 @@ extension Mutation {
         Mutation("succeeded inverted", in: "txn") {
             $0.replies(txn, Etcdserverpb_TxnResponse.self) { $0.succeeded.toggle() }
         },
-        Mutation("failure without its answers", in: "txn", "kubernetes") {
+        Mutation("failure without its responses", in: "txn", "kubernetes") {
             $0.replies(txn, Etcdserverpb_TxnResponse.self) { if !$0.succeeded { $0.responses = [] } }
         },
         Mutation("one compare of several ignored", in: "txn") {
@@ -177,7 +177,7 @@ extension Mutation {
                 }
             }
         },
-        Mutation("an answer repeated now and then", in: "watch") {
+        Mutation("a response repeated now and then", in: "watch") {
             $0.events {
                 let counter = Counter()
                 return { counter.strikes(every: 40) ? [$0, $0] : [$0] }
@@ -192,7 +192,7 @@ extension Mutation {
                 }
             }
         },
-        Mutation("two answers in the wrong order", in: "watch") {
+        Mutation("two responses in the wrong order", in: "watch") {
             $0.events {
                 let (memory, counter) = (Memory<[Etcdserverpb_WatchResponse]>(), Counter())
                 return { response in
@@ -205,7 +205,7 @@ extension Mutation {
                 }
             }
         },
-        Mutation("a revision split over two answers", in: "watch") {
+        Mutation("a revision split over two responses", in: "watch") {
             $0.events {
                 { response in
                     guard response.events.count > 1 else { return [response] }
@@ -236,7 +236,7 @@ extension Mutation {
                 }
             }
         },
-        Mutation("deletes told as puts", in: "watch") {
+        Mutation("deletes reported as puts", in: "watch") {
             $0.events {
                 { response in
                     var response = response
@@ -245,7 +245,7 @@ extension Mutation {
                 }
             }
         },
-        Mutation("progress told early", in: "watch", "guarantees", "kubernetes") {
+        Mutation("progress reported early", in: "watch", "guarantees", "kubernetes") {
             $0.onWatch = {
                 { response in
                     guard response.watchID == -1, !response.created else { return [response] }
@@ -255,13 +255,13 @@ extension Mutation {
                 }
             }
         },
-        Mutation("progress never answered", in: "watch") {
+        Mutation("progress requests ignored", in: "watch") {
             $0.onWatch = {
                 { $0.watchID == -1 && !$0.created ? [] : [$0] }
             }
         },
-        Mutation("created is not told", in: "watch") { $0.onWatch = { { $0.created ? [] : [$0] } } },
-        Mutation("cancelled is not told", in: "watch") {
+        Mutation("created is not reported", in: "watch") { $0.onWatch = { { $0.created ? [] : [$0] } } },
+        Mutation("cancelled is not reported", in: "watch") {
             $0.onWatch = {
                 { $0.canceled && !$0.created ? [] : [$0] }
             }
@@ -300,7 +300,7 @@ extension Mutation {
                 if $0.ttl < 0 { $0.ttl = 5 }
             }
         },
-        Mutation("keep-alive answers TTL 0", in: "lease") { $0.onKeepAlive = { $0.ttl = 0 } },
+        Mutation("keep-alive returns TTL 0", in: "lease") { $0.onKeepAlive = { $0.ttl = 0 } },
         Mutation("revoke acknowledged and not done", in: "lease") { mutation in
             mutation.onInstead = { method, _ in
                 guard method == "/etcdserverpb.Lease/LeaseRevoke" else { return nil }

@@ -60,11 +60,13 @@ extension ConformanceUnitTests {
                 a:
                   - {case: kv/x, reason: "It is so", failure: "expected 1"}
                   - {case: "http/g-*", reason: "Not offered"}
+                  - {case: kv/y, reason: "From 0.7.0", failure: "answer.count: expected"}
                 """
             let known = try Deviations(yaml: text, file: "f", server: "a")
             #expect(known.reason("kv/x", failure: "step 2: expected 1, got 2") == "It is so")
             #expect(known.reason("kv/x", failure: "UNAVAILABLE") == nil)
             #expect(known.reason("http/g-1", failure: "whatever") == "Not offered")
+            #expect(known.reason("kv/y", failure: "response.count: expected 1") == "From 0.7.0")
             #expect(known.reason("http/h", failure: "whatever") == nil)
             #expect(throws: SuiteError.self) { try Deviations(yaml: text, file: "f", server: "b") }
         }

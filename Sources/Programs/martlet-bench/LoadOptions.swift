@@ -146,7 +146,7 @@ struct ValueOptions: ParsableArguments {
 
 /// The options of workloads that choose among many keys.
 struct KeyOptions: ParsableArguments {
-    @Option(help: "Digits of each key behind the prefix \(String(decoding: KeySpace.prefix, as: UTF8.self)).")
+    @Option(help: "Digits of each key after the prefix \(String(decoding: KeySpace.prefix, as: UTF8.self)).")
     var keySize = 8
 
     @Option(help: "Number of different keys.")

@@ -82,7 +82,7 @@ struct TxnMixedCommand: AsyncParsableCommand {
     @Option(help: "Reads per write.")
     var rwRatio = 1.0
 
-    @Option(help: "Limit of keys in an answer.")
+    @Option(help: "Limit of keys in a response.")
     var limit = 1000
 
     func run() async throws {
@@ -126,7 +126,7 @@ struct WatchCommand: AsyncParsableCommand {
 
 struct KubeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "kube", abstract: "Send the calls of a Kubernetes API server, and check the answers")
+        commandName: "kube", abstract: "Send the calls of a Kubernetes API server, and check the responses")
 
     @OptionGroup var load: LoadOptions<StandardDefaults>
     @OptionGroup var samples: SampleOptions

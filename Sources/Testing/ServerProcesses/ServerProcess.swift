@@ -1,7 +1,7 @@
 // ServerProcesses: starts servers with etcd's flags as processes on loopback, for tests, benchmarks and the conformance
 // suite.
 //
-// - `ServerProcess`: one member with a folder and ports of its own. It can be killed and started again.
+// - `ServerProcess`: one member with a directory and ports of its own. It can be killed and started again.
 // - `ChildProcess`: any command, with its output in files.
 // - `Guardian`: ends left-over processes when the program that started them ends, even by `kill -9`.
 // - `FreePorts`: ports that a server can bind, now and after a restart.
@@ -23,7 +23,7 @@ package final class ServerProcess: Sendable {
     package struct Settings: Sendable {
         /// The command that etcd's flags are appended to.
         package var command: [String]
-        /// The folder of the server's log file, which every launch appends to. A missing folder is created.
+        /// The directory of the server's log file, which every launch appends to. A missing directory is created.
         package var folder: String
         /// The server's `--data-dir`.
         package var dataDirectory: String
@@ -90,7 +90,7 @@ package final class ServerProcess: Sendable {
     /// Prepares a member; `launch` or `start` runs it.
     package init(_ settings: Settings) { box = Mutex(settings) }
 
-    /// The command line and folders. A change takes effect at the next launch.
+    /// The command line and directorys. A change takes effect at the next launch.
     package var settings: Settings {
         get { box.withLock { $0 } }
         set { box.withLock { $0 = newValue } }
@@ -125,11 +125,11 @@ package final class ServerProcess: Sendable {
         try await waitUntilServing(within: limit)
     }
 
-    /// Waits until the server answers a linearizable read. Throws when the process ends first.
+    /// Waits until the server serves a linearizable read. Throws when the process ends first.
     package func waitUntilServing(within limit: Duration = .seconds(120)) async throws(ProcessFailure) {
         let deadline = ContinuousClock.now + limit
         while ContinuousClock.now < deadline {
-            guard isRunning else { throw ProcessFailure("the server ended while starting\n\(logTail)") }
+            guard isRunning else { throw ProcessFailure("the server exited while starting\n\(logTail)") }
             if await answersRead() { return }
             try? await Task.sleep(for: .milliseconds(10))
         }
@@ -175,7 +175,7 @@ package final class ServerProcess: Sendable {
         return status
     }
 
-    /// Kills the process and removes its folder.
+    /// Kills the process and removes its directory.
     package func discard() async {
         await killHard()
         try? FileManager.default.removeItem(atPath: settings.folder)

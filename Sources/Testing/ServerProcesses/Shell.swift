@@ -24,7 +24,7 @@ package enum Shell {
         guard let status = await child.wait(atMost: limit) else {
             child.signal(SIGKILL)
             _ = await child.wait(atMost: .seconds(60))
-            throw ProcessFailure("\(arguments.joined(separator: " ")) did not end within \(limit)")
+            throw ProcessFailure("\(arguments.joined(separator: " ")) did not exit within \(limit)")
         }
         return Result(
             exitStatus: status, output: read(directory.path("out")), errors: read(directory.path("err")))

@@ -34,16 +34,16 @@ struct ConformanceCommand: AsyncParsableCommand {
     }
 }
 
-/// The option for the folder of the case files.
+/// The option for the directory of the case files.
 struct CasesOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The folder of the case files.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory of the case files.", valueName: "directory"))
     var cases: String?
 
-    /// Loads the cases from the given folder. Without one it takes those that were shipped with the program, in the
+    /// Loads the cases from the given directory. Without one it takes those that were shipped with the program, in the
     /// tarball or the Debian package, and otherwise those of the working directory or of the checkout that built it.
     func load() throws -> [Case] {
         if let cases { return try Suite.load(folder: cases) }
-        // A program that was found through PATH has no folder in its name.
+        // A program that was found through PATH has no directory in its name.
         let program = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
         var folder = URL(fileURLWithPath: program ?? ProcessArguments.programPath).resolvingSymlinksInPath()
         let home = folder.deletingLastPathComponent().path
@@ -55,7 +55,7 @@ struct CasesOption: ParsableArguments {
         for candidate in candidates where FileManager.default.fileExists(atPath: candidate) {
             return try Suite.load(folder: candidate)
         }
-        throw SuiteError("the case files are not found: name their folder with --cases")
+        throw SuiteError("the case files are not found: name their directory with --cases")
     }
 }
 
@@ -66,7 +66,7 @@ struct ChoiceOptions: ParsableArguments {
 
     @Option(
         name: .customLong("case"),
-        help: ArgumentHelp("Only cases whose identity contains this; may be repeated.", valueName: "text"))
+        help: ArgumentHelp("Only cases whose name contains this text; may be repeated.", valueName: "text"))
     var filters: [String] = []
 
     @Option(help: "Cases that hold at this API level (3.4, 3.5, 3.6, 3.7); default: what the server's version claims.")
@@ -74,7 +74,7 @@ struct ChoiceOptions: ParsableArguments {
 
     func parsedLevel() throws -> Level? {
         guard let level else { return nil }
-        guard let parsed = Level(level) else { throw SuiteError("\(level) is no API level") }
+        guard let parsed = Level(level) else { throw SuiteError("\(level) is not an API level") }
         return parsed
     }
 

@@ -31,7 +31,7 @@ struct RunCommand: AsyncParsableCommand {
     var report: String?
     @Option(help: ArgumentHelp("Known deviations (YAML).", valueName: "file"))
     var deviations: String?
-    @Option(help: "Whose deviations: the name of a server in that file.")
+    @Option(help: "The name of the server's entry in the --deviations file.")
     var server: String?
     @Flag(help: "Stop at the first failure.")
     var failFast = false
@@ -54,7 +54,9 @@ struct RunCommand: AsyncParsableCommand {
     }
 
     private func check() async throws -> Bool {
-        guard let format = ReportFormat(rawValue: format) else { throw SuiteError("\(format) is no format") }
+        guard let format = ReportFormat(rawValue: format) else {
+            throw SuiteError("\(format) is not a report format: use table, json, junit or markdown")
+        }
         try checkReportFile()
         let cases = try casesOption.load()
         var options = try makeOptions()
@@ -107,7 +109,7 @@ struct RunCommand: AsyncParsableCommand {
         try choice.checkAreas()
         var options = RunOptions()
         options.isExclusive = exclusive
-        guard 1...7 ~= members else { throw SuiteError("--members is from 1 to 7") }
+        guard 1...7 ~= members else { throw SuiteError("--members must be from 1 to 7") }
         if members > 1, endpoints != nil || serverCommand == nil {
             throw SuiteError("--members needs --server-command, and no --endpoints")
         }
@@ -117,12 +119,12 @@ struct RunCommand: AsyncParsableCommand {
         options.filters = choice.filters
         options.stopsAtFirstFailure = failFast
         if let deviations {
-            guard let server else { throw SuiteError("--deviations needs --server: whose they are") }
+            guard let server else { throw SuiteError("--deviations needs --server, which names an entry of that file") }
             options.deviations = try Deviations(file: deviations, server: server)
         }
         guard let endpoints else { return options }
         let parsed = try endpoints.split(separator: ",").map { text in
-            guard let endpoint = Endpoint(String(text)) else { throw SuiteError("\(text) is no endpoint") }
+            guard let endpoint = Endpoint(String(text)) else { throw SuiteError("\(text) is not a valid endpoint") }
             return endpoint
         }
         if parsed.isEmpty { throw SuiteError("--endpoints is empty") }

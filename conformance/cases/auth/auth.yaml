@@ -138,7 +138,7 @@ cases:
         error: {code: PERMISSION_DENIED, message: "etcdserver: permission denied"}
 
   - name: tokens
-    doc: A request without a token has no user; a wrong token is told so [ErrGRPCUserEmpty, ErrGRPCInvalidAuthToken]
+    doc: A request without a token has no user; an invalid token has an error of its own [ErrGRPCUserEmpty, ErrGRPCInvalidAuthToken]
     needs: fresh
     steps:
       - {call: Auth/UserAdd, request: {name: root, password: pw}}
@@ -180,7 +180,7 @@ cases:
         response: {created: true, canceled: true, cancel_reason: {$contains: "etcdserver: permission denied"}}
 
   - name: lease-of-foreign-keys
-    doc: A lease is as much a user's as the keys attached to it [etcd auth applier, checkLeasePuts]
+    doc: Using a lease needs the permission for all keys that are attached to it [etcd auth applier, checkLeasePuts]
     needs: fresh
     steps:
       - {call: Auth/UserAdd, request: {name: root, password: pw}}

@@ -25,7 +25,7 @@ cases:
       - {call: KV/Put, request: {key: $outside}, metadata: {token: $u}, error: {code: PERMISSION_DENIED}}
 
   - name: revocation
-    doc: A right ends with the answer to its revocation, also for a token from before [RBAC]
+    doc: A revoked permission stops working at once, even for an older token [RBAC]
     rows:
       - {row: permission, method: Auth/RoleRevokePermission, request: {role: r, key: a, range_end: b}, code: PERMISSION_DENIED}
       - {row: read-only, method: Auth/RoleGrantPermission, request: {name: r, perm: {permType: READ, key: a, range_end: b}}, code: PERMISSION_DENIED}
@@ -48,7 +48,7 @@ cases:
       - {call: KV/Range, request: {key: a}, metadata: {token: $root}, response: {kvs: [{value: before}]}}
 
   - name: own-records
-    doc: A user may read the own record and the own roles [rpc.proto, Auth.UserGet and Auth.RoleGet]
+    doc: Users may read their own account and roles [rpc.proto, Auth.UserGet and Auth.RoleGet]
     steps:
       - {call: Auth/UserAdd, request: {name: root, password: pw}}
       - {call: Auth/UserGrantRole, request: {user: root, role: root}}

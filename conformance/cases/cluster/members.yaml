@@ -22,7 +22,7 @@ cases:
       - {call: Cluster/MemberList, request: {linearizable: true}, response: {members: {$has: {ID: $first}}}}
 
   - name: member-list-has-no-revision
-    doc: The headers of membership answers have no revision [etcd ClusterServer.header]
+    doc: The headers of membership responses have no revision [etcd ClusterServer.header]
     steps:
       - {call: Cluster/MemberList, response: {header: {revision: 0, cluster_id: {$gt: 0}, member_id: {$gt: 0}, raft_term: {$gt: 0}}}}
 

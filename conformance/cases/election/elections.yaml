@@ -41,7 +41,7 @@ cases:
       - {call: Election/Leader, request: {name: a}, response: {kv: {value: two}}}
 
   - name: next-candidate-after-the-lease
-    doc: The next candidate leads when the leader's lease ends [v3election.proto, CampaignRequest.lease]
+    doc: The next candidate leads when the leader's lease is revoked [v3election.proto, CampaignRequest.lease]
     steps:
       - {grant: first, ttl: 60}
       - {grant: second, ttl: 60}
@@ -61,7 +61,7 @@ cases:
       - {call: Election/Leader, request: {name: a}, response: {kv: {key: $key, value: two}}}
 
   - name: proclaim-without-leadership
-    doc: Who does not lead proclaims nothing; to resign is no error [concurrency, ErrElectionNotLeader]
+    doc: A candidate that is not the leader cannot proclaim, but may resign [concurrency, ErrElectionNotLeader]
     steps:
       - {grant: lease, ttl: 60}
       - {call: Election/Campaign, request: {name: a, lease: $lease, value: one}, save: {key: leader.key, rev: leader.rev}}
@@ -78,7 +78,7 @@ cases:
       - {call: $method, request: {}, error: {code: UNKNOWN, message: '"leader" field must be provided'}}
 
   - name: observe
-    doc: Observe tells the leader, each new proclamation and each new leader [v3election.proto, Election.Observe]
+    doc: Observe reports the leader, each new proclamation and each new leader [v3election.proto, Election.Observe]
     steps:
       - {grant: first, ttl: 60}
       - {grant: second, ttl: 60}
@@ -105,7 +105,7 @@ cases:
       - {expect: o, response: {kv: {key: $key, value: one}}}
 
   - name: cancelled-candidate
-    doc: A candidate that goes away while it waits leaves no key behind [concurrency, Election.Campaign]
+    doc: A candidate that disconnects while it waits leaves no key behind [concurrency, Election.Campaign]
     steps:
       - {grant: first, ttl: 60}
       - {grant: second, ttl: 60}

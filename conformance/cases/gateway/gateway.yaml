@@ -37,7 +37,7 @@ cases:
       - {http: POST /v3/lease/revoke, body: {ID: $id}, status: 200}
 
   - name: stream
-    doc: Each answer of a stream is a line with a result [dev-guide/api_grpc_gateway]
+    doc: Each response of a stream is a line with a result [dev-guide/api_grpc_gateway]
     steps:
       - {http: POST /v3/lease/keepalive, body: {ID: 7777777}, status: 200, json: {result: {ID: "7777777"}}}
 
@@ -75,7 +75,7 @@ cases:
       - {http: POST /v3/kv/range, body: {key: a, range_end: z, $with: $with}, status: 200, json: $json}
 
   - name: defaults-left-out
-    doc: An answer has no fields with default values [protobuf, JSON mapping]
+    doc: A response has no fields with default values [protobuf, JSON mapping]
     steps:
       - http: POST /v3/kv/range
         body: {key: a}
@@ -83,7 +83,7 @@ cases:
         text: {$match: '^\{"header": ?\{[^}]*\}\}\s*$'}
 
   - name: malformed
-    doc: A body that is no request is an invalid argument [grpc-gateway, runtime.JSONPb]
+    doc: A body that is not a request is an invalid argument [grpc-gateway, runtime.JSONPb]
     rows:
       - {row: cut-off, text: '{"key": "YQ=="'}
       - {row: list, text: '[1]'}
@@ -96,7 +96,7 @@ cases:
       - {http: POST /v3/kv/range, body: {$raw: $text}, status: 400, json: {code: 3}}
 
   - name: any-bytes
-    doc: Keys and values that are no text are the same over JSON and gRPC [dev-guide/api_grpc_gateway]
+    doc: Keys and values that are not text are the same over JSON and gRPC [dev-guide/api_grpc_gateway]
     steps:
       - {http: POST /v3/kv/put, body: {key: {$hex: "00fffe"}, value: {$hex: "fbff00"}}, status: 200}
       - {call: KV/Range, request: {key: {$hex: "00fffe"}}, response: {kvs: [{value: {$hex: "fbff00"}}]}}
@@ -199,7 +199,7 @@ cases:
       - {http: POST /v3/kv/txn, body: {compare: [{key: a, $with: $fails}]}, status: 200, json: {succeeded: null}}
 
   - name: nested-transaction
-    doc: A transaction within a transaction is answered in the same shape [rpc.proto, RequestOp]
+    doc: A transaction within a transaction has a response of the same shape [rpc.proto, RequestOp]
     steps:
       - {put: {a: one}}
       - http: POST /v3/kv/txn
@@ -207,7 +207,7 @@ cases:
         json: {responses: [{response_txn: {responses: [{response_delete_range: {prev_kvs: [{value: one}]}}]}}]}
 
   - name: keep-alive
-    doc: A keep-alive renews the lease and answers with its whole time [rpc.proto, LeaseKeepAliveResponse]
+    doc: A keep-alive renews the lease and responds with its full TTL [rpc.proto, LeaseKeepAliveResponse]
     steps:
       - {grant: lease, ttl: 600}
       - {http: POST /v3/lease/keepalive, body: {ID: $lease}, status: 200, json: {result: {TTL: "600"}}}

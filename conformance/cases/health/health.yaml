@@ -3,7 +3,7 @@ area: health
 level: "3.4"
 cases:
   - name: check
-    doc: Health.Check without a service name answers SERVING [gRPC health checking]
+    doc: Health.Check without a service name returns SERVING [gRPC health checking]
     steps:
       - {call: Health/Check, response: {status: SERVING}}
 
@@ -18,7 +18,7 @@ cases:
       - {call: Health/Check, request: {service: no.such.Service}, error: {code: NOT_FOUND, message: unknown service}}
 
   - name: watch
-    doc: Health.Watch answers the current state at once and stays open [gRPC health checking]
+    doc: Health.Watch returns the current state at once and stays open [gRPC health checking]
     steps:
       - {open: h, method: Health/Watch, request: {service: ""}}
       - {finish: h}
@@ -26,7 +26,7 @@ cases:
       - {silence: h, ms: 200}
 
   - name: watch-unknown-service
-    doc: Health.Watch of an unknown service answers SERVICE_UNKNOWN and stays open [gRPC health checking]
+    doc: Health.Watch of an unknown service returns SERVICE_UNKNOWN and stays open [gRPC health checking]
     steps:
       - {open: h, method: Health/Watch, request: {service: no.such.Service}}
       - {finish: h}

@@ -37,7 +37,7 @@ cases:
       - {http: POST /health, status: 405}
 
   - name: options
-    doc: OPTIONS is answered on every path, as load balancers ask it [HAProxy, "option httpchk"; etcd embed, corsHandler]
+    doc: OPTIONS gets a response on every path, as load balancers ask it [HAProxy, "option httpchk"; etcd embed, corsHandler]
     rows: [{row: root, path: /}, {row: health, path: /health}, {row: unknown, path: /no/such/path}]
     steps:
       - {http: "OPTIONS ${path}", status: 200}

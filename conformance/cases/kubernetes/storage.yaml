@@ -168,6 +168,6 @@ cases:
       - {call: Lease/LeaseGrant, request: {TTL: 60, ID: 0}, response: {ID: {$ne: 0}}}
 
   - name: status
-    doc: Status answers a version and a size, which the API server requests every 30 s [etcd3, healthcheck and db size metric]
+    doc: Status returns a version and a size, which the API server requests every 30 s [etcd3, healthcheck and db size metric]
     steps:
       - {call: Maintenance/Status, response: {version: {$match: '^v?[0-9]+\.[0-9]+\.[0-9]+'}, dbSize: {$gt: 0}}}

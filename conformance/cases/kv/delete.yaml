@@ -10,14 +10,14 @@ cases:
       - {call: KV/Range, request: {key: a}, response: {header: {revision: $rev+1}, kvs: null, count: 0}}
 
   - name: delete-nothing
-    doc: A delete without a matching key answers 0 and generates no revision [rpc.proto, "generates a delete event for every deleted key"]
+    doc: A delete without a matching key returns 0 and generates no revision [rpc.proto, "generates a delete event for every deleted key"]
     steps:
       - {put: {a: "1"}, save: {rev: header.revision}}
       - {call: KV/DeleteRange, request: {key: b}, response: {header: {revision: $rev}, deleted: 0}}
       - {call: KV/DeleteRange, request: {key: x, range_end: z}, response: {header: {revision: $rev}, deleted: 0}}
 
   - name: delete-twice
-    doc: A second delete of the same key answers 0 [rpc.proto, KV.DeleteRange]
+    doc: A second delete of the same key returns 0 [rpc.proto, KV.DeleteRange]
     steps:
       - put: {a: "1"}
       - {delete: a, save: {rev: header.revision}}
@@ -40,7 +40,7 @@ cases:
       - {call: KV/Range, request: {key: "", range_end: {$prefixEnd: ""}}, response: {kvs: [{key: p}, {key: q}]}}
 
   - name: delete-prev-kv
-    doc: With prev_kv the answer has the deleted pairs in order of keys [rpc.proto, DeleteRangeRequest.prev_kv]
+    doc: With prev_kv the response has the deleted pairs in order of keys [rpc.proto, DeleteRangeRequest.prev_kv]
     steps:
       - {put: {b: "2"}, save: {rb: header.revision}}
       - {put: {a: ["0", "1"]}, save: {ra: header.revision}}

@@ -4,7 +4,7 @@ area: kv
 level: "3.4"
 cases:
   - name: put-creates
-    doc: A put makes a key with version 1 whose create and mod revisions are the answer's revision [rpc.proto, KeyValue]
+    doc: A put makes a key with version 1 whose create and mod revisions are the response's revision [rpc.proto, KeyValue]
     steps:
       - call: KV/Put
         request: {key: a, value: "1"}
@@ -42,7 +42,7 @@ cases:
       - {call: KV/Range, request: {key: a}, response: {kvs: [{version: 2, create_revision: $rev, mod_revision: $rev+1}]}}
 
   - name: put-prev-kv
-    doc: With prev_kv the answer has the pair as it was before the put [rpc.proto, PutRequest.prev_kv]
+    doc: With prev_kv the response has the pair as it was before the put [rpc.proto, PutRequest.prev_kv]
     steps:
       - {put: {a: "1"}, save: {r1: header.revision}}
       - {put: {a: "2"}, save: {r2: header.revision}}
@@ -53,12 +53,12 @@ cases:
           prev_kv: {key: a, value: "2", create_revision: $r1, mod_revision: $r2, version: 2}
 
   - name: put-prev-kv-of-new-key
-    doc: With prev_kv the answer to the creation of a key has no pair [rpc.proto, PutResponse.prev_kv]
+    doc: With prev_kv the response to the creation of a key has no pair [rpc.proto, PutResponse.prev_kv]
     steps:
       - {call: KV/Put, request: {key: a, value: "1", prev_kv: true}, response: {prev_kv: null}}
 
   - name: put-prev-kv-not-asked
-    doc: Without prev_kv the answer has no pair [rpc.proto, PutResponse.prev_kv]
+    doc: Without prev_kv the response has no pair [rpc.proto, PutResponse.prev_kv]
     steps:
       - {put: {a: "1"}}
       - {call: KV/Put, request: {key: a, value: "2"}, response: {prev_kv: null}}
@@ -179,7 +179,7 @@ cases:
       - {call: KV/Range, request: {key: b}, response: {count: 0}}
 
   - name: put-header
-    doc: Every answer names cluster, member, revision and term [rpc.proto, ResponseHeader]
+    doc: Every response names cluster, member, revision and term [rpc.proto, ResponseHeader]
     steps:
       - call: KV/Put
         request: {key: a}

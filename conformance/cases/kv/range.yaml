@@ -3,7 +3,7 @@ area: kv
 level: "3.4"
 cases:
   - name: get-missing
-    doc: A read of a missing key is not an error; it answers count 0 and no pairs [rpc.proto, RangeResponse]
+    doc: A read of a missing key is not an error; it returns count 0 and no pairs [rpc.proto, RangeResponse]
     steps:
       - {put: {b: "1"}, save: {rev: header.revision}}
       - {call: KV/Range, request: {key: a}, response: {header: {revision: $rev}, kvs: null, count: 0, more: null}}
@@ -100,7 +100,7 @@ cases:
       - {call: KV/Range, request: {key: b, range_end: {$from: true}, limit: 1}, response: {kvs: [{key: b}], count: {$ge: 2}, more: true}}
 
   - name: serializable-on-one-member
-    doc: A serializable read is answered from the member's own store [rpc.proto, RangeRequest.serializable]
+    doc: A serializable read is served from the member's own store [rpc.proto, RangeRequest.serializable]
     steps:
       - {put: {a: "1"}, save: {rev: header.revision}}
       - call: KV/Range
@@ -108,7 +108,7 @@ cases:
         response: {header: {revision: $rev}, kvs: [{key: a, value: "1", mod_revision: $rev}], count: 1}
 
   - name: many-keys
-    doc: A range without a limit answers all keys of the interval [rpc.proto, RangeRequest.limit 0 is no limit]
+    doc: A range without a limit returns all keys of the interval [rpc.proto, RangeRequest.limit 0 is no limit]
     steps:
       - {repeat: 600, steps: [{call: KV/Put, request: {key: "k${i}", value: $i}}]}
       - {call: KV/Range, request: {key: k, range_end: l}, response: {kvs: {$count: 600, $sorted: true}, count: 600, more: null}}

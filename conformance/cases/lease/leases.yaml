@@ -3,7 +3,7 @@ area: lease
 level: "3.4"
 cases:
   - name: grant
-    doc: A grant answers an id and the TTL [rpc.proto, LeaseGrantResponse]
+    doc: A grant returns an id and the TTL [rpc.proto, LeaseGrantResponse]
     steps:
       - call: Lease/LeaseGrant
         request: {TTL: 60}
@@ -42,7 +42,7 @@ cases:
       - {call: Lease/LeaseGrant, request: {TTL: $asked}, response: {TTL: {$ge: 2}, ID: {$gt: 0}}}
 
   - name: time-to-live
-    doc: LeaseTimeToLive answers the granted and the remaining TTL [rpc.proto, LeaseTimeToLiveResponse]
+    doc: LeaseTimeToLive returns the granted and the remaining TTL [rpc.proto, LeaseTimeToLiveResponse]
     steps:
       - {grant: lease, ttl: 1000}
       - call: Lease/LeaseTimeToLive
@@ -50,7 +50,7 @@ cases:
         response: {ID: $lease, grantedTTL: 1000, TTL: {$ge: 970, $le: 1000}, keys: null}
 
   - name: time-to-live-keys
-    doc: LeaseTimeToLive with keys also answers the keys of the lease [rpc.proto, LeaseTimeToLiveRequest.keys]
+    doc: LeaseTimeToLive with keys also returns the keys of the lease [rpc.proto, LeaseTimeToLiveRequest.keys]
     steps:
       - {grant: lease, ttl: 100}
       - {put: {b: "1", a: "2", c: "3"}, lease: $lease}
@@ -59,7 +59,7 @@ cases:
       - {call: Lease/LeaseTimeToLive, request: {ID: $lease}, response: {keys: null}}
 
   - name: time-to-live-unknown
-    doc: LeaseTimeToLive of a missing lease answers TTL -1 and is not an error [rpc.proto, LeaseTimeToLiveResponse.TTL]
+    doc: LeaseTimeToLive of a missing lease returns TTL -1 and is not an error [rpc.proto, LeaseTimeToLiveResponse.TTL]
     steps:
       - {call: Lease/LeaseTimeToLive, request: {ID: 7777777}, response: {ID: 7777777, TTL: -1, grantedTTL: 0}}
 
@@ -133,7 +133,7 @@ cases:
       - {call: Lease/LeaseLeases, response: {leases: {$has: {ID: $second}}}}
 
   - name: keep-alive
-    doc: A keep-alive sets the remaining TTL to the granted one and answers it [rpc.proto, LeaseKeepAliveResponse]
+    doc: A keep-alive sets the remaining TTL to the granted one and returns it [rpc.proto, LeaseKeepAliveResponse]
     steps:
       - {grant: lease, ttl: 30}
       - {open: k, method: Lease/LeaseKeepAlive}
@@ -143,7 +143,7 @@ cases:
       - {call: Lease/LeaseTimeToLive, request: {ID: $lease}, response: {TTL: {$ge: 25}, grantedTTL: 30}}
 
   - name: keep-alive-many
-    doc: One stream can renew any number of leases; each request has one answer, in order [rpc.proto, Lease.LeaseKeepAlive]
+    doc: One stream can renew any number of leases; each request has one response, in order [rpc.proto, Lease.LeaseKeepAlive]
     steps:
       - {grant: first, ttl: 30}
       - {grant: second, ttl: 40}
@@ -156,7 +156,7 @@ cases:
       - {expect: k, response: {ID: $second, TTL: 40}}
 
   - name: keep-alive-unknown
-    doc: The renewal of a missing lease is answered with TTL 0, and the stream stays open [rpc.proto, LeaseKeepAliveResponse.TTL]
+    doc: The renewal of a missing lease returns TTL 0, and the stream stays open [rpc.proto, LeaseKeepAliveResponse.TTL]
     steps:
       - {grant: lease, ttl: 30}
       - {open: k, method: Lease/LeaseKeepAlive}

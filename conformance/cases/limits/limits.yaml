@@ -55,7 +55,7 @@ cases:
       - {call: Lease/LeaseGrant, request: {TTL: 9000000000}, response: {TTL: 9000000000}}
 
   - name: large-answer
-    doc: The server does not limit the size of an answer, here 20 MB [etcd maxSendBytes]
+    doc: The server does not limit the size of a response, here 20 MB [etcd maxSendBytes]
     timeout: 120
     steps:
       - {repeat: 20, steps: [{call: KV/Put, request: {key: "k${i}", value: {$repeat: x, $count: 1000000}}}]}

@@ -13,7 +13,7 @@ cases:
       - {call: Lease/LeaseRevoke, request: {ID: 511}}
 
   - name: lock-revision
-    doc: The header of the answer names the revision that made the key, which fences what the holder does [concurrency, Mutex.Header]
+    doc: The header of the response names the revision that made the key, which fences what the holder does [concurrency, Mutex.Header]
     steps:
       - {grant: lease, ttl: 60}
       - {call: Lock/Lock, request: {name: a, lease: $lease}, save: {key: key, rev: header.revision}}
@@ -48,7 +48,7 @@ cases:
       - ended: w
 
   - name: waits-for-the-end-of-the-lease
-    doc: A lock is free when the holder's lease ends [v3lock.proto, LockRequest.lease]
+    doc: A lock is free when the holder's lease is revoked [v3lock.proto, LockRequest.lease]
     steps:
       - {grant: first, ttl: 60}
       - {grant: second, ttl: 60}
@@ -61,7 +61,7 @@ cases:
       - ended: w
 
   - name: served-in-order
-    doc: Those who wait get the lock in the order of their keys' create revisions [concurrency, waitDeletes]
+    doc: Waiting clients get the lock in the order of their keys' create revisions [concurrency, waitDeletes]
     steps:
       - {grant: first, ttl: 60}
       - {grant: second, ttl: 60}
@@ -80,7 +80,7 @@ cases:
       - expect: c
 
   - name: lease-ends-while-waiting
-    doc: A client whose lease ends while it waits is told so when its turn comes [concurrency, ErrSessionExpired]
+    doc: A client whose lease is revoked while it waits gets an error when its turn comes [concurrency, ErrSessionExpired]
     level: "3.5"
     steps:
       - {grant: first, ttl: 60}
@@ -94,7 +94,7 @@ cases:
       - {ended: w, error: {code: UNKNOWN, message: "mutex: session is expired"}}
 
   - name: cancelled-while-waiting
-    doc: A client that goes away while it waits leaves no key behind [concurrency, Mutex.Lock]
+    doc: A client that disconnects while it waits leaves no key behind [concurrency, Mutex.Lock]
     steps:
       - {grant: first, ttl: 60}
       - {grant: second, ttl: 60}
@@ -106,7 +106,7 @@ cases:
       - {call: KV/Range, request: {key: a/, range_end: a0}, response: {kvs: [{key: $key}]}, eventually: 5000}
 
   - name: names-are-apart
-    doc: Locks whose names begin alike do not meet [concurrency, NewMutex]
+    doc: Locks whose names share a prefix are independent [concurrency, NewMutex]
     steps:
       - {grant: first, ttl: 60}
       - {grant: second, ttl: 60}
@@ -114,12 +114,12 @@ cases:
       - {call: Lock/Lock, request: {name: ab, lease: $second}}
 
   - name: unknown-lease
-    doc: The error of a lease that is not there comes without its own code [concurrency, Mutex.Lock]
+    doc: A lock with a missing lease fails with the code UNKNOWN [concurrency, Mutex.Lock]
     steps:
       - {call: Lock/Lock, request: {name: a, lease: 7777777}, error: {code: UNKNOWN, message: "etcdserver: requested lease not found"}}
 
   - name: unlock-errors
-    doc: An unlock of a key that is not there is no error, one without a key is [rpc.proto, KV.DeleteRange]
+    doc: Unlocking a missing key succeeds, and an unlock without a key fails [rpc.proto, KV.DeleteRange]
     steps:
       - {call: Lock/Unlock, request: {key: nothing}, response: {header: {revision: {$gt: 0}}}}
       - {call: Lock/Unlock, request: {}, error: {code: UNKNOWN, message: "etcdserver: key is not provided"}}

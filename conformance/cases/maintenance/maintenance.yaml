@@ -4,7 +4,7 @@ area: maintenance
 level: "3.4"
 cases:
   - name: status
-    doc: Status answers version, sizes, leader, term and indexes [rpc.proto, StatusResponse]
+    doc: Status returns version, sizes, leader, term and indexes [rpc.proto, StatusResponse]
     steps:
       - call: Maintenance/Status
         response:
@@ -39,7 +39,7 @@ cases:
       - {call: Maintenance/Status, response: {dbSizeInUse: {$le: $size}}}
 
   - name: status-of-36
-    doc: Since 3.6 Status also answers the storage version and the quota [rpc.proto, StatusResponse.storageVersion, dbSizeQuota]
+    doc: Since 3.6 Status also returns the storage version and the quota [rpc.proto, StatusResponse.storageVersion, dbSizeQuota]
     level: "3.6"
     steps:
       - call: Maintenance/Status
@@ -53,7 +53,7 @@ cases:
       - {call: Maintenance/Alarm, request: {action: GET, alarm: NOSPACE}, response: {alarms: null}}
 
   - name: alarm-raise-and-clear
-    doc: An alarm can be raised, listed and cleared; clearing answers the cleared alarm [rpc.proto, AlarmRequest]
+    doc: An alarm can be raised, listed and cleared; clearing returns the cleared alarm [rpc.proto, AlarmRequest]
     needs: private
     steps:
       - {call: Maintenance/Status, save: {member: header.member_id}}
@@ -63,7 +63,7 @@ cases:
       - {call: Maintenance/Alarm, request: {action: GET}, response: {alarms: null}}
 
   - name: alarm-clear-of-none
-    doc: Clearing an alarm that is not raised answers no alarm and is not an error [etcd alarmStore.Deactivate]
+    doc: Clearing an alarm that is not raised returns no alarm and is not an error [etcd alarmStore.Deactivate]
     needs: private
     steps:
       - {call: Maintenance/Status, save: {member: header.member_id}}
@@ -100,7 +100,7 @@ cases:
       - {call: Maintenance/Status, response: {errors: null}}
 
   - name: alarm-corrupt-refuses-all
-    doc: While CORRUPT is raised, the store answers DATA_LOSS "corrupt cluster" to reads and writes [rpctypes ErrGRPCCorrupt]
+    doc: While CORRUPT is raised, the store returns DATA_LOSS "corrupt cluster" to reads and writes [rpctypes ErrGRPCCorrupt]
     needs: fresh
     steps:
       - {call: Maintenance/Status, save: {member: header.member_id}}
@@ -112,7 +112,7 @@ cases:
       - {call: KV/Put, request: {key: c}}
 
   - name: defragment
-    doc: Defragment answers OK and changes no key and no revision [rpc.proto, Maintenance.Defragment]
+    doc: Defragment returns OK and changes no key and no revision [rpc.proto, Maintenance.Defragment]
     needs: private
     steps:
       - {put: {a: ["1", "2"]}, save: {rev: header.revision}}

@@ -34,7 +34,7 @@ cases:
       - {call: KV/Range, request: {key: a, range_end: z, limit: 2}, response: {kvs: [{}, {}], count: 3, more: true}}
 
   - name: count-only
-    doc: count_only answers the number of keys and no pairs [rpc.proto, RangeRequest.count_only]
+    doc: count_only returns the number of keys and no pairs [rpc.proto, RangeRequest.count_only]
     rows:
       - {row: all, request: {key: a, range_end: z, count_only: true}, count: 3}
       - {row: single, request: {key: b, count_only: true}, count: 1}
@@ -64,7 +64,7 @@ cases:
       - {call: KV/Range, request: {key: a, range_end: z, limit: 1}, response: {count: 2, kvs: [{key: a, version: 1}], more: true}}
 
   - name: keys-only
-    doc: keys_only answers pairs without their values, and otherwise unchanged [rpc.proto, RangeRequest.keys_only]
+    doc: keys_only returns pairs without their values, and otherwise unchanged [rpc.proto, RangeRequest.keys_only]
     steps:
       - {put: {a: ["1", "22"], b: "3"}, save: {rev: header.revision}}
       - call: KV/Range
@@ -122,7 +122,7 @@ cases:
         response: {kvs: $found, count: 4, more: null}
 
   - name: sort-with-limit
-    doc: With a limit the answer has the first of the sorted pairs [rpc.proto, RangeRequest.limit]
+    doc: With a limit the response has the first of the sorted pairs [rpc.proto, RangeRequest.limit]
     rows:
       - {row: key-descend, order: DESCEND, target: KEY, found: [{key: c}, {key: b}]}
       - {row: value-ascend, order: ASCEND, target: VALUE, found: [{key: c}, {key: b}]}
@@ -134,7 +134,7 @@ cases:
         response: {kvs: $found, count: 3, more: true}
 
   - name: sort-equal
-    doc: Pairs with equal sort targets are all in the answer [rpc.proto]
+    doc: Pairs with equal sort targets are all in the response [rpc.proto]
     steps:
       - put: {a: same, b: same, c: other}
       - call: KV/Range
@@ -189,7 +189,7 @@ cases:
       - {call: KV/Range, request: {key: {$hex: "6b3700"}, range_end: l, limit: 4, revision: $rev}, response: {kvs: [{key: k8}, {key: k9}], count: 2, more: null}}
 
   - name: unknown-sort
-    doc: 'An enumerator that is not one is refused, INVALID_ARGUMENT "etcdserver: invalid sort option" [etcd 3.6, checkRangeRequest]'
+    doc: 'An unknown sort option is refused, INVALID_ARGUMENT "etcdserver: invalid sort option" [etcd 3.6, checkRangeRequest]'
     level: "3.6"
     rows: [{row: order, bound: {sort_order: 17}}, {row: target, bound: {sort_target: 17}}]
     steps:
@@ -198,7 +198,7 @@ cases:
         error: {code: INVALID_ARGUMENT, message: "etcdserver: invalid sort option"}
 
   - name: stream
-    doc: RangeStream answers the same pairs in parts; the last part has the header, count and more [rpc.proto, KV.RangeStream]
+    doc: RangeStream returns the same pairs in parts; the last part has the header, count and more [rpc.proto, KV.RangeStream]
     level: "3.7"
     steps:
       - {repeat: 40, steps: [{call: KV/Put, request: {key: "k${i}", value: $i}, save: {rev: header.revision}}]}

@@ -39,7 +39,7 @@ cases:
       - {call: KV/Range, request: {key: a, revision: $number}, response: {kvs: [{value: "2"}]}}
 
   - name: range-at-revision
-    doc: A range at a revision answers all keys of the interval as they were then [data model]
+    doc: A range at a revision returns all keys of the interval as they were then [data model]
     steps:
       - {put: {a: "1", b: "1", c: "1"}, save: {rev: header.revision}}
       - delete: b
@@ -85,7 +85,7 @@ cases:
       - {call: KV/Range, request: {key: a, revision: $rev-1}, error: {code: OUT_OF_RANGE}}
 
   - name: compact-physical
-    doc: With physical the answer comes after the history was removed from the store; reads work as after any compaction [rpc.proto, CompactionRequest.physical]
+    doc: With physical the response comes after the history was removed from the store; reads work as after any compaction [rpc.proto, CompactionRequest.physical]
     needs: private
     steps:
       - {put: {a: ["1", "2", "3"]}, save: {rev: header.revision}}
@@ -184,7 +184,7 @@ cases:
       - {call: Maintenance/HashKV, request: {}, response: {hash: {$ne: $hash}}}
 
   - name: hash-tells-compaction
-    doc: HashKV answers the compacted revision, and since 3.6 also the hashed one [rpc.proto, HashKVResponse]
+    doc: HashKV returns the compacted revision, and since 3.6 also the hashed one [rpc.proto, HashKVResponse]
     needs: private
     level: "3.6"
     steps:

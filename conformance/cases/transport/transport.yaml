@@ -22,6 +22,6 @@ cases:
       - {events: w, list: [{kv: {value: "1"}}]}
 
   - name: deadline-not-reached
-    doc: A call with a deadline is answered within it [gRPC deadlines]
+    doc: A call with a deadline gets a response within it [gRPC deadlines]
     steps:
       - {call: KV/Put, request: {key: a}, timeout: 10000, response: {header: {revision: {$gt: 1}}}}

@@ -51,7 +51,7 @@ cases:
         response: {header: {revision: $rev}, responses: [{response_delete_range: {deleted: 0}}]}
 
   - name: only-one-branch
-    doc: Only the operations of the chosen branch are executed and answered [rpc.proto, TxnRequest.success, failure]
+    doc: Only the operations of the chosen branch are executed and have responses [rpc.proto, TxnRequest.success, failure]
     steps:
       - {put: {a: "1"}, save: {rev: header.revision}}
       - call: KV/Txn
@@ -254,7 +254,7 @@ cases:
         response: {succeeded: true}
 
   - name: serializable-read-only
-    doc: A read-only transaction whose ranges are all serializable is answered from the member's store [rpc.proto, RangeRequest.serializable]
+    doc: A read-only transaction whose ranges are all serializable is served from the member's store [rpc.proto, RangeRequest.serializable]
     steps:
       - {put: {a: "1"}, save: {rev: header.revision}}
       - call: KV/Txn

@@ -4,7 +4,7 @@ area: watch
 level: "3.4"
 cases:
   - name: created-first
-    doc: The first answer has created, the watch's id and no events [rpc.proto, WatchResponse.created]
+    doc: The first response has created, the watch's id and no events [rpc.proto, WatchResponse.created]
     steps:
       - {put: {a: "1"}, save: {rev: header.revision}}
       - {open: w}
@@ -210,7 +210,7 @@ cases:
       - {events: w, list: [{type: DELETE, prev_kv: {value: "2", version: 2}}]}
 
   - name: txn-in-one-answer
-    doc: The events of one revision come in one answer [guarantees, "Atomic"]
+    doc: The events of one revision come in one response [guarantees, "Atomic"]
     steps:
       - {watch: w, create: {key: "", range_end: {$prefixEnd: ""}}}
       - {call: KV/Txn, request: {success: {$times: 100, $of: {request_put: {key: "k${n}", value: x}}}}, save: {rev: header.revision}}
@@ -218,14 +218,14 @@ cases:
       - {silence: w, ms: 100}
 
   - name: txn-of-the-past-in-one-answer
-    doc: The events of one older revision come in one answer, too [guarantees, "Atomic"]
+    doc: The events of one older revision come in one response, too [guarantees, "Atomic"]
     steps:
       - {call: KV/Txn, request: {success: {$times: 100, $of: {request_put: {key: "k${n}", value: x}}}}, save: {rev: header.revision}}
       - {watch: w, create: {key: "", range_end: {$prefixEnd: ""}, start_revision: $rev}}
       - {expect: w, response: {events: {$count: 100, $each: {kv: {mod_revision: $rev}}}}}
 
   - name: delete-range-in-one-answer
-    doc: A range delete makes one event for each key, in key order and in one answer [guarantees, "Atomic"]
+    doc: A range delete makes one event for each key, in key order and in one response [guarantees, "Atomic"]
     steps:
       - put: {c: "3", a: "1", b: "2"}
       - {watch: w, create: {key: a, range_end: z, prev_kv: true}}
@@ -273,7 +273,7 @@ cases:
       - {watch: w, create: {key: c}, response: {watch_id: 2}}
 
   - name: duplicate-id
-    doc: A watch with an id in use is answered as created and cancelled, with id -1 and the reason; the stream stays open [rpc.proto, WatchCreateRequest.watch_id]
+    doc: A watch with an id in use is reported as created and cancelled, with id -1 and the reason; the stream stays open [rpc.proto, WatchCreateRequest.watch_id]
     steps:
       - {watch: w, create: {key: a, watch_id: 5}}
       - send: w
@@ -284,7 +284,7 @@ cases:
       - {expect: w, response: {watch_id: 5, events: [{kv: {key: a}}]}}
 
   - name: empty-range
-    doc: A watch on an empty interval is answered as created and cancelled, with id -1 and the reason [etcd mvcc.ErrEmptyWatcherRange]
+    doc: A watch on an empty interval is reported as created and cancelled, with id -1 and the reason [etcd mvcc.ErrEmptyWatcherRange]
     rows: [{row: backwards, start: b, end: a}, {row: equal, start: b, end: b}]
     steps:
       - {open: w}
@@ -301,7 +301,7 @@ cases:
       - {expect: w, response: {cancel_reason: "mvcc: watcher range is empty"}}
 
   - name: negative-start
-    doc: A watch from a negative revision is answered as created and cancelled, as for a compacted revision [etcd 3.6, mvcc watchStream.Watch]
+    doc: A watch from a negative revision is reported as created and cancelled, as for a compacted revision [etcd 3.6, mvcc watchStream.Watch]
     level: "3.6"
     steps:
       - {open: w}
@@ -312,7 +312,7 @@ cases:
       - {events: w, list: [{kv: {key: a}}]}
 
   - name: cancel
-    doc: The answer to a cancellation has canceled, and no event of the watch follows [rpc.proto, WatchCancelRequest]
+    doc: The response to a cancellation has canceled, and no event of the watch follows [rpc.proto, WatchCancelRequest]
     steps:
       - {watch: w, create: {key: a}}
       - {watch: w, create: {key: b}}

@@ -3,7 +3,7 @@ area: watch
 level: "3.4"
 cases:
   - name: progress-on-request
-    doc: A progress request on a stream whose watches are synced is answered with id -1, the current revision and no events [rpc.proto, WatchProgressRequest]
+    doc: A progress request on a stream whose watches are synced gets a response with id -1, the current revision and no events [rpc.proto, WatchProgressRequest]
     steps:
       - {watch: w, create: {key: a}}
       - {put: {a: "1"}, save: {rev: header.revision}}
@@ -12,7 +12,7 @@ cases:
       - {expect: w, response: {watch_id: -1, header: {revision: $rev}, events: null, created: null, canceled: null, compact_revision: 0}}
 
   - name: progress-tells-other-keys
-    doc: The answer to a progress request has the store's revision, even if the last writes were to other keys [guarantees, "Bookmarkable"]
+    doc: The response to a progress request has the store's revision, even if the last writes were to other keys [guarantees, "Bookmarkable"]
     steps:
       - {watch: w, create: {key: a}}
       - {put: {b: ["1", "2", "3"]}, save: {rev: header.revision}}
@@ -20,7 +20,7 @@ cases:
       - {expect: w, response: {watch_id: -1, header: {revision: {$ge: $rev}}, events: null}}
 
   - name: progress-after-events
-    doc: Events from before a progress request come before its answer [guarantees, "Bookmarkable"]
+    doc: Events from before a progress request come before its response [guarantees, "Bookmarkable"]
     steps:
       - {watch: w, create: {key: a}}
       - {repeat: 20, steps: [{put: {a: "1"}, save: {rev: header.revision}}]}
@@ -29,7 +29,7 @@ cases:
       - {expect: w, response: {watch_id: -1, header: {revision: {$ge: $rev}}}}
 
   - name: progress-of-several-watches
-    doc: One progress answer applies to all watches of the stream [rpc.proto, WatchProgressRequest]
+    doc: One progress response applies to all watches of the stream [rpc.proto, WatchProgressRequest]
     steps:
       - {watch: w, create: {key: a}}
       - {watch: w, create: {key: b}}

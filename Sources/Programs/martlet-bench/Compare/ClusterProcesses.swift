@@ -7,7 +7,7 @@ import MartletToolSupport
 import NIOCore
 
 extension ServerProcess {
-    /// A server under test, with an empty folder and room for the largest workload.
+    /// A server under test, with an empty directory and room for the largest workload.
     convenience init(path: String, directory: String, name: String = "bench") throws(CommandError) {
         try? FileManager.default.removeItem(atPath: directory)
         do { try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true) } catch {
@@ -20,7 +20,7 @@ extension ServerProcess {
         self.init(settings)
     }
 
-    /// Starts the process and returns the time until it answers a linearizable read.
+    /// Starts the process and returns the time until it returns a linearizable read.
     func timeToStart() async throws(CommandError) -> Duration {
         let begin = ContinuousClock.now
         do throws(ProcessFailure) { try await start() } catch { throw .failure(error.description) }
@@ -28,7 +28,7 @@ extension ServerProcess {
     }
 
     func usage() throws(CommandError) -> ProcessUsage {
-        guard let usage = ProcessUsage(pid: pid) else { throw .failure("the server has ended") }
+        guard let usage = ProcessUsage(pid: pid) else { throw .failure("the server has exited") }
         return usage
     }
 
@@ -108,7 +108,7 @@ final class ClusterProcesses {
             }
             try? await Task.sleep(for: .milliseconds(50))
         }
-        throw .failure("\(path): no member leads; the logs are in \(directory)")
+        throw .failure("\(path): the cluster has no leader; the logs are in \(directory)")
     }
 
     /// A client of one member, with a call timeout of one second.

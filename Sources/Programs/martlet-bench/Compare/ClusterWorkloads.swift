@@ -233,7 +233,7 @@ enum ClusterWorkloads {
         request.isLearner = true
         let client = cluster.members[leader].client(timeout: .seconds(10))
         do throws(ClientError) { _ = try await client.memberAdd(request) } catch {
-            throw .failure("the new member is not taken: \(error.message)")
+            throw .failure("cannot add the new member: \(error.message)")
         }
         let begin = NIODeadline.now()
         try CommandError.wrap(newcomer.launch)
@@ -255,7 +255,7 @@ enum ClusterWorkloads {
     ) async throws(CommandError) -> Double {
         let limit = begin + .minutes(10)
         while NIODeadline.now() < limit {
-            guard cluster.members[newcomer].isRunning else { throw .failure("the new member has ended") }
+            guard cluster.members[newcomer].isRunning else { throw .failure("the new member has exited") }
             if let ahead = try? await cluster.client(leader).status(),
                 let behind = try? await cluster.client(newcomer).status(),
                 behind.header.revision >= ahead.header.revision

@@ -29,7 +29,7 @@ struct CompareClusterCommand: AsyncParsableCommand {
             cluster.clean()
             return figures
         } catch {
-            // Keeps the folder, because its logs explain the failure.
+            // Keeps the directory, because its logs explain the failure.
             await cluster.stop()
             throw error
         }

@@ -33,7 +33,7 @@ struct CompareCommand: AsyncParsableCommand {
             await server.discard()
             return figures
         } catch {
-            // Keeps the folder, because its log explains the failure.
+            // Keeps the directory, because its log explains the failure.
             await server.terminate()
             throw error
         }

@@ -22,7 +22,7 @@ struct CompareOptions: ParsableArguments {
     @Option(help: "etcd's server executable.")
     var etcd: String
 
-    @Option(help: "A folder for data directories; they are removed afterwards.")
+    @Option(help: "A directory for data directories; they are removed afterwards.")
     var work = ".bench"
 
     @Option(help: "Number of runs of each workload on each server; by default 5, for clusters 1.")
@@ -49,7 +49,7 @@ struct CompareOptions: ParsableArguments {
     /// The progress display of the workloads.
     var progress: Progress { json ? .none : .onTerminal() }
 
-    /// The executable of one of the two servers, and the folder for its data.
+    /// The executable of one of the two servers, and the directory for its data.
     func place(isMartlet: Bool) -> (path: String, directory: String) {
         (isMartlet ? martlet : etcd, "\(work)/\(isMartlet ? "martlet" : "etcd")")
     }

@@ -209,7 +209,7 @@ enum CompareWorkloads {
         settings.keyCount = keys
         let report = try checked(
             try await SimpleWorkloads.list(context.target(connections: 20), settings, fills: false))
-        guard let use = report.server else { throw .failure("the server has ended") }
+        guard let use = report.server else { throw .failure("the server has exited") }
         let growth = CompareMetric(name: "growth of RSS", unit: "MB", isBetterLower: true)
         let anonymousGrowth = CompareMetric(name: "growth of anonymous memory", unit: "MB", isBetterLower: true)
         return [

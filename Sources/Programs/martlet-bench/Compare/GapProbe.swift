@@ -27,7 +27,7 @@ struct GapProbe: Sendable {
         }
     }
 
-    /// Sends new writes and returns the time until the first answer, in seconds.
+    /// Sends new writes and returns the time until the first response, in seconds.
     func firstWrite(within limitSeconds: Int64) async throws(CommandError) -> Double {
         let begin = NIODeadline.now()
         let limit = begin + .seconds(limitSeconds)
@@ -45,12 +45,12 @@ struct GapProbe: Sendable {
             group.cancelAll()
         }
         guard let end = first.withLockedValue({ $0 }) else {
-            throw .failure("no write was answered within \(limitSeconds) seconds")
+            throw .failure("no write got a response within \(limitSeconds) seconds")
         }
         return Double((end - begin).nanoseconds) / 1e9
     }
 
-    /// Writes for `seconds` and returns the longest time between two answers, seconds. Some writes may still succeed
+    /// Writes for `seconds` and returns the longest time between two responses, seconds. Some writes may still succeed
     /// before the gap begins.
     func longestGap(seconds: Int64) async -> Double {
         struct Responses {

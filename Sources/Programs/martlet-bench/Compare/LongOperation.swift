@@ -22,7 +22,7 @@ enum LongOperation: String, CaseIterable {
     }
 
     /// Prepares the store and runs the operation. Measures the other client's writes from the start of the call until
-    /// one second after its answer.
+    /// one second after its response.
     func measure(
         _ server: ServerProcess, _ target: BenchTarget, scale: Double
     ) async throws(CommandError) -> [(CompareMetric, Double)] {

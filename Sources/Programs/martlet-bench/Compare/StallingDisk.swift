@@ -28,11 +28,11 @@ final class StallingDisk {
         self.image = image
         self.directory = directory
         let descriptor = open(image, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard descriptor >= 0, ftruncate(descriptor, Self.bytes) == 0 else { throw .failure("cannot make \(image)") }
+        guard descriptor >= 0, ftruncate(descriptor, Self.bytes) == 0 else { throw .failure("cannot create \(image)") }
         close(descriptor)
         do {
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-        } catch { throw .failure("cannot make \(directory): \(error)") }
+        } catch { throw .failure("cannot create \(directory): \(error)") }
         try Self.run("mkfs.ext4", ["-q", "-F", image])
         try Self.run("mount", ["-o", "loop", image, directory])
     }

@@ -77,7 +77,7 @@ final class LoadHarness: Sendable {
         var result = LoadResult()
         do {
             for future in futures { result.merge(try await future.get()) }
-        } catch { throw .failure("the benchmark broke off: \(error)") }
+        } catch { throw .failure("the benchmark was aborted: \(error)") }
         return result
     }
 
@@ -89,7 +89,7 @@ final class LoadHarness: Sendable {
         for (index, loop) in loops.enumerated() {
             let eventLoop = loop.eventLoop
             let value = try? await eventLoop.submit { NIOLoopBound(make(index), eventLoop: eventLoop) }.get()
-            guard let value else { throw .failure("a loop has stopped") }
+            guard let value else { throw .failure("an event loop has stopped") }
             values.append(value)
         }
         return values

@@ -29,7 +29,7 @@ enum ReplyReader {
         var value = UnsafeRawBufferPointer(start: nil, count: 0)
         var createRevision: Int64 = 0
         var modRevision: Int64 = 0
-        /// 0 when the event has no previous record.
+        /// 0 when the event has no previous value.
         var previousModRevision: Int64 = 0
     }
 

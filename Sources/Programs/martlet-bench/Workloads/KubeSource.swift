@@ -129,7 +129,7 @@ final class KubeSource: LoadSource {
         case .get:
             let object = release(call.token)
             guard let range = ReplyReader.range(reply) else { return "malformed range response" }
-            return range.rows == 1 || object.modRevision == 0 ? nil : "an object that was created is not there"
+            return range.rows == 1 || object.modRevision == 0 ? nil : "an object that was created is missing"
         case .create, .update, .staleUpdate, .delete: return completedWrite(operation, call.token, reply)
         }
     }
@@ -232,7 +232,7 @@ final class KubeSource: LoadSource {
         let known = objects[prefix][slot].modRevision
         if operation == .staleUpdate {
             if txn.succeeded { return "an update with a stale revision succeeded" }
-            return txn.rows == 1 && txn.firstModRevision == known ? nil : "a failed update brought a wrong object"
+            return txn.rows == 1 && txn.firstModRevision == known ? nil : "a failed update returned the wrong object"
         }
         guard txn.succeeded else { return "a \(operation.name) with the right revision did not succeed" }
         guard txn.revision > known else { return "revision \(txn.revision) of a write is not after \(known)" }

@@ -62,8 +62,8 @@ struct KubeWorkload: Sendable {
         let preload = LoadPlan(
             clientsPerConnection: settings.clients, total: objects / harness.loopCount * harness.loopCount,
             duration: nil)
-        let made = try await harness.run(preload, title: "making objects") { sources[$0].value }
-        if let text = made.errorTexts.first { throw .failure("cannot make objects: \(text)") }
+        let made = try await harness.run(preload, title: "creating objects") { sources[$0].value }
+        if let text = made.errorTexts.first { throw .failure("cannot create objects: \(text)") }
         var report = try await SimpleWorkloads.measure(
             harness, settings, workload: "kube", operations: KubeSource.Operation.allCases.map(\.name),
             parameters: [
@@ -74,7 +74,7 @@ struct KubeWorkload: Sendable {
         // Each report replaces the one before, so the last one has all acknowledged writes.
         for source in sources { await source.onLoop { $0.report() } }
         let acknowledged = collector.withLockedValue { $0 }
-        harness.target.progress.begin("checking what the watches got")
+        harness.target.progress.begin("checking the events of the watches")
         defer { harness.target.progress.end() }
         report.failures += try await verify(watches, acknowledged)
         let events = acknowledged.revisions.reduce(0) { $0 + $1.count }
@@ -170,7 +170,7 @@ struct KubeWorkload: Sendable {
         }
         var failures: [String] = []
         if !pending.isEmpty {
-            failures.append("\(pending.count) watches were not told of revision \(last) within 20 s")
+            failures.append("\(pending.count) watches were not notified of revision \(last) within 20 s")
         }
         for (index, checker) in watches.checkers.enumerated() {
             let expected = acknowledged.revisions[index]

@@ -48,8 +48,8 @@ struct NodeLeaseWorkload {
         try await SimpleWorkloads.withHarness(target) { (harness) throws(CommandError) in
             let source = try await harness.makeOnLoops { _ in watchedSource(harness.connection(forStream: 0)) }[0]
             let plan = LoadPlan(clientsPerConnection: settings.clients, total: nodes, duration: nil)
-            let made = try await harness.run(plan, title: "making objects") { _ in source.value }
-            if let text = made.errorTexts.first { throw .failure("cannot make objects: \(text)") }
+            let made = try await harness.run(plan, title: "creating objects") { _ in source.value }
+            if let text = made.errorTexts.first { throw .failure("cannot create objects: \(text)") }
             var report = try await SimpleWorkloads.measure(
                 harness, settings, workload: "node-leases", operations: ["update"], parameters: [("nodes", "\(nodes)")]
             ) { _ in source.value }

@@ -21,7 +21,7 @@ struct SampleObjects: Sendable {
         let bytes: Int
     }
 
-    /// The default folder, which may be missing.
+    /// The default directory, which may be missing.
     static let defaultDirectory = "manifests/samples"
     private static let nameDigits = 8
     private static let namespaceDigits = 2
@@ -30,13 +30,13 @@ struct SampleObjects: Sendable {
     /// The minimum size of the padding, in bytes. The padding makes each update different.
     private static let fillingBytesMin = 16
 
-    /// The folder of the manifests.
+    /// The directory of the manifests.
     let folder: String
     let count: Int
     /// The objects for each prefix.
     private let templates: [[Template]]
 
-    /// Reads the manifests of a folder. A prefix gets the objects of its own kind. If there are none, a custom
+    /// Reads the manifests of a directory. A prefix gets the objects of its own kind. If there are none, a custom
     /// resource's prefix gets the custom objects, and any other prefix gets all objects.
     init(folder: String, prefixes: [String], root: String = "/registry/") throws(CommandError) {
         let objects = try Manifests.read([folder]).objects
@@ -169,11 +169,11 @@ struct SampleOptions: ParsableArguments {
     @Option(
         help: """
             Folder of manifests for the stored objects; by default manifests/samples. With an empty name \
-            or without that folder, values are random bytes.
+            or without that directory, values are random bytes.
             """)
     var samples: String?
 
-    /// The objects; nil for synthetic values. An unusable folder is an error only if it was given explicitly.
+    /// The objects; nil for synthetic values. An unusable directory is an error only if it was given explicitly.
     func load() throws(CommandError) -> SampleObjects? {
         let prefixes = KubeSource.prefixes.map { String(decoding: $0, as: UTF8.self) }
         if let samples { return samples.isEmpty ? nil : try SampleObjects(folder: samples, prefixes: prefixes) }

@@ -44,7 +44,7 @@ final class RangeSource: LoadSource {
 
     func completed(_ call: LoadCall, reply: UnsafeRawBufferPointer) -> String? {
         guard let range = ReplyReader.range(reply) else { return "malformed range response" }
-        return range.rows == 1 ? nil : "a key that was put is not there"
+        return range.rows == 1 ? nil : "a key that was written is missing"
     }
 }
 

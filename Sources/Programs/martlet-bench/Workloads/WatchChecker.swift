@@ -1,4 +1,4 @@
-/// Checks that a watch delivers every event once, in the order of revisions and with the right previous record. Owner:
+/// Checks that a watch delivers every event once, in the order of revisions and with the right previous value. Owner:
 /// the stream's event loop.
 final class WatchChecker {
     /// The revisions of all events, in the order of their arrival.
@@ -47,11 +47,11 @@ final class WatchChecker {
         let previous = lastRevisions[number] ?? 0
         let isCreation = !event.isDelete && event.createRevision == revision
         if isCreation, event.previousModRevision != 0 {
-            violation("creation at \(revision) has a previous record")
+            violation("creation at \(revision) has a previous value")
         } else if !isCreation, event.previousModRevision == 0 {
-            violation("event at \(revision) has no previous record")
+            violation("event at \(revision) has no previous value")
         } else if previous != 0, event.previousModRevision != previous {
-            violation("previous record at \(revision) is of \(event.previousModRevision), not \(previous)")
+            violation("previous value at \(revision) is of \(event.previousModRevision), not \(previous)")
         }
         lastRevisions[number] = event.isDelete ? 0 : revision
     }
@@ -71,7 +71,7 @@ final class WatchChecker {
         }
         let extra = seen.subtracting(expected)
         if extra.count > unknown, let first = extra.min() {
-            found.append("watch of \(name): \(extra.count) events of no write, the first of revision \(first)")
+            found.append("watch of \(name): \(extra.count) events belong to no write, the first of revision \(first)")
         }
         return found
     }

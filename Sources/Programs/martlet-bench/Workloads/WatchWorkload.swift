@@ -37,7 +37,7 @@ struct WatchWorkload: Sendable {
             var first: Int64 = .max
             var last: Int64 = 0
             let reply = ReplyReader.watch(message) { event in
-                if event.modRevision <= last { note("events of one answer are out of order") }
+                if event.modRevision <= last { note("events of one response are out of order") }
                 first = min(first, event.modRevision)
                 last = event.modRevision
                 guard isMeasuring, event.value.count >= 8 else { return }
@@ -95,7 +95,7 @@ struct WatchWorkload: Sendable {
     func run(_ target: BenchTarget, _ settings: LoadSettings) async throws(CommandError) -> BenchReport {
         try await SimpleWorkloads.withHarness(target) { (harness) throws(CommandError) in
             let progress = harness.target.progress
-            progress.begin("making \(watchers) watches")
+            progress.begin("creating \(watchers) watches")
             defer { progress.end() }
             let unwatched = target.serverUsage()
             let counters = try await open(harness)
@@ -139,7 +139,7 @@ struct WatchWorkload: Sendable {
         var lag = Histogram()
         for counter in counters {
             let part = await counter.onLoop { ($0.lag, $0.violations) }
-            guard let part else { throw .failure("a loop has stopped") }
+            guard let part else { throw .failure("an event loop has stopped") }
             lag.merge(part.0)
             report.failures += part.1
         }

@@ -19,7 +19,7 @@ enum ClusterCases {
         },
         Case(
             "cluster", "not-leader",
-            doc: "Only the leader accepts MoveLeader; others answer FAILED_PRECONDITION \"not leader\" "
+            doc: "Only the leader accepts MoveLeader; others return FAILED_PRECONDITION \"not leader\" "
                 + "[rpctypes ErrGRPCNotLeader]", needs: [.cluster]
         ) { context in
             for endpoint in context.target.endpoints.indices {
@@ -53,7 +53,7 @@ enum ClusterCases {
         },
         Case(
             "cluster", "serializable-read-anywhere",
-            doc: "Every member answers serializable reads, and receives all writes "
+            doc: "Every member serves serializable reads, and receives all writes "
                 + "[rpc.proto, RangeRequest.serializable]", needs: [.cluster]
         ) { context in
             let revision = try await context.put("a", "1")

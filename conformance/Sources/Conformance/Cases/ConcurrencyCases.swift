@@ -20,7 +20,7 @@ enum ConcurrencyCases {
             Case(
                 "concurrency", "revisions-are-the-order[\(clients)]",
                 doc:
-                    "The revisions in the answers to \(clients) clients agree with the order in time, the values that "
+                    "The revisions in the responses to \(clients) clients agree with the order in time, the values that "
                     + "were read, and a watch of all keys [api_guarantees, strict serializability]",
                 timeout: .seconds(120)
             ) { context in try await revisions(context, clients: clients) }
@@ -40,7 +40,7 @@ enum ConcurrencyCases {
                 doc: "Concurrent puts have different revisions without a gap [data model]", body: distinctRevisions),
             Case(
                 "concurrency", "reads-do-not-go-back",
-                doc: "The revision in the answers to a client never decreases, whichever member it asks "
+                doc: "The revision in the responses to a client never decreases, whichever member it asks "
                     + "[api_guarantees, linearizability]", body: monotonicReads),
         ]
 
@@ -67,7 +67,7 @@ enum ConcurrencyCases {
             let operations = entries.map(\.operation)
             try context.expect(
                 RegisterChecker.isLinearizable(operations),
-                "the \(operations.count) operations on \(key) have no order that explains their answers")
+                "the \(operations.count) operations on \(key) have no order that explains their responses")
         }
     }
 

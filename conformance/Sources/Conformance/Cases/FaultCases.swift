@@ -49,7 +49,7 @@ enum FaultCases {
         },
         Case(
             "guarantees", "etcd-20418-paused-process",
-            doc: "A server that was suspended answers no stale read when it continues [etcd#20418]",
+            doc: "A server that was suspended returns no stale read when it continues [etcd#20418]",
             needs: [.process], timeout: .seconds(60), body: paused),
         Case(
             "guarantees", "etcd-15271-watch-after-restart",
@@ -60,7 +60,7 @@ enum FaultCases {
             doc: "After a stop by SIGTERM all writes are there [op-guide]", needs: [.process],
             timeout: .seconds(60)
         ) { context in
-            guard let server = context.server else { throw CaseSkip("no server of our own") }
+            guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
             let revision = try await context.put("a", "1")
             await server.end(isKilled: false)
             try await server.start()
@@ -73,7 +73,7 @@ enum FaultCases {
             doc: "A compacted revision stays compacted after a restart [data model]", needs: [.process],
             timeout: .seconds(60)
         ) { context in
-            guard let server = context.server else { throw CaseSkip("no server of our own") }
+            guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
             let first = try await context.put("a", "1")
             let last = try await context.put("a", "2")
             try await context.compact(last, isPhysical: true)
@@ -91,7 +91,7 @@ enum FaultCases {
         _ context: CaseContext, rounds: Int, isCompacted: Bool = false,
         _ disturb: @Sendable (CaseContext, Int) async throws -> Void
     ) async throws {
-        guard let server = context.server else { throw CaseSkip("no server of our own") }
+        guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
         let first = try await context.put("load/first", "x")
         var acknowledged: [Int64: Int] = [first: 1]
         var newest = first
@@ -127,7 +127,7 @@ enum FaultCases {
     }
 
     private static let paused: @Sendable (CaseContext) async throws -> Void = { context in
-        guard let server = context.server else { throw CaseSkip("no server of our own") }
+        guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
         for round in 0..<3 {
             let revision = try await context.put("a", "\(round)")
             server.signal(SIGSTOP)
@@ -168,7 +168,7 @@ enum FaultCases {
     }
 
     private static let watchAfterRestart: @Sendable (CaseContext) async throws -> Void = { context in
-        guard let server = context.server else { throw CaseSkip("no server of our own") }
+        guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
         let first = try await context.put("load/first", "x")
         var log = WatchLog()
         for round in 0..<3 {

@@ -12,11 +12,11 @@ enum GuaranteeCases {
     static let all: [Case] = [
         Case(
             "guarantees", "etcd-15220-progress-while-unsynced",
-            doc: "A stream gets no progress answer while one of its watches is not synced [etcd#15220]",
+            doc: "A stream gets no progress response while one of its watches is not synced [etcd#15220]",
             timeout: .seconds(60), body: unsyncedProgress),
         Case(
             "guarantees", "thousand-keys-on-a-lease",
-            doc: "A thousand keys of one lease expire in one revision, in one watch answer, each with its old value "
+            doc: "A thousand keys of one lease expire in one revision, in one watch response, each with its old value "
                 + "[kubernetes, lease_manager.go]", timeout: .seconds(60), body: thousandKeys),
         Case(
             "guarantees", "prev-kv-under-compaction",
@@ -76,7 +76,7 @@ enum GuaranteeCases {
         }
         _ = try await watch.events(1000)
         let answer = try await watch.nextResponse(within: .seconds(20))
-        try context.expectEqual(answer.events.count, 1000, "events in the answer")
+        try context.expectEqual(answer.events.count, 1000, "events in the response")
         let revisions = Set(answer.events.map(\.kv.modRevision))
         try context.expectEqual(revisions.count, 1, "revisions of the expiry")
         try context.expect(

@@ -13,8 +13,8 @@ enum HTTPCases {
             let answers = try await context.target.http(
                 [.init("/health"), .init("/version")], endpoint: context.endpoint
             ).map(\.text)
-            try context.expect(answers[0].contains("\"health\""), "no answer to the first request: \(answers[0])")
-            try context.expect(answers[1].contains("etcdserver"), "no answer to the second request: \(answers[1])")
+            try context.expect(answers[0].contains("\"health\""), "no response to the first request: \(answers[0])")
+            try context.expect(answers[1].contains("etcdserver"), "no response to the second request: \(answers[1])")
         },
         Case(
             "http", "metrics-count",
@@ -23,7 +23,7 @@ enum HTTPCases {
             let name = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\""
             let before = try await counter(context, name)
             for number in 0..<25 { try await context.put("a", "\(number)") }
-            // The server may count a call shortly after it has answered.
+            // The server may count a call shortly after it has responded.
             let deadline = ContinuousClock.now + Duration.seconds(5).patient
             while try await counter(context, name) < before + 25, ContinuousClock.now < deadline {
                 try await Task.sleep(for: .milliseconds(10))
@@ -44,7 +44,7 @@ enum HTTPCases {
         },
         Case(
             "http", "many-probes",
-            doc: "Hundreds of health checks are answered [kubelet]"
+            doc: "Hundreds of health checks get a response [kubelet]"
         ) { context in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for _ in 0..<100 {

@@ -25,7 +25,7 @@ enum KVCases {
         Case(
             "range", "stream-equals-unary",
             doc:
-                "The parts of RangeStream together equal the answer of Range at one revision; the last part has the "
+                "The parts of RangeStream together equal the response of Range at one revision; the last part has the "
                 + "header and the count [rpc.proto, KV.RangeStream]", level: .v37, body: rangeStream),
         Case(
             "range", "pages-under-writes",

@@ -13,7 +13,7 @@ enum KubernetesCases {
     static let all: [Case] = [
         Case(
             "kubernetes", "progress-every-100-ms",
-            doc: "While four clients write, progress requests every 100 ms are answered, and never too early "
+            doc: "While four clients write, progress requests every 100 ms get a response, and never too early "
                 + "[kubernetes, consistent reads from cache; etcd#15220]", timeout: .seconds(60), body: progress),
         Case(
             "kubernetes", "etcd-17247-no-duplicates",
@@ -29,11 +29,11 @@ enum KubernetesCases {
                 + "[kubernetes, store.go GuaranteedUpdate]", timeout: .seconds(60), body: guaranteedUpdate),
         Case(
             "kubernetes", "list-is-what-the-watch-says",
-            doc: "A cache from a list and a watch equals a list at the revision of the last progress answer "
+            doc: "A cache from a list and a watch equals a list at the revision of the last progress response "
                 + "[kubernetes, DetectCacheInconsistency]", timeout: .seconds(60), body: cache),
         Case(
             "kubernetes", "event-expires",
-            doc: "A key with a lease goes after its TTL, and a watch gets the delete with the old value "
+            doc: "A key with a lease is deleted after its TTL, and a watch gets the delete with the old value "
                 + "[kubernetes, lease_manager.go]", body: expiry),
         Case(
             "kubernetes", "compaction-round",

@@ -11,7 +11,7 @@ enum LeaseCases {
     static let all: [Case] = [
         Case(
             "lease", "many-expire",
-            doc: "Hundreds of leases that end together all expire, each with its keys in one revision "
+            doc: "Hundreds of leases with the same TTL all expire, each with its keys in one revision "
                 + "[learning/api, lease API]", timeout: .seconds(60)
         ) { context in
             var leases: [Int64: Set<Data>] = [:]
@@ -33,7 +33,7 @@ enum LeaseCases {
         },
         Case(
             "lease", "not-before-its-time",
-            doc: "No lease ends before its TTL, however busy the server is [api_guarantees, lease]"
+            doc: "No lease expires before its TTL, however busy the server is [api_guarantees, lease]"
         ) { context in
             let load = WriteLoad(context)
             let writing = Task { await load.run(writers: 4) }
@@ -50,7 +50,7 @@ enum LeaseCases {
         },
         Case(
             "lease", "keep-alive-by-any-member",
-            doc: "Any member renews a lease and answers its remaining time [rpc.proto, Lease.LeaseKeepAlive]"
+            doc: "Any member renews a lease and returns its remaining time [rpc.proto, Lease.LeaseKeepAlive]"
         ) { context in
             let lease = try await context.grant(ttl: 20)
             for endpoint in 0..<max(3, context.target.endpoints.count) {
@@ -76,7 +76,7 @@ enum LeaseCases {
             doc: "Leases and their keys survive a restart of the server [api_guarantees, durability]",
             needs: [.process]
         ) { context in
-            guard let server = context.server else { throw CaseSkip("no server of our own") }
+            guard let server = context.server else { throw CaseSkip("needs a server that the suite has started") }
             let lease = try await context.grant(ttl: 60)
             try await context.put("a", "1", lease: lease)
             await server.end(isKilled: true)
@@ -101,7 +101,7 @@ enum LeaseCases {
         request.id = lease
         try await stream.send(try request.serializedBytes())
         guard case .message(let bytes)? = await stream.next(within: .seconds(5).patient) else {
-            throw CaseFailure("no answer to a keep-alive on member \(endpoint)")
+            throw CaseFailure("no response to a keep-alive on member \(endpoint)")
         }
         return try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: bytes).ttl
     }

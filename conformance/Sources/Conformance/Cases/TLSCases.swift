@@ -18,7 +18,7 @@ enum TLSCases {
         probe("good-certificate", "A client with a certificate of the trusted CA is served, with TLS 1.2") { files in
             .served(files.probe("-tls1_2 \(files.client)"))
         },
-        probe("tls-1.3", "TLS 1.3 is spoken", level: .v36) { files in
+        probe("tls-1.3", "The server supports TLS 1.3", level: .v36) { files in
             .served(files.probe("-tls1_3 \(files.client)"))
         },
         probe("wrong-authority", "A client whose certificate another CA has signed is refused") { files in
@@ -171,7 +171,7 @@ enum TLSCases {
     }
 }
 
-/// A certificate authority and its certificates, which `openssl` creates in a folder.
+/// A certificate authority and its certificates, which `openssl` creates in a directory.
 struct TLSFiles: Sendable {
     private let directory: TemporaryDirectory
 

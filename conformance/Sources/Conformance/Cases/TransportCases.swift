@@ -121,13 +121,13 @@ enum TransportCases {
                 + "[gRPC compression]", body: compressed),
         Case(
             "transport", "half-closed-unary",
-            doc: "A unary call is answered after the client's last message [gRPC]"
+            doc: "A unary call gets a response after the client's last message [gRPC]"
         ) { context in
             let stream = try await context.open(RPCPath(.range))
             try await stream.send(try context.listRequest("none").serializedBytes())
             stream.finish()
             guard case .message? = await stream.next(within: .seconds(5).patient) else {
-                throw CaseFailure("no answer")
+                throw CaseFailure("no response")
             }
             guard case .end(let status)? = await stream.next(within: .seconds(5).patient) else {
                 throw CaseFailure("no end")

@@ -14,7 +14,7 @@ enum WatchCases {
             "watch", "guarantees-under-load",
             doc:
                 "While four clients write, a watch receives every acknowledged change once, in order, and each "
-                + "revision in one answer [api_guarantees]", body: guarantees),
+                + "revision in one response [api_guarantees]", body: guarantees),
         Case(
             "watch", "guarantees-from-the-past",
             doc: "A watch from an older revision under load has no gap between history and new events "
@@ -26,11 +26,11 @@ enum WatchCases {
                 + "[api_guarantees]", body: resumable),
         Case(
             "watch", "bookmarkable",
-            doc: "A progress answer comes after all changes up to its revision [api_guarantees]",
+            doc: "A progress response comes after all changes up to its revision [api_guarantees]",
             body: bookmarkable),
         Case(
             "watch", "progress-while-catching-up",
-            doc: "There is no progress answer while a watch is still catching up [etcd#15220]",
+            doc: "There is no progress response while a watch is still catching up [etcd#15220]",
             body: progressWhileCatchingUp
         ),
         Case(
@@ -40,12 +40,12 @@ enum WatchCases {
             body: thousands),
         Case(
             "watch", "large-history-in-one-go",
-            doc: "Without fragment, an answer may be larger than the request limit, and is complete [rpc.proto, "
+            doc: "Without fragment, a response may be larger than the request limit, and is complete [rpc.proto, "
                 + "WatchCreateRequest.fragment]", timeout: .seconds(120)
         ) { try await large($0, isFragmented: false) },
         Case(
             "watch", "fragments",
-            doc: "With fragment, a large answer comes in parts, and all but the last are marked [rpc.proto, "
+            doc: "With fragment, a large response comes in parts, and all but the last are marked [rpc.proto, "
                 + "WatchResponse.fragment]", timeout: .seconds(120)
         ) { try await large($0, isFragmented: true) },
         Case(
@@ -62,7 +62,7 @@ enum WatchCases {
             doc: "After canceled no event of the watch follows [rpc.proto, WatchCancelRequest]", body: cancelUnderLoad),
         Case(
             "watch", "created-before-events",
-            doc: "The answer to a create request comes before the events of its watch, in the order of requests "
+            doc: "The response to a create request comes before the events of its watch, in the order of requests "
                 + "[kubernetes: the Go client pairs them so]", body: createdFirst),
         Case(
             "watch", "linearizable-read-then-watch",
@@ -258,7 +258,7 @@ enum WatchCases {
                 let bytes = try response.serializedData().count
                 try context.expect(bytes < 4_000_000, "a part of \(response.events.count) events has \(bytes) bytes")
             }
-            if !isFragmented { try context.expect(!response.fragment, "an answer is a fragment unasked") }
+            if !isFragmented { try context.expect(!response.fragment, "a response is a fragment unasked") }
             try log.take(response)
             wasFragment = response.fragment
         }
@@ -321,7 +321,7 @@ enum WatchCases {
         while cancelled.count < 20 {
             let response = try await stream.nextResponse()
             try context.expect(
-                !cancelled.contains(response.watchID), "an answer of watch \(response.watchID) after its end")
+                !cancelled.contains(response.watchID), "a response of watch \(response.watchID) after its end")
             if response.canceled { cancelled.insert(response.watchID) }
         }
         load.stop()
@@ -342,7 +342,7 @@ enum WatchCases {
             let response = try await stream.nextResponse()
             if response.created {
                 created += 1
-                try context.expectEqual(response.watchID, created, "order of created answers")
+                try context.expectEqual(response.watchID, created, "order of created responses")
             } else {
                 try context.expect(response.watchID <= created, "an event of watch \(response.watchID) before created")
             }

@@ -14,7 +14,7 @@ enum CaseFile {
     /// All cases of the files under `folder`, in the order of file names.
     static func load(folder: String) throws -> [Case] {
         guard let files = try? FileManager.default.subpathsOfDirectory(atPath: folder) else {
-            throw SuiteError("there is no folder \(folder)")
+            throw SuiteError("there is no directory \(folder)")
         }
         let paths = files.filter { $0.hasSuffix(".yaml") }.sorted().map { folder + "/" + $0 }
         if paths.isEmpty { throw SuiteError("there are no case files under \(folder)") }
@@ -75,7 +75,7 @@ enum CaseFile {
 
     private static func level(_ value: Value?, _ place: String) throws -> Level? {
         guard let text = value?.text else { return nil }
-        guard let level = Level(text) else { throw SuiteError("\(place): \(text) is no level") }
+        guard let level = Level(text) else { throw SuiteError("\(place): \(text) is not an API level") }
         return level
     }
 

@@ -11,7 +11,8 @@ struct Matcher {
     let method: String
 
     /// Describes the first difference, with its path; nil if `actual` matches.
-    func mismatch(_ expected: Value, _ actual: Value?, field: String? = nil, path: String = "answer") throws -> String?
+    func mismatch(_ expected: Value, _ actual: Value?, field: String? = nil, path: String = "response") throws
+        -> String?
     {
         switch expected {
         case .null:
@@ -148,7 +149,7 @@ struct Matcher {
 
     private static func pattern(_ text: String) throws -> some RegexComponent {
         do { return try Regex(text).matchingSemantics(.unicodeScalar) } catch {
-            throw SuiteError("$match: \(text) is no regular expression")
+            throw SuiteError("$match: \(text) is not a regular expression")
         }
     }
 

@@ -55,7 +55,7 @@ package struct Scope: Sendable {
         if let count = value["$times"], let item = value["$of"] {
             return Array(repeating: item, count: Int(try integer(count)))
         }
-        guard let items = value.list else { throw SuiteError("\(value) is no list") }
+        guard let items = value.list else { throw SuiteError("\(value) is not a list") }
         return items
     }
 
@@ -106,7 +106,7 @@ package struct Scope: Sendable {
         guard digits.count % 2 == 0 else { throw SuiteError("$hex: \(text) has an odd number of digits") }
         return try stride(from: 0, to: digits.count, by: 2).map { place in
             guard let byte = UInt8(String(decoding: digits[place..<place + 2], as: UTF8.self), radix: 16) else {
-                throw SuiteError("$hex: \(text) is no hexadecimal number")
+                throw SuiteError("$hex: \(text) is not a hexadecimal number")
             }
             return byte
         }
@@ -115,7 +115,7 @@ package struct Scope: Sendable {
     /// Converts a single value or an expression to an integer.
     package func integer(_ value: Value) throws -> Int128 {
         if case .text(let text) = value, case .integer(let number) = try evaluate(text) { return number }
-        guard let number = value.integer else { throw SuiteError("\(value) is no whole number") }
+        guard let number = value.integer else { throw SuiteError("\(value) is not an integer") }
         return number
     }
 
@@ -141,7 +141,7 @@ package struct Scope: Sendable {
                 sum += term.sign * number
             } else {
                 guard name.hasPrefix("$"), let number = try variable(name.dropFirst()).integer else {
-                    throw SuiteError("\(text): \(name) is no whole number")
+                    throw SuiteError("\(text): \(name) is not an integer")
                 }
                 sum += term.sign * number
             }

@@ -1,10 +1,10 @@
 /// A step of a case: an action and its expected result.
 ///
 /// A step is a map with one action and the fields that belong to it. `save: {rev: header.revision}` stores parts of the
-/// answer in variables.
+/// response in variables.
 /// - `call: KV/Put` makes a unary call with `request` and `metadata`, and expects `response` or `error: {code, message}`.
 ///   `timeout` is the deadline in milliseconds. `endpoint: other` calls another member. `eventually` is the time in
-///   milliseconds for which the call is repeated until the answer is as expected.
+///   milliseconds for which the call is repeated until the response is as expected.
 /// - `put: {a: "1", b: ["2", "3"]}`, `delete: a` and `compact: $rev` are short forms of calls.
 /// - `grant: NAME` grants a lease for `ttl` seconds, and stores its ID in the variable NAME.
 /// - `watch: NAME` creates a watch with `create` on the stream NAME, and opens the stream first if necessary.

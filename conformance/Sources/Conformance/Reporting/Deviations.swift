@@ -13,6 +13,14 @@ package struct Deviations: Sendable {
         func covers(_ other: String) -> Bool {
             id.hasSuffix("*") ? other.hasPrefix(id.dropLast()) : other == id
         }
+
+        func covers(message: String) -> Bool {
+            guard let failure else { return true }
+
+            // Up to release 0.7.0, the messages called a response an answer. Files from that time still match.
+            let reworded = failure.replacing("an answer", with: "a response").replacing("answer", with: "response")
+            return message.contains(failure) || message.contains(reworded)
+        }
     }
 
     private var entries: [Entry] = []
@@ -30,7 +38,7 @@ package struct Deviations: Sendable {
 
     package init(yaml text: String, file: String, server: String) throws {
         let root = try Value(yaml: text, file: file)
-        guard let list = root[server] else { throw SuiteError("\(file): nothing is said of \(server)") }
+        guard let list = root[server] else { throw SuiteError("\(file): there is no entry for the server \(server)") }
         entries = try (list.list ?? []).map { entry in
             guard let id = entry["case"]?.text, let reason = entry["reason"]?.text else {
                 throw SuiteError("\(file): \(server): a deviation needs case and reason")
@@ -44,6 +52,6 @@ package struct Deviations: Sendable {
 
     /// The reason why the case may fail with this message; nil if it may not.
     package func reason(_ id: String, failure: String) -> String? {
-        entries.first { $0.covers(id) && ($0.failure.map { failure.contains($0) } ?? true) }?.reason
+        entries.first { $0.covers(id) && $0.covers(message: failure) }?.reason
     }
 }

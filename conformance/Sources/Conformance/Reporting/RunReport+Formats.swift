@@ -65,7 +65,7 @@ extension RunReport {
         let root = try Value(json: Array(text.utf8))
         guard let version = root["version"]?.text, let level = root["level"]?.text.flatMap({ Level($0) }),
             let items = root["results"]?.list
-        else { throw SuiteError("this is no report of martlet-conformance") }
+        else { throw SuiteError("this is not a report of martlet-conformance") }
         self.init(
             endpoints: root["endpoints"]?.list?.compactMap(\.text) ?? [], version: version, level: level,
             memberCount: Int(root["members"]?.integer ?? 1))

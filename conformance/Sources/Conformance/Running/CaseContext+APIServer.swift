@@ -39,7 +39,7 @@ extension CaseContext {
     }
 
     /// Runs `operation` if the key has this mod revision; 0 stands for a key that does not exist. After a conflict over
-    /// an existing key, the answer has its current state.
+    /// an existing key, the response has its current state.
     func write(
         _ operation: Etcdserverpb_RequestOp, _ key: Data, ifAt revision: Int64, endpoint: Int? = nil
     ) async throws(RPCStatus) -> Etcdserverpb_TxnResponse {

@@ -177,7 +177,7 @@ package struct WatchReader: Sendable {
     /// The next response. Fails the case if there is none within the time limit.
     package func nextResponse(within limit: Duration = .seconds(10)) async throws -> Etcdserverpb_WatchResponse {
         guard let response = try await next(within: limit.patient) else {
-            throw CaseFailure("no answer on the watch stream within \(limit.patient)")
+            throw CaseFailure("no response on the watch stream within \(limit.patient)")
         }
         return response
     }

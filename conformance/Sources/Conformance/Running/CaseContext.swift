@@ -79,7 +79,7 @@ package final class CaseContext: Sendable {
             }
             return
         }
-        throw CaseFailure("\(what): expected \(code) \(message ?? ""), got an answer")
+        throw CaseFailure("\(what): expected \(code) \(message ?? ""), got a response")
     }
 
     // MARK: Streams and connections
@@ -108,7 +108,7 @@ package final class CaseContext: Sendable {
 
     /// Removes the keys, leases and streams of the case. Ignores errors, because the server may be gone.
     ///
-    /// This runs in a new task, because a cancelled task cannot make calls.
+    /// This runs in a new task, because a cancelled task cannot create calls.
     func cleanUp() async { await Task { await removeDebris() }.value }
 
     private func removeDebris() async {

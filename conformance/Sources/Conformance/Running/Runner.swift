@@ -77,7 +77,7 @@ package final class Runner {
             status = try await target.call(RPCPath(.status), Etcdserverpb_StatusRequest())
         } catch {
             await end(target)
-            throw SuiteError("the server does not answer: \(error)")
+            throw SuiteError("the server does not respond: \(error)")
         }
         let level = options.level ?? Level(status.version) ?? .v37
         let members: Etcdserverpb_MemberListResponse? = try? await target.call(
@@ -173,7 +173,7 @@ package final class Runner {
         guard item.needsOwnServer else { return (target, nil) }
         let isProcessNeeded = !item.needs.isDisjoint(with: [.fresh, .process])
         if options.isExclusive || options.memberCount > 1, !isProcessNeeded { return (target, nil) }
-        if item.needs.contains(.single), options.memberCount > 1 { throw CaseSkip("is of one member alone") }
+        if item.needs.contains(.single), options.memberCount > 1 { throw CaseSkip("needs a cluster of one member") }
         guard let launcher = options.launcher else {
             throw CaseSkip(
                 isProcessNeeded

@@ -20,7 +20,7 @@ package final class ServerLauncher: Sendable {
         directory = try TemporaryDirectory("martlet-conformance")
     }
 
-    /// The folder for the files of servers and cases. `discard` removes it.
+    /// The directory for the files of servers and cases. `discard` removes it.
     package var folder: String { directory.path }
 
     /// Starts a server with an empty store and waits until it serves.

@@ -73,13 +73,13 @@ package final class Target: Sendable {
         do { message = try request.serializedBytes() } catch { throw RPCStatus(.internal, "\(error)") }
         let reply = try await unary(path, message, endpoint: endpoint, metadata: metadata, timeout: timeout)
         do { return try Response(serializedBytes: reply) } catch {
-            throw RPCStatus(.internal, "the answer cannot be decoded: \(error)")
+            throw RPCStatus(.internal, "the response cannot be decoded: \(error)")
         }
     }
 
     // MARK: HTTP
 
-    /// Gets a page over HTTP/1.1. Throws `CaseFailure` if there is no whole answer in time.
+    /// Gets a page over HTTP/1.1. Throws `CaseFailure` if there is no whole response in time.
     package func http(_ path: String, endpoint: Int = 0) async throws(CaseFailure) -> HTTPClient.Response {
         try await http([.init(path)], endpoint: endpoint)[0]
     }

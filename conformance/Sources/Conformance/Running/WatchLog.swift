@@ -30,13 +30,13 @@ struct WatchLog {
             return
         }
         if first.kv.modRevision == lastRevision, !isFragmentOpen {
-            throw CaseFailure("revision \(lastRevision) is split over two answers, or repeated")
+            throw CaseFailure("revision \(lastRevision) is split over two responses, or repeated")
         }
         isFragmentOpen = response.fragment
         for event in response.events { try take(event) }
         if isStrict, response.header.revision < lastRevision {
             throw CaseFailure(
-                "an answer's revision \(response.header.revision) is older than its event \(lastRevision)")
+                "a response's revision \(response.header.revision) is older than its event \(lastRevision)")
         }
     }
 
