@@ -420,7 +420,7 @@ let package = Package(
             "ConformanceTests",
             [
                 "MartletClient", "MartletConformance", "MartletConformanceRuns", "MartletEtcdAPI", "MartletPrimitives",
-                "MartletTransport", "MartletWire", nio, posix, protobuf,
+                "MartletTestSupport", "MartletTransport", "MartletWire", nio, posix, protobuf,
             ]),
         library("MartletConformanceRuns", ["MartletConformance"], in: "Tests"),
         tests("ConformanceUnitTests", ["MartletConformance", "MartletPrimitives"]),

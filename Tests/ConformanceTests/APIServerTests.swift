@@ -1,6 +1,7 @@
 import Foundation
 import MartletClient
 import MartletEtcdAPI
+import MartletTestSupport
 import SwiftProtobuf
 import Synchronization
 import Testing
@@ -53,7 +54,7 @@ extension ConformanceTests {
 
         @Test("it sends only the requests of a real API server, and leaves no object behind")
         func requests() async throws {
-            let launcher = try ServerLauncher(command: try ConformanceTests.program("martlet", in: "MARTLET_BIN"))
+            let launcher = try ServerLauncher(command: try Binaries.martlet())
             defer { launcher.discard() }
             let server = try await launcher.start()
             let shapes = Shapes()
@@ -89,7 +90,7 @@ extension ConformanceTests {
             #expect(chosen(["kubernetes"], "graceful-restart") == ["guarantees/graceful-restart"])
             #expect(chosen(["kubernetes"]).allSatisfy { $0.hasPrefix("kubernetes/") })
 
-            let launcher = try ServerLauncher(command: try ConformanceTests.program("martlet", in: "MARTLET_BIN"))
+            let launcher = try ServerLauncher(command: try Binaries.martlet())
             defer { launcher.discard() }
             var options = RunOptions()
             options.launcher = launcher

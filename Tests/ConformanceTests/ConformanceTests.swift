@@ -10,17 +10,4 @@ import Testing
     static let casesFolder =
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().path + "/conformance/cases"
-
-    /// The path of a program in a directory that an environment variable names. A missing program fails the test instead
-    /// of skipping it.
-    static func program(_ name: String, in variable: String) throws -> String {
-        guard let folder = ProcessInfo.processInfo.environment[variable], !folder.isEmpty else {
-            throw TestFailure("\(variable) is not set: run the tests with `make test-servers`, which sets it")
-        }
-        let path = folder + "/" + name
-        guard FileManager.default.isExecutableFile(atPath: path) else {
-            throw TestFailure("no program at \(path), named by \(variable)")
-        }
-        return URL(fileURLWithPath: path).path
-    }
 }

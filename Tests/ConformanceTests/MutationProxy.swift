@@ -1,6 +1,7 @@
 import Foundation
 import MartletClient
 import MartletPrimitives
+import MartletTestSupport
 import MartletTransport
 import MartletWire
 import NIOCore
@@ -40,12 +41,6 @@ final class MutationProxy: Sendable {
         await server.shutdown(gracePeriod: .milliseconds(0))
         await upstream.close()
     }
-}
-
-struct TestFailure: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
 }
 
 /// Forwards the calls of one event loop.

@@ -1,5 +1,6 @@
 import Foundation
 import MartletClient
+import MartletTestSupport
 import Testing
 
 @testable import MartletConformance
@@ -78,7 +79,7 @@ extension ConformanceTests {
         /// also finds all cases that detect a mutation.
         @Test("every mutation is detected")
         func all() async throws {
-            let launcher = try ServerLauncher(command: try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE"))
+            let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
             let plan = Plan(suite: try Suite.load(folder: ConformanceTests.casesFolder), known: try Self.table())
             if plan.output == nil {
@@ -107,7 +108,7 @@ extension ConformanceTests {
 
         @Test("the proxy without a mutation fails no case")
         func identity() async throws {
-            let launcher = try ServerLauncher(command: try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE"))
+            let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
             let server = try await launcher.start()
             let all = Set(try Self.table().values.joined())

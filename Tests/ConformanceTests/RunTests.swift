@@ -2,6 +2,7 @@ import Foundation
 import MartletClient
 import MartletConformanceRuns
 import MartletEtcdAPI
+import MartletTestSupport
 import MartletTransport
 import MartletWire
 import Testing
@@ -12,13 +13,13 @@ extension ConformanceTests {
     @Suite("against servers", .serialized) struct RunTests {
         @Test("Martlet passes the suite")
         func martlet() async throws {
-            let program = try ConformanceTests.program("martlet", in: "MARTLET_BIN")
+            let program = try Binaries.martlet()
             #expect(try await QuickRun.passed("env SWIFT_BACKTRACE=enable=no \(program)", "martlet", runs: 4) >= 300)
         }
 
         @Test("the reference passes the suite, so the cases are right")
         func reference() async throws {
-            let program = try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE")
+            let program = try Binaries.etcd()
             let areas: Set = [
                 "kv", "txn", "range", "revisions", "errors", "health", "http", "lock", "election", "gateway",
             ]
@@ -27,7 +28,7 @@ extension ConformanceTests {
 
         @Test("a member without a leader names the members that have not started as the reason")
         func unstartedMembers() async throws {
-            let launcher = try ServerLauncher(command: try ConformanceTests.program("martlet", in: "MARTLET_BIN"))
+            let launcher = try ServerLauncher(command: try Binaries.martlet())
             defer { launcher.discard() }
             var options = RunOptions()
             options.launcher = launcher
@@ -39,7 +40,7 @@ extension ConformanceTests {
 
         @Test("cases that stop, suspend and change servers also run on three members")
         func members() async throws {
-            let program = try ConformanceTests.program("martlet", in: "MARTLET_BIN")
+            let program = try Binaries.martlet()
             let launcher = try ServerLauncher(command: "env SWIFT_BACKTRACE=enable=no \(program)")
             defer { launcher.discard() }
             var options = RunOptions()
@@ -57,7 +58,7 @@ extension ConformanceTests {
 
         @Test("an interrupted run leaves nothing behind")
         func interrupted() async throws {
-            let launcher = try ServerLauncher(command: try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE"))
+            let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
             let server = try await launcher.start()
             let (reached, onReached) = AsyncStream<Void>.makeStream()
@@ -100,7 +101,7 @@ extension ConformanceTests {
 
         @Test("a run leaves nothing behind")
         func cleansUp() async throws {
-            let launcher = try ServerLauncher(command: try ConformanceTests.program("etcd", in: "MARTLET_REFERENCE"))
+            let launcher = try ServerLauncher(command: try Binaries.etcd())
             defer { launcher.discard() }
             let server = try await launcher.start()
             let context = CaseContext(target: server.target, prefix: "foreign/", level: .v35)
